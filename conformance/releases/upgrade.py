@@ -33,6 +33,7 @@ default_group = 1
 prefix = "/orders/"
 group = 2
 """
+RAFT = ("--consensus-protocol", "raft")
 WRITES_PER_MIX = 60
 # Releases that a node can go back to after the whole cluster is upgraded.
 REVERSIBLE = {"0.3.0"}
@@ -162,6 +163,25 @@ def exchange_snapshots(sender: Path, receiver: Path, protocol: str, folder: Path
         load.verify(cluster)
 
 
+def adopt(old: Path, new: Path, folder: Path) -> None:
+    """Commands move replicas on old nodes, and a catalog is refused until the last of them is upgraded."""
+    with Cluster(new, folder, 3) as cluster:
+        cluster.configure(TABLES)
+        for node in cluster.addresses:
+            cluster.start(node, old)
+        until("the groups", partial(cluster.run, "group", "add", "1..3", "--members", "1,2", *RAFT))
+        cluster.run("kv", "put", "key", "kept", "--group", 1)
+        until("a move", lambda: "moved" in cluster.run("group", "balance"))
+        for node in cluster.addresses:
+            until("the refusal", lambda: "upgrade all nodes" in cluster.attempt("cluster", "adopt", "--yes").stderr)
+            cluster.stop(node)
+            cluster.start(node, new)
+        until("the catalog", partial(cluster.run, "cluster", "adopt", "--yes"))
+        cluster.run("group", "set", "1..3", "--replicas", 3)
+        if "kept" not in cluster.run("kv", "get", "key", "--group", 1):
+            sys.exit("a key was lost when the cluster was adopted")
+
+
 if __name__ == "__main__":
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(RELEASES):
         sys.exit(f"name a program, and perhaps some releases of {', '.join(RELEASES)}")
@@ -169,6 +189,7 @@ if __name__ == "__main__":
         with tempfile.TemporaryDirectory() as scratch:
             upgrade(name, Path(sys.argv[1]).resolve(), Path(scratch))
             if name in REVERSIBLE:
+                adopt(program(name), Path(sys.argv[1]).resolve(), Path(scratch, "adopt"))
                 pairs = permutations((program(name), Path(sys.argv[1]).resolve()))
                 for run, ((one, other), kind) in enumerate(product(pairs, ("raft", "pbft"))):
                     exchange_snapshots(one, other, kind, Path(scratch, str(run)))

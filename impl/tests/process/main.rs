@@ -3,6 +3,7 @@
 
 mod backup;
 mod bulk;
+mod catalog;
 mod clock;
 mod copies;
 mod crowd;

@@ -5,13 +5,15 @@ use super::{
     block_on,
     endpoints::Writer,
     failure::Failure,
-    nodes::{addresses, pick},
+    members::Nodes,
+    nodes::pick,
     output::{Output, lines, table},
 };
 use roadstead_base::{
     api_types::{GroupStatus, StateDigest},
     settings::HostPort,
 };
+use roadstead_command::ids::Ids;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
@@ -32,9 +34,9 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The group's id
-    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
-    id: i32,
+    /// The group's id, or a range such as 100..199
+    #[arg(value_parser = Ids::valid)]
+    id: Ids,
     #[command(flatten)]
     writer: Writer,
 }
@@ -43,20 +45,29 @@ pub(super) struct Args {
 type Digests = BTreeMap<u32, StateDigest>;
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let (admin, path) = (Admin::writer(&args.writer)?, format!("/v1/groups/{}", args.id));
-    let digests = block_on(async {
-        let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
-        let members = pick(&addresses(&admin, &args.writer.endpoints).await?, &group.everybody())?;
-        let mut digests = ask(&admin, &members, &path).await?;
-        for attempt in 0..ATTEMPTS - 1 {
-            if all(&digests, |a, b| a.applied == b.applied) {
-                break;
-            }
-            sleep(FIRST_PAUSE * (1 << attempt)).await;
-            digests = ask(&admin, &members, &path).await?;
+    block_on(async {
+        let nodes = Nodes::reach(&args.writer, &[]).await?;
+        nodes.each(args.id, output, async |id| run_one(args, &nodes, id, output).await).await
+    })
+}
+
+async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<(), Failure> {
+    let (admin, path) = (&nodes.admin, format!("/v1/groups/{id}"));
+    let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
+    let members = pick(&nodes.known, &group.everybody())?;
+    let mut digests = ask(admin, &members, &path).await?;
+    for attempt in 0..ATTEMPTS - 1 {
+        if all(&digests, |a, b| a.applied == b.applied) {
+            break;
         }
-        Ok(digests)
-    })?;
+        sleep(FIRST_PAUSE * (1 << attempt)).await;
+        digests = ask(admin, &members, &path).await?;
+    }
+    if args.id.single().is_none() {
+        compare(&digests)?;
+        let value = serde_json::json!({ "id": id, "digests": digests });
+        return output.value(&value, |_| format!("group {id}: all members have the same state"));
+    }
     output.value(&digests, |digests| {
         let mut table = table(&[">NODE", ">APPLIED", "SHA-256"]);
         table.add_rows(

@@ -5,6 +5,7 @@
 //! and nothing else does. Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.
 
 mod backup;
+mod catalog;
 mod certs;
 mod check;
 mod cluster;
@@ -19,6 +20,7 @@ mod digest;
 mod etcd;
 mod group;
 mod init;
+mod intent;
 mod keys;
 mod kv;
 mod ledger;
@@ -27,7 +29,7 @@ mod logging;
 mod members;
 mod node;
 mod nuraft;
-mod placement;
+mod operator;
 mod progress;
 mod repair;
 mod status;
@@ -82,9 +84,12 @@ enum Command {
     Node(node::Args),
     #[cfg(feature = "etcd")]
     Etcd(etcd::Args),
-    /// Prepare the nodes of a cluster
+    /// Prepare the nodes of a cluster, and manage its catalog
     #[command(subcommand)]
-    Cluster(init::Command),
+    Cluster(catalog::Command),
+    /// Manage the operators in the catalog
+    #[command(subcommand)]
+    Operator(operator::Command),
     /// Check a node's configuration
     #[command(subcommand)]
     Config(config::Command),
@@ -137,7 +142,8 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Node(args) => node::run(&args, output, serve),
         #[cfg(feature = "etcd")]
         Command::Etcd(args) => etcd::run(&args, output, serve),
-        Command::Cluster(command) => init::run(&command, output),
+        Command::Cluster(command) => catalog::run(&command, output),
+        Command::Operator(command) => operator::run(&command, output),
         Command::Config(command) => config::run(&command, output),
         Command::Backup(command) => backup::run(&command, output),
         Command::Nuraft(command) => nuraft::run(&command, output),

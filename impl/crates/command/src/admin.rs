@@ -37,6 +37,9 @@ const IDLE_MAX: Duration = Duration::from_secs(2);
 /// Nodes answer a request without it as the commands of releases 0.1 and 0.2 need it.
 const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
 
+/// A node may look for the catalog's controller for half of this before it gives up.
+const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// What to do about a node that lacks what a command needs.
 pub const UPGRADE: &str = "upgrade the node, and repeat the command";
 
@@ -131,6 +134,12 @@ impl Admin {
             value.set_sensitive(true);
         }
         Ok(Self { client, scheme, authorization, timeout })
+    }
+
+    /// The same client, with a timeout that lets a node report a catalog without a quorum.
+    #[must_use]
+    pub fn patient(&self) -> Self {
+        Self { timeout: self.timeout.max(CATALOG_TIMEOUT), ..self.clone() }
     }
 
     /// `GET path` of one node.
@@ -334,6 +343,8 @@ fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> 
 /// know one is older, whatever version it reports: 0.1 and 0.2 report the same.
 fn explained(body: ErrorBody, path: &str) -> ErrorBody {
     let lacks = match (body.code, unknown_field(&body)) {
+        // These paths also use the code for a missing catalog, and for an unknown node.
+        (ErrorCode::NotFound, _) if path.starts_with("/v1/catalog") => return body,
         (ErrorCode::NotFound | ErrorCode::MethodNotAllowed, _) => format!("no such path: {path}"),
         (_, Some(field)) => format!("{UNKNOWN_FIELD}{field}`"),
         _ => return body,

@@ -5,9 +5,11 @@
 #[cfg(feature = "evm")]
 pub mod abi;
 pub mod admin;
+pub mod catalog;
 pub mod connector;
 pub mod endpoints;
 pub mod failure;
+pub mod ids;
 pub mod nodes;
 pub mod output;
 pub mod service;

@@ -11,6 +11,7 @@ use roadstead_base::{
     api_types::{GroupList, GroupState, GroupStatus, NodeStatus},
     settings::HostPort,
 };
+use roadstead_command::{catalog::Catalog, ids::Ids};
 use std::collections::BTreeMap;
 
 pub(super) struct Inventory {
@@ -18,6 +19,7 @@ pub(super) struct Inventory {
     /// Nodes that have not said which groups they have.
     pub(super) silent: Vec<u32>,
     pub(super) groups: BTreeMap<i32, Found>,
+    pub(super) catalog: Option<Catalog>,
 }
 
 /// The group that commands mean by an id.
@@ -29,7 +31,12 @@ pub(super) struct Found {
 }
 
 impl Inventory {
-    pub(super) async fn take(admin: &Admin, endpoints: &Endpoints) -> Result<Self, Failure> {
+    /// Lists hide a catalog's group, so it is found only if its id is `named`.
+    pub(super) async fn take(
+        admin: &Admin,
+        endpoints: &Endpoints,
+        named: &[i32],
+    ) -> Result<Self, Failure> {
         let mut nodes = addresses(admin, endpoints).await?;
         let (mut unasked, mut silent) = (nodes.clone(), Vec::new());
         while !unasked.is_empty() {
@@ -50,6 +57,10 @@ impl Inventory {
                 copies.entry(group.id).or_default().push((node, group));
             }
         }
+        for id in Vec::from_iter(named.iter().filter(|id| !copies.contains_key(id))) {
+            let found = ask_each(admin, &answering, &format!("/v1/groups/{id}")).await.said;
+            copies.insert(*id, Vec::from_iter(found));
+        }
         let named = endpoints.nodes();
         let found = |(id, copies): (i32, Vec<(u32, GroupStatus)>)| {
             let status = newest(copies.iter().map(|(_, copy)| copy))?.clone();
@@ -63,6 +74,7 @@ impl Inventory {
             Some((id, Found { status, holders }))
         };
         let groups = copies.into_iter().filter_map(found).collect();
-        Ok(Self { nodes, silent, groups })
+        let catalog = Catalog::find(admin, &answering, Ids::ALL).await;
+        Ok(Self { nodes, silent, groups, catalog })
     }
 }

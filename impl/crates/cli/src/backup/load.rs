@@ -107,11 +107,15 @@ pub(crate) struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
-    /// Waits for a node that is about to start.
     pub(crate) async fn new(writer: &'a Writer) -> Result<Self, Failure> {
+        Self::with_catalogs(writer, &[]).await
+    }
+
+    /// Waits for a node that is about to start. Also looks for catalogs with these ids.
+    pub(super) async fn with_catalogs(writer: &'a Writer, ids: &[i32]) -> Result<Self, Failure> {
         let (admin, begun) = (Admin::writer(writer)?, Instant::now());
         loop {
-            match Inventory::take(&admin, &writer.endpoints).await {
+            match Inventory::take(&admin, &writer.endpoints, ids).await {
                 Err(_) if begun.elapsed() < writer.endpoints.timeout => sleep(RETRY).await,
                 taken => return Ok(Self { writer, admin, inventory: taken? }),
             }

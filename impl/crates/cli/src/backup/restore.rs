@@ -7,6 +7,8 @@ use crate::{
     failure::Failure,
     output::Output,
 };
+use roadstead_command::ids::Ids;
+use roadstead_spec::cluster::CATALOG;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
@@ -27,9 +29,9 @@ Examples:
 pub(crate) struct Args {
     /// The file
     file: PathBuf,
-    /// Only these groups of the file
+    /// Only these groups or ranges of the file
     #[arg(long, value_name = "ID,…")]
-    group: Vec<List<i32>>,
+    group: Vec<List<Ids>>,
     /// The id that the one group gets
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     to: Option<i32>,
@@ -56,14 +58,18 @@ pub(crate) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let mut source = args.reading.open(&args.file)?;
     let wanted = items(&args.group);
-    if let Some(id) = wanted.iter().find(|id| source.parts.iter().all(|part| part.group != **id)) {
+    if let Some(ids) =
+        wanted.iter().find(|ids| source.parts.iter().all(|it| !ids.contains(it.group)))
+    {
         return Err(Failure::Usage(format!(
-            "the file has no group {id}; `roadstead backup show` lists its groups"
+            "the file has no {ids}; `roadstead backup show` lists its groups"
         )));
     }
     if !wanted.is_empty() {
-        source.parts.retain(|part| wanted.contains(&part.group));
-    } else if !source.gaps.is_empty() && !args.allow_incomplete {
+        source.parts.retain(|part| wanted.iter().any(|it| it.contains(part.group)));
+    }
+    let is_exact = !wanted.is_empty() && wanted.iter().all(|it| it.single().is_some());
+    if !is_exact && !source.gaps.is_empty() && !args.allow_incomplete {
         let gaps = source.gaps.join("; ");
         return Err(Failure::refused(format!(
             "the backup is incomplete: {gaps}; add --allow-incomplete to restore the rest"
@@ -80,7 +86,9 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         generation: args.generation,
     };
     let restored = block_on(async {
-        let loader = Loader::new(&args.writer).await?;
+        let catalogs = source.parts.iter().filter(|it| it.service() == CATALOG);
+        let ids = Vec::from_iter(catalogs.map(|it| args.to.unwrap_or(it.group)));
+        let loader = Loader::with_catalogs(&args.writer, &ids).await?;
         let plan = loader.plan(&args.file, source, args.to, &args.reading).await?;
         Ok(loader.load(&plan, &new, args.unfinished).await??)
     })?;

@@ -18,7 +18,7 @@ use roadstead_backup::{
     file::{self, Contents, Reader, Record},
 };
 use roadstead_base::{api_types::ErrorCode, settings::HostPort};
-use roadstead_command::{runtime, terminal};
+use roadstead_command::{catalog::Catalog, ids::Ids, runtime, terminal};
 use std::{
     io::{self, Read},
     path::PathBuf,
@@ -47,9 +47,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Args {
     /// The file; - is standard output
     file: PathBuf,
-    /// Only these groups
+    /// Only these groups or ranges; the catalog is saved only if its id is named
     #[arg(long, value_name = "ID,…")]
-    group: Vec<List<i32>>,
+    group: Vec<List<Ids>>,
     /// These nodes need not answer: others have all their groups, too
     #[arg(long, value_name = "NODE,…")]
     without_node: Vec<List<u32>>,
@@ -63,7 +63,8 @@ pub(crate) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (admin, runtime) = (Admin::writer(&args.writer)?, runtime()?);
-    let inventory = runtime.block_on(Inventory::take(&admin, &args.writer.endpoints))?;
+    let named = Vec::from_iter(items(&args.group).into_iter().filter_map(Ids::single));
+    let inventory = runtime.block_on(Inventory::take(&admin, &args.writer.endpoints, &named))?;
     let (groups, gaps) = choose(args, inventory);
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
     let destination = super::destination(&args.file)?;
@@ -108,18 +109,22 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 /// The groups to save, and what the backup will lack.
 fn choose(
     args: &Args,
-    Inventory { silent, mut groups, .. }: Inventory,
+    Inventory { silent, mut groups, catalog, .. }: Inventory,
 ) -> (Vec<Found>, Vec<String>) {
     let (wanted, excused) = (items(&args.group), items(&args.without_node));
-    if wanted.is_empty() {
+    let is_wanted = |id: i32| wanted.is_empty() || wanted.iter().any(|it| it.contains(id));
+    groups.retain(|id, _| is_wanted(*id));
+    let absent = wanted.iter().filter(|it| !groups.keys().any(|id| it.contains(*id)));
+    let mut gaps = Vec::from_iter(absent.map(|ids| format!("no node that answers has {ids}")));
+    if wanted.is_empty() || wanted.iter().any(|it| it.single().is_none()) {
         let silent = silent.iter().filter(|node| !excused.contains(node));
-        let gaps =
-            silent.map(|node| format!("node {node} does not answer, and may have other groups"));
-        return (groups.into_values().collect(), gaps.collect());
+        gaps.extend(
+            silent.map(|it| format!("node {it} does not answer, and may have other groups")),
+        );
+        let listed = catalog.iter().flat_map(Catalog::groups).map(|it| it.0);
+        let missing = listed.filter(|id| is_wanted(*id) && !groups.contains_key(id));
+        gaps.extend(missing.map(|id| format!("group {id} of the catalog is missing")));
     }
-    groups.retain(|id, _| wanted.contains(id));
-    let missing = wanted.iter().filter(|id| !groups.contains_key(id));
-    let gaps = missing.map(|id| format!("no node that answers has group {id}")).collect();
     (groups.into_values().collect(), gaps)
 }
 

@@ -2,30 +2,29 @@
 
 use super::{
     check_keys,
-    ids::Ids,
     outcome::{Outcome, finish},
     place,
 };
 use crate::{
     admin::{Admin, AdminError},
-    block_on,
     copies::ask_each,
     endpoints::{self, Writer},
     failure::Failure,
-    nodes::{addresses, pick},
+    members::Nodes,
+    nodes::pick,
     output::Output,
 };
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, GroupSpec, GroupState, GroupStatus, NodeStatus},
+    api_types::{ErrorCode, GroupChanged, GroupSpec, GroupState, GroupStatus},
     settings::{HostPort, Invalid, Problem},
 };
+use roadstead_command::ids::Ids;
 use roadstead_config::{GroupDraft, Protocol, read_genesis};
-use std::collections::BTreeMap;
 
 pub(super) const HELP: &str = "\
 With --replicas, the members of each group are put into different zones, and on the nodes that have \
-the fewest. If the command is
-interrupted, run it again.
+the fewest.
+With a catalog, interrupting the command cancels nothing. Without one, run it again.
 
 Examples:
   roadstead group add 1..1000 --replicas 3
@@ -39,17 +38,13 @@ Examples:
 pub(super) struct Args {
     /// The group's id, 0 to 2147483647; or a range with both ends, such as 1..1000
     #[arg(allow_negative_numbers = true)]
-    id: Ids,
+    pub(super) id: Ids,
     /// Its members, by node id
     #[arg(long, value_name = "NODE,…")]
     members: Vec<endpoints::List<u32>>,
     /// Choose so many members for each group
-    #[arg(
-        long,
-        value_name = "COUNT",
-        value_parser = clap::value_parser!(u8).range(1..)
-    )]
-    replicas: Option<u8>,
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..))]
+    pub(super) replicas: Option<u8>,
     /// "raft"; absent means "pbft", as in the configuration, but "raft" with --replicas 1 to 3
     #[arg(long, value_name = "PROTOCOL")]
     consensus_protocol: Option<String>,
@@ -62,11 +57,14 @@ pub(super) struct Args {
     /// A higher one makes a new group under the id of one that was removed
     #[arg(long, default_value_t = 1)]
     generation: u64,
+    /// Stay open to all clients when authentication is enabled, as groups do without a catalog
+    #[arg(long)]
+    pub(super) public: bool,
     #[command(flatten)]
     writer: Writer,
 }
 
-pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let replicas = args.replicas.map(usize::from);
     // So few members can only be meant for Raft.
     let only_raft = replicas.filter(|count| Protocol::choose(None, *count).is_err());
@@ -88,19 +86,18 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     for id in [args.id.first, args.id.last] {
         GroupDraft { id, members, ..GroupDraft::from(&spec) }.check().map_err(refuse)?;
     }
-    if replicas.is_some() || args.id.last > args.id.first {
-        return block_on(place::run(&args.writer, (args.id, &spec), members.len(), output));
+    let nodes = Nodes::reach(&args.writer, &spec.members).await?;
+    let (catalog, members) = (nodes.catalog(args.id).await, pick(&nodes.known, &spec.members)?);
+    check_keys(&nodes.admin, &members, &spec).await?;
+    if catalog.is_some() || replicas.is_some() || args.id.single().is_none() {
+        let nodes = if catalog.is_some() { nodes } else { nodes.with_groups().await };
+        return place::run(&nodes, catalog.as_ref(), args, &spec, output).await;
     }
-    let admin = Admin::writer(&args.writer)?;
-    let outcomes = block_on(async {
-        let nodes = addresses(&admin, &args.writer.endpoints).await?;
-        let members = pick(&nodes, &spec.members)?;
-        let is_nowhere = refuse_if_elsewhere(&admin, nodes, &members, spec.id, output).await?;
-        check_keys(&admin, &members, &spec).await?;
-        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
-        let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&admin, &members, spec.id).await;
-        Ok(add(&admin, &members, &GroupSpec { is_new, ..spec.clone() }).await)
-    })?;
+    // There is nothing to plan or record, and each member says for itself why it refuses.
+    let is_nowhere = refuse_if_elsewhere(&nodes, &members, spec.id, output).await?;
+    // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
+    let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&nodes.admin, &members, spec.id).await;
+    let outcomes = add(&nodes.admin, &members, &GroupSpec { is_new, ..spec.clone() }).await;
     finish(output, &format!("group {}", spec.id), outcomes)
 }
 
@@ -162,20 +159,15 @@ async fn add_on(
 /// A group may have moved to other nodes than a client's endpoints. Its id is not free then.
 /// Returns whether all other nodes have said that they do not have it.
 async fn refuse_if_elsewhere(
-    admin: &Admin,
-    mut nodes: BTreeMap<u32, HostPort>,
+    Nodes { admin, known, statuses, .. }: &Nodes,
     members: &[(u32, HostPort)],
     id: i64,
     output: Output,
 ) -> Result<bool, Failure> {
     // An endpoint that has lost its disk may know only some of the nodes.
-    for status in ask_each::<NodeStatus>(admin, &nodes, "/v1/status").await.said.into_values() {
-        for peer in status.peers {
-            if let Ok(address) = peer.addr.parse() {
-                nodes.entry(peer.id).or_insert(address);
-            }
-        }
-    }
+    let peers = statuses.values().flat_map(|it| &it.peers);
+    let peers = peers.filter_map(|it| Some((it.id, it.addr.parse().ok()?)));
+    let mut nodes = std::collections::BTreeMap::from_iter(peers.chain(known.clone()));
     nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
     let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
     let Some(node) = copies.said.keys().next() else {

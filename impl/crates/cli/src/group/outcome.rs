@@ -38,17 +38,16 @@ impl Outcome {
         }
     }
 
-    /// The first refusal among a group's outcomes, for a command that has many groups.
     pub(super) fn saying(self, message: String) -> Self {
         Self { message, ..self }
     }
 
-    pub(super) fn all_done(id: i64, outcomes: &[Self]) -> Result<(), Failure> {
+    /// The first refusal among a group's outcomes, for a command that has many groups.
+    pub(super) fn all_done(outcomes: &[Self]) -> Result<(), Failure> {
         let Some(Self { message, code, .. }) = outcomes.iter().find(|it| !it.done) else {
             return Ok(());
         };
-        let (error, code) =
-            (format!("group {id}: {message}"), code.unwrap_or(ErrorCode::Unavailable));
+        let (error, code) = (message.clone(), code.unwrap_or(ErrorCode::Unavailable));
         Err(Failure::Failed(ErrorBody { error, code, hint: None }))
     }
 }

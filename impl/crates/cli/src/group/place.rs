@@ -1,152 +1,134 @@
-//! `roadstead group add` for a range of groups, or with members that the planner chooses.
+//! `roadstead group add` as a request: with a catalog, for a range, or with a replica count.
 
-use super::{add, check_keys, ids::Ids, outcome::Outcome};
-use crate::{
-    endpoints::Writer,
-    failure::Failure,
-    members::{Nodes, Seen, all_done, batch::Batch, layout::Layout, leaders},
-    nodes::pick,
-    output::{Output, list},
+use super::{
+    add, check_keys,
+    outcome::{Outcome, finish},
 };
-use roadstead_base::api_types::GroupSpec;
-use serde::Serialize;
-use std::collections::BTreeSet;
+use crate::{
+    copies::ask_each,
+    failure::Failure,
+    intent::{Job, numbers},
+    members::{COPIES_MAX, Nodes, all_done, batch::Batch},
+    output::{Output, lines, list, table},
+};
+use roadstead_base::api_types::{GroupSpec, NodeStatus};
+use roadstead_command::{catalog::Catalog, nodes::pick};
+use roadstead_config::Protocol;
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{NewGroups, Request},
+};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Groups that are added at a time. Their records share the nodes' syncs.
 const ADDED_MAX: usize = 64;
 
-/// What `--json` prints of each group.
-#[derive(Serialize)]
-struct Placed {
-    id: i64,
-    members: Vec<u32>,
-    /// Of the members that lacked it.
-    outcomes: Vec<Outcome>,
-}
-
-/// Adds groups like `model`. If it names no members, each gets `replicas` of them.
+/// Adds groups like `model`.
 pub(super) async fn run(
-    writer: &Writer,
-    (ids, model): (Ids, &GroupSpec),
-    replicas: usize,
+    nodes: &Nodes,
+    catalog: Option<&Catalog>,
+    args: &add::Args,
+    model: &GroupSpec,
     output: Output,
 ) -> Result<(), Failure> {
-    let nodes = Nodes::find(writer).await?;
-    let layout = Layout::of(&nodes).await;
-    let unheard = layout.unheard(&nodes);
-    if let Some(node) = model.members.iter().find(|it| unheard.contains(it)) {
-        let hint = "nothing was added; start it, or name other members";
-        return Err(Failure::unavailable(format!("node {node} does not answer"), hint));
-    }
-    pick(&nodes.addresses, &model.members)?;
+    let (ids, new) = (args.id, new_groups(nodes, args, model));
+    let job = Job::state(nodes, catalog, ids, Request::AddGroups(new.clone())).await?;
+    let active = job.intent.nodes().keys().filter(|it| !job.intent.is_leaving(**it));
+    let unheard =
+        Vec::from_iter(active.map(|it| it.0).filter(|it| !nodes.addresses.contains_key(it)));
     output.warn_of_silent(&unheard, "no members go there, and groups there are not noticed");
-    let plan = plan(&nodes, &layout, (ids, model), replicas, unheard.is_empty())?;
-    // An earlier run of this very command may have put all members of a group there.
-    let is_unseen = |(spec, lacking): &&(GroupSpec, Vec<u32>)| spec.members == *lacking;
-    if model.members.is_empty()
-        && unheard.len() >= replicas
-        && let Some((spec, _)) = plan.iter().find(is_unseen)
-    {
-        let error =
-            format!("no answer from node {}, where group {} may be", list(&unheard), spec.id);
-        let hint = "nothing was added; bring that back, or name --members if the id is surely free";
-        return Err(Failure::unavailable(error, hint));
-    }
-    let mut checked = BTreeSet::new();
-    for (spec, lacking) in &plan {
-        if checked.insert((spec.members.clone(), lacking.clone())) {
-            check_keys(&nodes.admin, &pick(&nodes.addresses, lacking)?, spec).await?;
-        }
-    }
-    let work = async |(spec, lacking): (GroupSpec, Vec<u32>)| {
-        let outcomes = add(&nodes.admin, &pick(&nodes.addresses, &lacking)?, &spec).await;
-        Outcome::all_done(spec.id, &outcomes)?;
-        Ok(Placed { id: spec.id, members: spec.members, outcomes })
-    };
-    let (count, mut added, mut members) = (plan.len(), Vec::new(), Vec::new());
-    let show = |placed: Placed| {
-        added.extend((!placed.outcomes.is_empty()).then_some(placed.id as i32));
-        members.clone_from(&placed.members);
-        if output.json { output.value(&placed, |_| String::new()) } else { Ok(()) }
-    };
-    let batch = Batch::new(output, "adding groups", ADDED_MAX);
-    let failed = batch.run(plan.into_iter(), work, show).await?;
-    all_done(failed, || format!("{failed} of {count} groups are not on all their members"))?;
 
-    let is_added = |id: i32| added.binary_search(&id).is_ok();
-    let nodes = Nodes::find_led(writer, is_added).await?;
-    let transfers = leaders::plan(&nodes, is_added).await;
-    leaders::transfer(&nodes, &transfers, output, |_| Ok(())).await?;
-    if output.json {
+    let (mut plan, mut checked) = (BTreeMap::new(), BTreeSet::new());
+    for (&id, group) in job.intent.groups().range(new.first..=new.last) {
+        let has = |node: &u32| {
+            let list = nodes.groups.get(node).map_or(&[][..], |it| &it.groups);
+            list.binary_search_by_key(&id.get(), |it| it.id).is_ok() || unheard.contains(node)
+        };
+        let (members, is_added) =
+            (numbers(&group.members.voters), job.groups.binary_search(&id).is_ok());
+        let lacking = Vec::from_iter(members.iter().copied().filter(|it| is_added && !has(it)));
+        // An earlier run of this very command may have put all members of the group there.
+        let may_exist = args.replicas.is_some() && unheard.len() >= new.replicas;
+        if catalog.is_none() && may_exist && lacking == members {
+            let error = format!("no answer from node {}, where group {id} may be", list(&unheard));
+            let hint = "nothing was added; start it, or name --members if the id is surely free";
+            return Err(Failure::unavailable(error, hint));
+        }
+        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
+        let is_new = lacking == members && (unheard.is_empty() || new.is_pbft);
+        let spec = GroupSpec { id: id.get().into(), members, is_new, ..model.clone() };
+        if catalog.is_none() && checked.insert((spec.members.clone(), lacking.clone())) {
+            check_keys(&nodes.admin, &pick(&nodes.known, &lacking)?, &spec).await?;
+        }
+        plan.insert(id, (spec, lacking));
+    }
+    let batch = Batch::new(output, "adding groups", catalog.map_or(ADDED_MAX, |_| COPIES_MAX));
+    let work = async |id: &GroupId| {
+        let (spec, lacking) = &plan[id];
+        let outcomes = match catalog {
+            Some(_) => lacking.iter().map(|node| Outcome::done(*node, "added")).collect(),
+            None => add(&nodes.admin, &pick(&nodes.known, lacking)?, spec).await,
+        };
+        Outcome::all_done(&outcomes)?;
+        if !lacking.is_empty() || job.intent.groups()[id].genesis.is_some() {
+            job.follow(*id, &batch).await?;
+        }
+        Ok(serde_json::json!({ "id": id, "members": spec.members, "outcomes": outcomes }))
+    };
+    let is_by_member = args.replicas.is_none() && ids.single().is_some();
+    let is_json = output.json && !is_by_member;
+    let show = |it: serde_json::Value| if is_json { output.line(&it.to_string()) } else { Ok(()) };
+    let (count, failed) = (plan.len(), batch.run(plan.keys(), work, show).await?);
+    all_done(failed, || format!("{failed} of {count} groups are not ready"))?;
+
+    let protocol = if new.is_pbft { Protocol::Pbft } else { Protocol::Raft };
+    let exposed = plan.values().filter(|it| needs_one_zone(nodes, protocol, &it.0.members)).count();
+    if exposed > 0 {
+        output.warn(&format!(
+            "{exposed} of {count} groups lose their quorum if one zone fails; `roadstead group \
+             balance` spreads them once nodes of more zones are up"
+        ));
+    }
+    let added = plan.values().filter(|it| !it.1.is_empty()).count();
+    if is_by_member {
+        let how = if added > 0 { "added" } else { "was there already" };
+        let outcomes = model.members.iter().map(|node| Outcome::done(*node, how));
+        return finish(output, &ids.to_string(), outcomes.collect());
+    } else if output.json {
         return Ok(());
     }
-    let protocol = model.consensus_protocol.as_deref().unwrap_or("pbft").to_lowercase();
-    let mut line = match count {
-        1 => format!("{ids}: {protocol}, members {}", list(&members)),
-        _ => format!("{ids}: {protocol}, {replicas} members each"),
+    let members = match plan.get(&new.first).filter(|_| count == 1) {
+        Some((spec, _)) => format!("members {}", list(&spec.members)),
+        None => format!("{} members each", new.replicas),
     };
-    line += &format!("; {} added, {} there already\n", added.len(), count - added.len());
-    output.line(&(line + nodes.shares().trim_end()))
+    let (mut table, protocol, old) = (table(&[">NODE", ">GROUPS"]), protocol.name(), count - added);
+    let now = ask_each::<NodeStatus>(&nodes.admin, &nodes.addresses, "/v1/status").await.said;
+    table.add_rows(now.values().map(|it| [it.node.to_string(), it.groups.total.to_string()]));
+    output.line(&format!("{ids}: {protocol}, {members}; {added} added, {old} there already"))?;
+    output.line(lines(&table).trim_end())
 }
 
-/// Each group, and the members that lack it.
-fn plan(
-    nodes: &Nodes,
-    layout: &Layout,
-    (ids, model): (Ids, &GroupSpec),
-    replicas: usize,
-    all_answer: bool,
-) -> Result<Vec<(GroupSpec, Vec<u32>)>, Failure> {
-    let mut planner = layout.planner();
-    let one = |id: i64| {
-        let spec = GroupSpec { id, ..model.clone() };
-        let found = layout.seen.binary_search_by_key(&id, |it| it.status.id.into());
-        if let Some(seen) = found.ok().and_then(|at| layout.seen.get(at)) {
-            return complete(nodes, seen, spec, replicas);
-        }
-        let chosen = if spec.members.is_empty() {
-            planner.place(id as i32, replicas)
-        } else {
-            Some(spec.members.clone())
-        };
-        let members = chosen.ok_or_else(|| {
-            let error =
-                format!("--replicas {replicas} needs as many nodes; {}", layout.explain_targets());
-            Failure::unavailable(error, "nothing was added; ask for fewer replicas, or add nodes")
-        })?;
-        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
-        let is_new = all_answer || !add::is_raft(&spec);
-        Ok((GroupSpec { members: members.clone(), is_new, ..spec }, members))
-    };
-    (ids.first..=ids.last).map(one).collect()
+fn new_groups(nodes: &Nodes, args: &add::Args, model: &GroupSpec) -> NewGroups {
+    let cluster = nodes.statuses.values().next().map_or("", |it| &it.cluster);
+    let cluster = u128::from_str_radix(cluster.trim_start_matches("0x"), 16).unwrap_or(0);
+    let mut new = NewGroups::default();
+    [new.first, new.last] = args.id.ends();
+    new.generation = model.generation.unwrap_or(1);
+    new.service = model.service.clone().unwrap_or_default();
+    new.genesis.clone_from(&model.genesis);
+    new.members = model.members.iter().copied().map(NodeId).collect();
+    new.replicas = args.replicas.map_or(model.members.len(), usize::from);
+    new.salt = roadstead_store::salt(cluster, &model.genesis);
+    (new.is_pbft, new.is_public) = (!add::is_raft(model), args.public);
+    new
 }
 
-/// A group that exists counts as added if it is as asked for. Founders may still lack it.
-fn complete(
-    nodes: &Nodes,
-    Seen { node, status }: &Seen,
-    mut spec: GroupSpec,
-    replicas: usize,
-) -> Result<(GroupSpec, Vec<u32>), Failure> {
-    if spec.members.is_empty() && status.members.len() == replicas {
-        spec.members.clone_from(&status.members);
-    }
-    if !add::same(status, &spec) {
-        return Err(Failure::refused(format!(
-            "group {} exists on node {node}, as {} on {} with the members {} in generation {}; \
-             nothing was added, choose other ids",
-            status.id,
-            status.service,
-            status.consensus_protocol,
-            list(&status.members),
-            status.generation
-        )));
-    }
-    // Once its members have changed, the group invites those that lack it.
-    let has_founders = status.configuration.as_ref().is_none_or(|it| it.index == 0);
-    let lacks = |it: &&u32| {
-        has_founders && nodes.addresses.contains_key(it) && nodes.copy(**it, status.id).is_none()
-    };
-    let lacking = status.members.iter().filter(lacks).copied().collect();
-    Ok((spec, lacking))
+/// Whether several voters share one of the cluster's zones, and the others are no quorum.
+fn needs_one_zone(nodes: &Nodes, protocol: Protocol, voters: &[u32]) -> bool {
+    let zone = |node: &u32| nodes.statuses.get(node)?.zone.as_ref();
+    voters.iter().filter_map(zone).any(|shared| {
+        let inside = voters.iter().filter(|it| zone(it) == Some(shared)).count();
+        let has_others = nodes.known.keys().any(|it| zone(it) != Some(shared));
+        has_others && inside > 1 && voters.len() - inside < protocol.quorum(voters.len())
+    })
 }

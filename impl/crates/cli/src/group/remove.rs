@@ -2,22 +2,25 @@
 
 use super::{
     add::lacks,
-    ids::Ids,
     outcome::{Outcome, finish},
 };
 use crate::{
     admin::Admin,
-    block_on,
     copies::{Answers, ask_each, newest},
     endpoints::Writer,
     failure::Failure,
-    members::{all_done, batch::Batch},
-    nodes::{addresses, pick},
+    members::{Nodes, all_done, batch::Batch, pause},
+    nodes::pick,
     output::{Output, list},
 };
 use roadstead_base::{
-    api_types::{ErrorCode, GroupChanged, GroupList, GroupState, GroupStatus},
+    api_types::{ErrorCode, GroupChanged, GroupState, GroupStatus},
     settings::HostPort,
+};
+use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_spec::{
+    GroupId,
+    cluster::{Group, Request, Wait},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +40,7 @@ const REMOVED_MAX: usize = 16;
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
     /// The group's id; or a range with both ends, such as 100..199
-    #[arg(value_parser = ids)]
+    #[arg(value_parser = Ids::valid)]
     id: Ids,
     /// Yes, delete its data on every member
     #[arg(long)]
@@ -53,52 +56,78 @@ pub(super) struct Args {
     writer: Writer,
 }
 
-fn ids(text: &str) -> Result<Ids, String> {
-    let ids: Ids = text.parse()?;
-    let is_valid = ids.first >= 0 && ids.last <= i32::MAX.into();
-    is_valid.then_some(ids).ok_or_else(|| format!("ids are in 0..={}", i32::MAX))
-}
-
-pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let admin = Admin::writer(&args.writer)?;
-    block_on(async {
-        let nodes = addresses(&admin, &args.writer.endpoints).await?;
-        if args.id.last > args.id.first {
-            return remove_range(&admin, args, &nodes, output).await;
-        }
-        finish(output, &args.id.to_string(), remove(&admin, args, &nodes, args.id.first).await?)
-    })
-}
-
-/// Removes those groups of a range that some node has.
-async fn remove_range(
-    admin: &Admin,
-    args: &Args,
-    nodes: &BTreeMap<u32, HostPort>,
-    output: Output,
-) -> Result<(), Failure> {
-    let Answers { mut said, silent } = ask_each::<GroupList>(admin, nodes, "/v1/groups").await;
-    output.warn_of_silent(&silent, "groups that no other node has stay");
-    said.retain(|node, _| args.only_on.is_none_or(|only| only == *node));
-    let all = said.values().flat_map(|list| &list.groups).map(|it| i64::from(it.id));
-    let ids = BTreeSet::from_iter(all.filter(|id| (args.id.first..=args.id.last).contains(id)));
-    let count = ids.len();
-    if !args.yes {
+pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let nodes = Nodes::find(&args.writer).await?;
+    let catalog = nodes.catalog(args.id).await.filter(|_| args.only_on.is_none());
+    let lists = nodes.groups.values().filter(|it| args.only_on.is_none_or(|only| only == it.node));
+    let mut ids = BTreeSet::from_iter(lists.flat_map(|it| &it.groups).map(|it| it.id));
+    ids.extend(catalog.iter().flat_map(Catalog::groups).map(|it| it.0));
+    ids.retain(|id| args.id.contains(*id));
+    // No list has the catalog's own group, so that is deleted directly, and never by a range.
+    let (catalog, count) = (catalog.filter(|_| !ids.is_empty() && args.yes), ids.len());
+    let is_missing = count == 1 && nodes.all().all(|it| !ids.contains(&it.status.id));
+    if !args.yes && (args.id.single().is_none() || is_missing) {
         return Err(Failure::Usage(format!(
             "this deletes {count} groups and all their data; add --yes if that is what you want"
         )));
     }
+    if let Some(catalog) = &catalog {
+        let replicas = nodes.groups.values().flat_map(|it| &it.groups);
+        let stopped = replicas.filter(|it| matches!(it.state, GroupState::Failed { .. }));
+        for id in stopped.map(|it| it.id).filter(|id| ids.contains(id) && !args.even_healthy) {
+            let (id, path) = (id.into(), format!("/v1/groups/{id}"));
+            let members = to_delete(&nodes.admin, args, &nodes.known, id, &path).await?.members;
+            spare_healthy(&nodes.admin, &path, id, &pick(&nodes.known, &members)?).await?;
+        }
+        let [first, last] = args.id.ends();
+        catalog.submit(&Request::RemoveGroups { first, last }).await?;
+    }
+    let one = async |id: i32| match catalog.as_ref().zip(GroupId::new(id)) {
+        Some((catalog, id)) => follow(&nodes, catalog, id).await,
+        None => remove(&nodes.admin, args, &nodes.known, id.into()).await,
+    };
+    if let Some(id) = args.id.single() {
+        return finish(output, &args.id.to_string(), one(id).await?);
+    }
+    output.warn_of_silent(&nodes.silent, "replicas there are not deleted now");
     let work = async |id| {
-        let outcomes = remove(admin, args, nodes, id).await?;
-        Outcome::all_done(id, &outcomes)?;
+        let outcomes = one(id).await?;
+        Outcome::all_done(&outcomes)?;
         Ok(serde_json::json!({ "id": id, "outcomes": outcomes }))
     };
-    let show =
-        |removed| if output.json { output.value(&removed, |_| String::new()) } else { Ok(()) };
+    let show = |it| if output.json { output.value(&it, |_| String::new()) } else { Ok(()) };
     let batch = Batch::new(output, "removing groups", REMOVED_MAX);
     let failed = batch.run(ids.into_iter(), work, show).await?;
     all_done(failed, || format!("{failed} of {count} groups are not removed from all members"))?;
     if output.json { Ok(()) } else { output.line(&format!("{}: {count} removed", args.id)) }
+}
+
+/// Waits for the controller, and deletes what it cannot: PBFT replicas, and those of former members.
+async fn follow(nodes: &Nodes, catalog: &Catalog, id: GroupId) -> Result<Vec<Outcome>, Failure> {
+    let (begun, path) = (tokio::time::Instant::now(), format!("/v1/groups/{id}"));
+    while begun.elapsed() < nodes.timeout
+        && catalog.progress(id).await?.waiting.contains_key(&Wait::Deleting)
+    {
+        pause(begun).await;
+    }
+    let (record, mut outcomes) = (catalog.intent.groups().get(&id), Vec::new());
+    for (&node, address) in &nodes.known {
+        let is_member = record.is_some_and(|it| it.involves(roadstead_spec::NodeId(node)));
+        if nodes.silent.contains(&node)
+            && !(is_member && matches!(record, Some(Group { is_pbft: true, .. })))
+        {
+            outcomes.extend(is_member.then(|| Outcome::done(node, "is removed when it returns")));
+            continue;
+        }
+        match nodes.admin.delete::<GroupChanged>(address, &path).await {
+            Err(error) if !lacks(&nodes.admin, address, id.get().into()).await => {
+                outcomes.push(Outcome::failed(node, &error))
+            }
+            Err(_) if !is_member => {}
+            _ => outcomes.push(Outcome::done(node, "removed")),
+        }
+    }
+    Ok(outcomes)
 }
 
 async fn remove(

@@ -1,18 +1,18 @@
 //! Changes the members of a PBFT group: asks each member for its approval, and waits for the group.
 
-use super::{JOIN, LOOK_AGAIN, Nodes, REPORT, Seen};
+use super::{JOIN, Nodes, REPORT, Seen};
 use crate::{copies::ask_each, failure::Failure, output::list};
 use roadstead_base::api_types::{
     Approval, Approvals, ErrorBody, ErrorCode, MembersChange, PendingChange,
 };
 use roadstead_config::Protocol;
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Public keys by node.
 pub(super) type Keys = BTreeMap<u32, String>;
 
-pub(super) fn path(id: i32) -> String {
+pub(crate) fn path(id: i32) -> String {
     format!("/v1/groups/{id}/approvals")
 }
 
@@ -149,7 +149,7 @@ impl Nodes {
                 last = seen.progress();
                 report(&last);
             }
-            sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+            super::pause(begun).await;
         }
     }
 

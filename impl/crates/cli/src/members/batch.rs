@@ -29,18 +29,22 @@ impl Batch {
         self.bar.suspend(|| roadstead_command::terminal::report(line));
     }
 
-    /// Shows each result in the order of `items`, and returns how many have failed. A failure stops
+    /// Shows each result in the order of the ids in `items`, and returns how many have failed. A failure stops
     /// no other work: one group that cannot change must not leave the others with a dead member.
     /// Only a caller without the right ends all of it.
-    pub(crate) async fn run<I, T, F: Future<Output = Result<T, Failure>>>(
+    pub(crate) async fn run<
+        I: Copy + std::fmt::Display,
+        T,
+        F: Future<Output = Result<T, Failure>>,
+    >(
         &self,
         items: impl ExactSizeIterator<Item = I>,
         work: impl Fn(I) -> F,
         mut show: impl FnMut(T) -> Result<(), Failure>,
     ) -> Result<usize, Failure> {
         self.bar.set_length(items.len() as u64);
-        let numbered = stream::iter(items.map(work).enumerate());
-        let numbered = numbered.map(async |(number, work)| (number, work.await));
+        let named = async |(number, id)| (number, work(id).await.map_err(|it| naming(id, it)));
+        let numbered = stream::iter(items.enumerate()).map(named);
         // Not `buffered`: one long copy would keep all later ones from beginning.
         let mut results = numbered.buffer_unordered(self.at_once);
         let (mut early, mut next, mut failed) = (std::collections::BTreeMap::new(), 0, 0);
@@ -63,4 +67,13 @@ impl Batch {
         self.bar.finish_and_clear();
         Ok(failed)
     }
+}
+
+/// Among thousands, a failure must say which group it is about.
+pub(crate) fn naming(id: impl std::fmt::Display, mut failure: Failure) -> Failure {
+    if let Failure::Failed(body) = &mut failure {
+        let prefix = format!("group {id}: ");
+        body.error = format!("{prefix}{}", body.error.trim_start_matches(&prefix));
+    }
+    failure
 }

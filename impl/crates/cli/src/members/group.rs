@@ -7,7 +7,7 @@ use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, MembersChange},
     keys::PublicKey,
 };
-use roadstead_command::terminal::report;
+use roadstead_command::{ids::Ids, terminal::report};
 use serde::Serialize;
 
 const AFTER_HELP: &str = "\
@@ -32,9 +32,9 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The group's id
-    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
-    id: i32,
+    /// The group's id, or a range such as 100..199
+    #[arg(value_parser = Ids::valid)]
+    id: Ids,
     /// What to do
     verb: Option<Verb>,
     /// To which nodes
@@ -107,40 +107,40 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     block_on(async {
         let nodes = Nodes::of(&args.writer, args.own || approves).await?;
-        let seen = match (nodes.group(args.id).await, nodes.addresses.keys().next()) {
-            // The owner of a node that is to join must send the others its key.
-            (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
-                let own = nodes.approvals(*node, args.id).await.map_err(|_| failure)?;
-                return output.value(&own, |it| {
-                    format!(
-                        "node {node} is no member; it joins with `--member-key {node}={}`",
-                        it.key
-                    )
-                });
-            }
-            (seen, _) => seen?,
-        };
-        let seen = if seen.is_raft() {
-            raft(args, &nodes, &seen).await?
-        } else {
-            pbft(args, &nodes, &seen).await?
-        };
-        let mut shown = Shown { status: &seen.status, approvals: None };
-        if !seen.is_raft() && (args.verb.is_none() || nodes.are_own) {
-            shown.approvals = Some(nodes.approvals(seen.node, args.id).await?);
-        }
-        output.value(&shown, |it| match &it.approvals {
-            Some(said) => format!("{}\n{}", seen.progress(), approvals::describe(said)),
-            None => seen.progress(),
-        })
+        nodes.each(args.id, output, async |id| run_one(args, &nodes, id, output).await).await
     })
 }
 
-async fn raft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> {
+async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<(), Failure> {
+    let seen = match (nodes.group(id).await, nodes.addresses.keys().next()) {
+        // The owner of a node that is to join must send the others its key.
+        (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
+            let own = nodes.approvals(*node, id).await.map_err(|_| failure)?;
+            return output.value(&own, |it| {
+                format!("node {node} is no member; it joins with `--member-key {node}={}`", it.key)
+            });
+        }
+        (seen, _) => seen?,
+    };
+    let seen = if seen.is_raft() {
+        raft(args, nodes, id, &seen).await?
+    } else {
+        pbft(args, nodes, id, &seen).await?
+    };
+    let mut shown = Shown { status: &seen.status, approvals: None };
+    if !seen.is_raft() && (args.verb.is_none() || nodes.are_own) {
+        shown.approvals = Some(nodes.approvals(seen.node, id).await?);
+    }
+    output.value(&shown, |it| match &it.approvals {
+        Some(said) => format!("{}\n{}", seen.progress(), approvals::describe(said)),
+        None => seen.progress(),
+    })
+}
+
+async fn raft(args: &Args, nodes: &Nodes, id: i32, seen: &Seen) -> Result<Seen, Failure> {
     if matches!(args.verb, Some(Verb::Rekey | Verb::Approve)) || !args.member_key.is_empty() {
         return Err(Failure::refused(format!(
-            "group {} uses raft, which has neither keys nor approvals",
-            args.id
+            "group {id} uses raft, which has neither keys nor approvals"
         )));
     }
     let mut change = seen.configuration()?.unchanged();
@@ -148,16 +148,16 @@ async fn raft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> 
         change = edit(seen, verb, &crate::endpoints::items(&args.nodes), args.learner)?;
         nodes.post(seen, "members", &change).await?;
     }
-    if args.wait { nodes.wait(args.id, &change, &report).await } else { nodes.group(args.id).await }
+    if args.wait { nodes.wait(id, &change, &report).await } else { nodes.group(id).await }
 }
 
-async fn pbft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> {
+async fn pbft(args: &Args, nodes: &Nodes, id: i32, seen: &Seen) -> Result<Seen, Failure> {
     let (now, named) = (seen.configuration()?, crate::endpoints::items(&args.nodes));
     let approval = match args.verb {
         None => Approval::new(now.index, now.voters.clone(), Default::default()),
         Some(Verb::Approve) => {
-            let said = nodes.approvals(seen.node, args.id).await?;
-            approvals::pending(args.id, &said, args.change.as_deref())?
+            let said = nodes.approvals(seen.node, id).await?;
+            approvals::pending(id, &said, args.change.as_deref())?
         }
         Some(verb) => {
             let change = edit(seen, verb, &named, args.learner)?;
@@ -178,16 +178,16 @@ async fn pbft(args: &Args, nodes: &Nodes, seen: &Seen) -> Result<Seen, Failure> 
         nodes.approve(seen, &approval).await?;
     }
     let after = if args.wait {
-        nodes.wait_for_epoch(args.id, &approval, &report).await
+        nodes.wait_for_epoch(id, &approval, &report).await
     } else {
-        nodes.group(args.id).await
+        nodes.group(id).await
     };
     // With --own, all nodes that are asked may have left by now.
     match after {
         Err(_)
             if nodes.are_own
                 && nodes.addresses.keys().all(|it| !approval.voters.contains(it))
-                && nodes.views(args.id).await.is_empty() =>
+                && nodes.views(id).await.is_empty() =>
         {
             Ok(seen.clone())
         }

@@ -1,10 +1,8 @@
 //! Commands that change a group's membership or transfer its leadership.
 
-mod approvals;
+pub(super) mod approvals;
 pub(super) mod batch;
 pub(super) mod group;
-pub(super) mod layout;
-pub(super) mod leaders;
 pub(super) mod moves;
 pub(crate) mod node;
 pub(super) mod recover;
@@ -12,39 +10,44 @@ pub(super) mod recover;
 use super::{
     admin::{Admin, UPGRADE},
     copies::{Answers, ask_each, current},
-    endpoints::Writer,
+    endpoints::{Endpoints, Writer},
     failure::Failure,
-    nodes::addresses,
-    output::{lines, table},
+    nodes::{addresses, pick},
 };
 use roadstead_base::{
     api_types::{
         Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, Role,
+        StatusAnswer,
     },
     settings::HostPort,
 };
+use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_config::Protocol;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Time between two lines of progress.
-const REPORT: Duration = Duration::from_secs(1);
+pub(super) const REPORT: Duration = Duration::from_secs(1);
 
 /// How long a new member may lack its group before a command stops waiting for it.
-const JOIN: Duration = Duration::from_secs(15);
+pub(super) const JOIN: Duration = Duration::from_secs(15);
 
 /// Groups that are copied side by side: as many snapshots as one leader sends at once.
-const COPIES_MAX: usize = 8;
+pub(super) const COPIES_MAX: usize = 8;
 
 /// The nodes of a cluster that answered when the command began.
 pub(super) struct Nodes {
     pub(super) admin: Admin,
     pub(super) addresses: BTreeMap<u32, HostPort>,
-    /// What each of them said of its groups then.
-    groups: BTreeMap<u32, GroupList>,
+    /// The same with the silent ones.
+    pub(super) known: BTreeMap<u32, HostPort>,
+    pub(super) statuses: BTreeMap<u32, StatusAnswer>,
+    /// What each of them said of its groups; see [`Self::with_groups`].
+    pub(super) groups: BTreeMap<u32, GroupList>,
     /// The nodes that did not answer, ascending.
-    silent: Vec<u32>,
+    pub(super) silent: Vec<u32>,
+    pub(super) timeout: Duration,
     /// They are only the endpoints: other nodes may have other owners.
     are_own: bool,
 }
@@ -65,7 +68,7 @@ impl Seen {
     }
 
     /// In a PBFT group it is one of the most that name the same members: any single one may lie.
-    fn newest(all: impl Iterator<Item = Self>) -> Option<Self> {
+    pub(super) fn newest(all: impl Iterator<Item = Self>) -> Option<Self> {
         let all = Vec::from_iter(all);
         let is_raft = all.iter().all(Self::is_raft);
         let rank = |it: &&Self| {
@@ -85,11 +88,11 @@ impl Seen {
             .map(|it| (it.index, &self.status.members[..], &it.voters[..]))
     }
 
-    fn is_raft(&self) -> bool {
+    pub(super) fn is_raft(&self) -> bool {
         self.status.consensus_protocol == Protocol::Raft.name()
     }
 
-    fn configuration(&self) -> Result<&Configuration, Failure> {
+    pub(super) fn configuration(&self) -> Result<&Configuration, Failure> {
         self.status.configuration.as_ref().ok_or_else(|| {
             // Whoever takes part reports it: in Raft since release 0.2, in PBFT since 0.3.
             if self.status.role != Role::None {
@@ -105,7 +108,7 @@ impl Seen {
     }
 
     /// Who is what, and how far those are that catch up.
-    fn progress(&self) -> String {
+    pub(super) fn progress(&self) -> String {
         let GroupStatus { id, members, progress, configuration, unavailable, .. } = &self.status;
         let learners = progress.iter().filter(|it| !members.contains(&it.node) && it.behind > 0);
         let lags = learners.map(|it| format!("node {} lacks {} entries", it.node, it.behind));
@@ -117,65 +120,88 @@ impl Seen {
 
 impl Nodes {
     /// Nodes that do not answer are left out, so that later requests do not wait for them.
-    pub(super) async fn find(writer: &Writer) -> Result<Self, Failure> {
-        let admin = Admin::writer(writer)?;
-        let mut addresses = addresses(&admin, &writer.endpoints).await?;
-        let Answers { said: mut groups, silent } =
-            ask_each::<GroupList>(&admin, &addresses, "/v1/groups").await;
+    async fn at(admin: Admin, known: BTreeMap<u32, HostPort>, timeout: Duration) -> Self {
+        let Answers { said: mut statuses, silent } =
+            ask_each::<StatusAnswer>(&admin, &known, "/v1/status").await;
         // A new node may have the address of the one that it replaces.
-        groups.retain(|node, list| list.node == *node);
-        addresses.retain(|node, _| groups.contains_key(node));
-        Ok(Self { admin, addresses, groups, silent, are_own: false })
+        statuses.retain(|node, status| status.node == *node);
+        let (mut addresses, groups) = (known.clone(), BTreeMap::new());
+        addresses.retain(|node, _| statuses.contains_key(node));
+        Self { admin, addresses, known, statuses, groups, silent, timeout, are_own: false }
     }
 
-    /// The endpoints alone. No other node gets a request, and so none sees the credentials.
-    async fn own(writer: &Writer) -> Result<Self, Failure> {
-        let (admin, mut addresses, mut groups) =
-            (Admin::writer(writer)?, BTreeMap::new(), BTreeMap::new());
+    /// All nodes, without their groups. The cluster must know the `named` ones.
+    pub(super) async fn reach(writer: &Writer, named: &[u32]) -> Result<Self, Failure> {
+        let admin = Admin::writer(writer)?;
+        let known = addresses(&admin, &writer.endpoints).await?;
+        pick(&known, named)?;
+        Ok(Self::at(admin, known, writer.endpoints.timeout).await)
+    }
+
+    /// All nodes with their groups.
+    pub(super) async fn find(writer: &Writer) -> Result<Self, Failure> {
+        Ok(Self::reach(writer, &[]).await?.with_groups().await)
+    }
+
+    /// The same without an operator's credentials.
+    pub(super) async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
+        let admin = Admin::reader(endpoints)?;
+        let known = addresses(&admin, endpoints).await?;
+        Ok(Self::at(admin, known, endpoints.timeout).await.with_groups().await)
+    }
+
+    /// With `are_own`, no node but the endpoints gets a request, so no other sees the credentials.
+    async fn of(writer: &Writer, are_own: bool) -> Result<Self, Failure> {
+        if !are_own {
+            return Self::find(writer).await;
+        }
+        let (admin, mut known) = (Admin::writer(writer)?, BTreeMap::new());
         for endpoint in writer.endpoints.nodes() {
-            let list: GroupList = admin.get(&endpoint, "/v1/groups").await?;
-            addresses.insert(list.node, endpoint);
-            groups.insert(list.node, list);
+            known.insert(admin.get::<StatusAnswer>(&endpoint, "/v1/status").await?.node, endpoint);
         }
-        Ok(Self { admin, addresses, groups, silent: Vec::new(), are_own: true })
+        let nodes = Self::at(admin, known, writer.endpoints.timeout).await;
+        Ok(Self { are_own, ..nodes.with_groups().await })
     }
 
-    /// Those of the endpoints if the others have other owners, or else all.
-    async fn of(writer: &Writer, only_own: bool) -> Result<Self, Failure> {
-        if only_own { Self::own(writer).await } else { Self::find(writer).await }
+    pub(super) async fn with_groups(mut self) -> Self {
+        let Answers { said, silent } = ask_each(&self.admin, &self.addresses, "/v1/groups").await;
+        self.addresses.retain(|node, _| said.contains_key(node));
+        self.statuses.retain(|node, _| said.contains_key(node));
+        self.silent.extend(silent);
+        self.silent.sort_unstable();
+        Self { groups: said, ..self }
     }
 
-    /// All nodes, once `these` groups have leaders, or no further one has got one within the timeout.
-    pub(super) async fn find_led(
-        writer: &Writer,
-        these: impl Fn(i32) -> bool,
-    ) -> Result<Self, Failure> {
-        let (mut fewest, mut since) = (usize::MAX, Instant::now());
-        loop {
-            let (begun, nodes) = (Instant::now(), Self::find(writer).await?);
-            let waits = |it: &Seen| these(it.status.id) && it.status.role != Role::Leader;
-            let leaderless = nodes.all().filter(waits).count();
-            if leaderless < fewest {
-                (fewest, since) = (leaderless, Instant::now());
+    pub(super) async fn catalog(&self, ids: Ids) -> Option<Catalog> {
+        Catalog::find(&self.admin, &self.addresses, ids).await
+    }
+
+    /// Runs a command for one id, or for each group in a range. A failure does not stop the others.
+    pub(super) async fn each(
+        &self,
+        ids: Ids,
+        output: crate::Output,
+        run: impl AsyncFn(i32) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        if let Some(id) = ids.single() {
+            return run(id).await;
+        }
+        let lists = ask_each::<GroupList>(&self.admin, &self.known, "/v1/groups").await;
+        output.warn_of_silent(&lists.silent, "groups that no other node has are skipped");
+        let all = lists.said.values().flat_map(|it| &it.groups).map(|it| it.id);
+        let found = std::collections::BTreeSet::from_iter(all.filter(|id| ids.contains(*id)));
+        let (count, mut failed) = (found.len(), 0);
+        for id in found {
+            if let Err(failure) = run(id).await {
+                let Failure::Failed(_) = failure else { return Err(failure) };
+                batch::naming(id, failure).report(output.json);
+                failed += 1;
             }
-            if leaderless == 0 {
-                return Ok(nodes);
-            } else if since.elapsed() > writer.endpoints.timeout.max(JOIN) {
-                let error = format!("{leaderless} of the groups have no leader");
-                return Err(Failure::unavailable(error, "`roadstead status` says why"));
-            }
-            // A look at thousands of groups takes the nodes' time.
-            sleep(LOOK_AGAIN + begun.elapsed()).await;
         }
-    }
-
-    /// A table of how many groups each node has.
-    pub(super) fn shares(&self) -> String {
-        let mut table = table(&[">NODE", ">GROUPS"]);
-        for (node, list) in &self.groups {
-            table.add_row([node.to_string(), list.groups.len().to_string()]);
+        if count == 0 {
+            return Err(Failure::refused(format!("no node that answers has any of the {ids}")));
         }
-        lines(&table)
+        all_done(failed, || format!("the command failed for {failed} of {count} groups"))
     }
 
     /// Of the node that a command is about, silence is no surprise.
@@ -184,7 +210,7 @@ impl Nodes {
     }
 
     /// Every group when the command began, ascending.
-    fn all(&self) -> impl Iterator<Item = Seen> {
+    pub(super) fn all(&self) -> impl Iterator<Item = Seen> {
         let mut views: BTreeMap<i32, Vec<Seen>> = BTreeMap::new();
         for (&node, list) in &self.groups {
             for status in list.groups.iter().cloned() {
@@ -195,14 +221,14 @@ impl Nodes {
     }
 
     /// What each member that answers says of a group now.
-    async fn views(&self, id: i32) -> Vec<Seen> {
+    pub(super) async fn views(&self, id: i32) -> Vec<Seen> {
         let answers = ask_each(&self.admin, &self.addresses, &format!("/v1/groups/{id}")).await;
         Seen::of_one_group(
             answers.said.into_iter().map(|(node, status)| Seen { node, status }).collect(),
         )
     }
 
-    async fn group(&self, id: i32) -> Result<Seen, Failure> {
+    pub(super) async fn group(&self, id: i32) -> Result<Seen, Failure> {
         Seen::newest(self.views(id).await.into_iter()).ok_or_else(|| {
             Failure::unavailable(
                 format!("no node that answers has group {id}"),
@@ -254,7 +280,7 @@ impl Nodes {
 
     /// Asks for a change that was planned on `planned`, and waits for its end. The group may have
     /// another leader by now, or be electing one.
-    async fn change(
+    pub(super) async fn change(
         &self,
         planned: &Seen,
         change: &MembersChange,
@@ -273,7 +299,7 @@ impl Nodes {
             match self.post(&seen, "members", change).await {
                 Ok(()) => break,
                 Err(Failure::Failed(body)) if is_transient(body.code) && begun.elapsed() < JOIN => {
-                    sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+                    pause(begun).await;
                 }
                 Err(failure) => return Err(failure),
             }
@@ -316,13 +342,17 @@ impl Nodes {
                 (reported, last) = (Instant::now(), seen.progress());
                 report(&last);
             }
-            // Each look costs every node a connection, so a long copy is looked at less often.
-            sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+            pause(begun).await;
         }
     }
 }
 
-const fn is_transient(code: ErrorCode) -> bool {
+/// Each look costs every node a request, so a long wait looks less often.
+pub(super) async fn pause(begun: Instant) {
+    sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
+}
+
+pub(super) const fn is_transient(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::Unavailable | ErrorCode::Busy | ErrorCode::OutcomeUnknown)
 }
 

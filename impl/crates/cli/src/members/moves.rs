@@ -1,23 +1,24 @@
-//! `roadstead group balance` and `roadstead node remove`: plan where members go, and move them.
+//! `roadstead group balance`, `node remove`, `node replace` and `node drain`: state a request, and
+//! print what moves.
 
-use super::{Nodes, Seen, batch::Batch, layout::Layout, leaders};
+use super::{COPIES_MAX, Nodes, Seen, all_done, batch::Batch};
 use crate::{
-    block_on,
     endpoints::Writer,
     failure::Failure,
+    intent::{Job, numbers},
     output::{Output, list},
-    placement::Group,
 };
-use roadstead_base::api_types::{ErrorBody, GroupState, MembersChange, NodeStatus};
-use serde::Serialize;
-use std::{cell::RefCell, collections::BTreeSet};
+use roadstead_base::api_types::Led;
+use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_spec::{GroupId, cluster::Request};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 
 const BALANCE_HELP: &str = "\
 Members move until each group is spread over the zones, and nodes have equally many. \
 Then leaders move until
-nodes lead equally many groups. Clients write on. A group that lacks a member keeps its members. If \
-the command is
-interrupted, run it again.
+nodes lead equally many groups. Clients write on. A group that lacks a member keeps its members.
+With a catalog, interrupting the command cancels nothing. Without one, run it again.
 
 Examples:
   roadstead group balance --dry-run
@@ -38,181 +39,114 @@ pub(crate) struct Balance {
 }
 
 /// Options of the commands that move members.
-#[derive(clap::Args, Clone, Copy, Debug)]
+#[derive(clap::Args, Clone, Copy, Debug, Default)]
 pub(crate) struct Moving {
     /// Only say what would move
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Groups whose members change at a time
-    #[arg(
-        long,
-        value_name = "COUNT",
-        default_value_t = super::COPIES_MAX as u16,
-        value_parser = clap::value_parser!(u16).range(1..=256)
-    )]
-    moves: u16,
+    /// Groups whose members change at a time, instead of the cluster's setting [default: 8]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=256))]
+    moves: Option<u16>,
 }
 
-/// What `--json` prints of a group whose members move.
-#[derive(Serialize)]
-struct Moved {
-    id: i32,
-    from: Vec<u32>,
-    to: Vec<u32>,
+pub(crate) async fn balance(args: &Balance, output: Output) -> Result<(), Failure> {
+    let nodes = Nodes::find(&args.writer).await?;
+    output.warn_of_silent(&nodes.silent, "no member and no leader moves to or from there");
+    let mut request = Request::Balance { leaders_only: args.leaders_only };
+    // Its release does not serve groups that are elsewhere.
+    if let Some((node, _)) = nodes.statuses.iter().find(|it| it.1.data_format.is_none())
+        && let plan = Job::plan(&nodes, None, request.clone()).await?
+        && plan.intent.groups().values().any(|it| it.target.is_some())
+    {
+        output.warn(&format!("node {node} runs an earlier release, so only leaders move"));
+        request = Request::Balance { leaders_only: true };
+    }
+    run(&nodes, request, args.moving, output).await
 }
 
-pub(crate) fn balance(args: &Balance, output: Output) -> Result<(), Failure> {
-    block_on(async {
-        let (mut nodes, dry_run) = (Nodes::find(&args.writer).await?, args.moving.dry_run);
-        output.warn_of_silent(&nodes.silent, "no member and no leader moves to or from there");
-        let layout = Layout::of(&nodes).await;
-        let (mut planned, mut failed) = (layout.groups.clone(), 0);
-        let moves = !args.leaders_only && !layout.planner().balance(&mut planned).is_empty();
-        if let Some(node) = layout.old_node().filter(|_| moves) {
-            output.warn(&format!(
-                "node {node} runs an earlier release, so only leaders move; upgrade it"
-            ));
-            planned.clone_from(&layout.groups);
-        }
-        let changed = (layout.seen.iter().zip(&layout.groups).zip(&planned))
-            .filter(|((_, now), then)| now.voters.iter().any(|it| !then.voters.contains(it)));
-        let changed = Vec::from_iter(changed.map(|((seen, _), then)| (seen, then)));
-        if !changed.is_empty() {
-            failed = carry_out(&nodes, &changed, args.moving, output).await?;
-            if dry_run {
-                let line = "which leaders move is planned when the members have moved";
-                return if output.json { Ok(()) } else { output.line(line) };
-            }
-            let has_moved =
-                |id| failed == 0 && changed.binary_search_by_key(&id, |it| it.1.id).is_ok();
-            nodes = Nodes::find_led(&args.writer, has_moved).await?;
-        }
-        leaders::balance(&nodes, dry_run, output).await?;
-        super::all_done(failed, || format!("the members of {failed} groups have not moved"))
-    })
-}
-
-/// Takes a node out of all its groups. Each keeps its number of voters.
-pub(super) async fn empty(
+/// Carries out a request that moves members or leaders.
+pub(crate) async fn run(
     nodes: &Nodes,
-    node: u32,
+    request: Request,
     moving: Moving,
     output: Output,
 ) -> Result<(), Failure> {
-    let consequence = format!("node {node} stays a member of groups that no other node has");
-    output.warn_of_silent(&nodes.silent_besides(node), &consequence);
-    if nodes.silent.contains(&node) {
-        output.warn_of_silent(
-            &[node],
-            "a group that has no other member is not moved, and is not listed any more",
-        );
+    let catalog = nodes.catalog(Ids::ALL).await;
+    let overridden = catalog.as_ref().filter(|_| moving.moves.is_some() && !moving.dry_run);
+    let set = |moves| Request::Set { is_paused: None, replace_after_ms: None, moves };
+    if let Some(catalog) = overridden {
+        catalog.submit(&set(moving.moves)).await?;
     }
-    let mut layout = Layout::of(nodes).await;
-    layout.targets.retain(|it| *it != node);
-    let (mut planner, mut planned) = (layout.planner(), Vec::new());
-    let all = layout.seen.iter().zip(layout.groups.iter().cloned());
-    for (seen, mut group) in all.filter(|(seen, _)| seen.status.everybody().contains(&node)) {
-        group.learners.retain(|it| *it != node);
-        let needs_node = group.voters.contains(&node);
-        if needs_node && planner.evacuate(&mut group, node).is_none() {
-            let Group { id, voters, .. } = group;
-            return Err(Failure::unavailable(
-                format!(
-                    "group {id} has {} voters, and no node is left for the one on node {node}: \
-                     besides it, {}",
-                    voters.len(),
-                    layout.explain_targets()
-                ),
-                format!(
-                    "nothing has moved; add a node, or make the group smaller with `roadstead group \
-                     members {id} remove {node}`"
-                ),
-            ));
-        }
-        planned.push((seen, group));
+    let done = follow(nodes, catalog.as_ref(), request, moving, output).await;
+    if let Some(before) = overridden
+        && let Some(catalog) = nodes.catalog(Ids::ALL).await
+    {
+        catalog.submit(&set(before.intent.settings().moves.or(Some(COPIES_MAX as u16)))).await?;
     }
-    let changed = Vec::from_iter(planned.iter().map(|(seen, group)| (*seen, group)));
-    let failed = carry_out(nodes, &changed, moving, output).await?;
-    super::all_done(failed, || {
-        format!("node {node} is still a member of {failed} of {} groups", changed.len())
-    })
+    done
 }
 
-/// Gives each group its planned members, in one change. Returns how many have not got them.
-async fn carry_out(
+async fn follow(
     nodes: &Nodes,
-    changed: &[(&Seen, &Group)],
+    catalog: Option<&Catalog>,
+    request: Request,
     Moving { dry_run, moves }: Moving,
     output: Output,
-) -> Result<usize, Failure> {
-    let batch = Batch::new(output, "moving members", moves.into());
-    // Each move to a node that has gone since would wait for it, and leave a change under way.
-    let gone = RefCell::new(BTreeSet::new());
-    let work = async |&(seen, group): &(&Seen, &Group)| {
-        let change = request(nodes, seen, group)?;
-        let joiners = || change.voters.iter().filter(|it| !seen.status.members.contains(it));
-        if let Some(node) = joiners().find(|it| gone.borrow().contains(*it)) {
-            let error = format!("group {}: node {node} has stopped answering", group.id);
-            return Err(Failure::unavailable(error, "the group keeps its members"));
-        }
-        if !dry_run
-            && let Err(failure) = nodes.change(seen, &change, &|line| batch.note(line)).await
-        {
-            for (node, address) in joiners().filter_map(|it| nodes.addresses.get_key_value(it)) {
-                if nodes.admin.get::<NodeStatus>(address, "/v1/status").await.is_err() {
-                    gone.borrow_mut().insert(*node);
-                }
-            }
-            return Err(naming(group.id, failure));
-        }
-        Ok(Moved { id: group.id, from: seen.status.members.clone(), to: change.voters })
+) -> Result<(), Failure> {
+    let before = BTreeMap::from_iter(nodes.all().map(|it| (it.status.id, it)));
+    let job = if dry_run {
+        Job::plan(nodes, catalog, request.clone()).await?
+    } else {
+        Job::state(nodes, catalog, Ids::ALL, request.clone()).await?
     };
-    let verb = if dry_run { "would move" } else { "moved" };
-    let show = |moved: Moved| {
-        let text = |it: &Moved| {
-            format!("group {}: {verb} from {} to {}", it.id, list(&it.from), list(&it.to))
-        };
-        output.value(&moved, text)
+    let is_pending = |it: &Seen| match request {
+        Request::RemoveNode { node, .. } => it.status.everybody().contains(&node.0),
+        Request::DrainLeaders { node } => it.is_raft() && it.status.leader == Some(node.0),
+        _ => false,
     };
-    batch.run(changed.iter(), work, show).await
-}
-
-/// The request for a plan, unless the group cannot follow it.
-fn request(nodes: &Nodes, seen: &Seen, planned: &Group) -> Result<MembersChange, Failure> {
-    let (now, id) = (seen.configuration()?, planned.id);
-    let (mut voters, learners) = (planned.voters.clone(), planned.learners.clone());
-    voters.sort_unstable();
-    let change = MembersChange { on: now.index, voters, learners };
-    // A change that waits for the very node that is to go would never end.
-    let is_given_up = |it: &u32| !seen.status.members.contains(it) && !change.voters.contains(it);
-    if now.changing && change.goal() != now.goal() && !now.voters.iter().any(is_given_up) {
-        return Err(super::another_change(seen));
-    }
-    let has_other = |node: &&u32| {
-        let copy = nodes.copy(**node, id).filter(|it| it.state == GroupState::Running);
-        copy.is_some_and(|it| it.incarnation != seen.status.incarnation)
-    };
-    if let Some(node) = change.voters.iter().find(has_other) {
-        let error = format!("group {id}: node {node} has another group with this id");
-        return Err(Failure::unavailable(error, "`roadstead status` says how to delete one"));
-    }
-    if !nodes.has_quorum(seen, &seen.status.members) || !nodes.has_quorum(seen, &change.voters) {
-        return Err(Failure::unavailable(
-            format!("group {id}: too few of its voters run to keep a quorum through a move"),
-            "start them; if most are permanently lost, see `roadstead group recover --help`",
-        ));
-    }
-    Ok(change)
-}
-
-/// Among thousands, a failure must say which group it is about.
-pub(super) fn naming(id: i32, failure: Failure) -> Failure {
-    match failure {
-        Failure::Failed(body) => {
-            let prefix = format!("group {id}: ");
-            let error = format!("{prefix}{}", body.error.trim_start_matches(&prefix));
-            Failure::Failed(ErrorBody { error, ..body })
+    // An interrupted command may have recorded or begun some moves.
+    let unfinished = job.intent.groups().iter().filter(|(id, it)| match request {
+        Request::RemoveNode { node, .. } => {
+            it.involves(node) || before.get(&id.get()).is_some_and(is_pending)
         }
-        other => other,
+        Request::Balance { leaders_only } => !leaders_only && it.target.is_some(),
+        _ => false,
+    });
+    let mut ids = BTreeSet::from_iter(unfinished.map(|it| it.0).chain(&job.groups).copied());
+    ids.retain(|id| !dry_run || before.contains_key(&id.get()));
+    let batch = Batch::new(output, "moving", moves.map_or(COPIES_MAX, usize::from));
+    let work = async |id: GroupId| {
+        if dry_run {
+            let (mut seen, record) = (before[&id.get()].clone(), &job.intent.groups()[&id]);
+            seen.status.members = numbers(&record.planned().voters);
+            seen.status.leader = record.next_leader.map(|it| it.0);
+            return Ok(seen);
+        }
+        let seen = Some(job.follow(id, &batch).await?).filter(|it| !is_pending(it));
+        seen.ok_or_else(|| Failure::unavailable("it has not moved", "`roadstead status` says why"))
+    };
+    let (moved, leads) = if dry_run { ("would move", "would lead") } else { ("moved", "leads") };
+    let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });
+    let mut has_new_leader = false;
+    let show = |seen: Seen| {
+        let (id, to) = (seen.status.id, &seen.status.members);
+        let Some(Seen { status: was, .. }) = before.get(&id) else { return Ok(()) };
+        if let Request::RemoveNode { successor: Some(_), .. } = request {
+            return output.value(&seen.status, |_| seen.progress());
+        } else if was.members != *to || matches!(request, Request::RemoveNode { .. }) {
+            let text = format!("group {id}: {moved} from {} to {}", list(&was.members), list(to));
+            output.value(&json!({ "id": id, "from": was.members, "to": to }), |_| text)?;
+        }
+        let leaders = was.leader.zip(seen.status.leader).filter(|it| shows_leaders && it.0 != it.1);
+        let Some((from, leader)) = leaders else { return Ok(()) };
+        has_new_leader = true;
+        let text = format!("group {id}: node {leader} {leads} in place of node {from}");
+        output.value(&Led { id, leader }, |_| text)
+    };
+    let failed = batch.run(ids.iter().copied(), work, show).await?;
+    all_done(failed, || format!("{failed} of {} groups have not moved", ids.len()))?;
+    if shows_leaders && !has_new_leader && !output.json {
+        output.line("no leader has to move")?;
     }
+    Ok(())
 }

@@ -5,13 +5,11 @@ use super::{
     COPIES_MAX, LOOK_AGAIN, Nodes, Seen, all_done,
     batch::Batch,
     group::{Verb, edit},
-    leaders,
     moves::{self, Moving},
 };
 use crate::{
     block_on,
-    copies::ask_each,
-    endpoints::Writer,
+    endpoints::{Endpoints, Writer},
     failure::Failure,
     output::{Output, list},
 };
@@ -20,15 +18,19 @@ use roadstead_base::{
     api_types::{AlarmsCleared, GroupList, NodeAddress, NodePriority, NodeStatus, PeerState},
     settings::HostPort,
 };
-use roadstead_config::Protocol;
+use roadstead_command::ids::Ids;
+use roadstead_spec::{
+    NodeId,
+    cluster::{NodeState, Request},
+};
 use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
 
 const REMOVE_HELP: &str = "\
 Each of its groups gets a member on another node, chosen by zone and load. Then the node is \
 forgotten, and can be stopped. It
-may be dead already. Clients write on, through the other nodes. If the command is interrupted, run \
-it again.
+may be dead already. Clients write on, through the other nodes.
+With a catalog, interrupting the command cancels nothing. Without one, run it again.
 
 Examples:
   roadstead node remove 5 --dry-run
@@ -37,9 +39,8 @@ Examples:
 const REPLACE_HELP: &str = "\
 Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
 [[group]]. The old one may be
-dead. Clients write on while the groups are copied, within each leader's copy_bytes_per_second. \
-If the command is
-interrupted, run it again.
+dead. Clients write on while the groups are copied, within each leader's copy_bytes_per_second.
+With a catalog, interrupting the command cancels nothing. Without one, run it again.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
@@ -79,6 +80,9 @@ Example:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// List the nodes with their zones, states and replicas
+    #[command(after_help = "Example:\n  roadstead node list")]
+    List(Endpoints),
     /// Put a new node in the place of an old one, in all its groups
     #[command(after_help = REPLACE_HELP)]
     Replace {
@@ -150,9 +154,9 @@ pub(crate) enum Command {
         node: u32,
         /// 0 to 255; nodes have 1 by default
         priority: u8,
-        /// Only in this group [default: in all that have no priority of their own]
-        #[arg(long, value_name = "ID")]
-        group: Option<i32>,
+        /// Only in this group or range [default: in all that have no priority of their own]
+        #[arg(long, value_name = "ID", value_parser = Ids::valid)]
+        group: Option<Ids>,
         #[command(flatten)]
         writer: Writer,
     },
@@ -169,6 +173,7 @@ pub(crate) enum Command {
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     block_on(async {
         match command {
+            Command::List(endpoints) => crate::group::list::nodes(endpoints, output).await,
             Command::Address { node, addr, own, writer } => {
                 set_address(Nodes::of(writer, *own).await?, *node, Some(addr), output).await
             }
@@ -180,10 +185,16 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
                 set_address(Nodes::of(writer, *own).await?, *node, None, output).await
             }
             Command::Drain { node, writer } => {
-                leaders::drain(&Nodes::find(writer).await?, *node, output).await
+                let request = Request::DrainLeaders { node: NodeId(*node) };
+                moves::run(&Nodes::find(writer).await?, request, Moving::default(), output).await
             }
             Command::Priority { node, priority, group, writer } => {
-                set_priority(writer, *node, NodePriority::new(*group, *priority), output).await
+                let nodes = Nodes::find(writer).await?;
+                let set = async |id| {
+                    set_priority(&nodes, *node, NodePriority::new(id, *priority), output).await
+                };
+                let Some(ids) = *group else { return set(None).await };
+                nodes.each(ids, output, async |id| set(Some(id)).await).await
             }
             Command::ClearAlarm { node, writer } => clear_alarm(writer, *node, output).await,
             Command::Replace { old, new, addr, writer } => {
@@ -197,12 +208,11 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
 }
 
 async fn set_priority(
-    writer: &Writer,
+    nodes: &Nodes,
     node: u32,
     body: NodePriority,
     output: Output,
 ) -> Result<(), Failure> {
-    let nodes = Nodes::find(writer).await?;
     let Some(address) = nodes.addresses.get(&node) else {
         return Err(Failure::refused(format!("node {node} does not answer")));
     };
@@ -281,7 +291,7 @@ async fn set_address(
 }
 
 fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
-    let groups = nodes.all().filter(|it| it.status.consensus_protocol == Protocol::Pbft.name());
+    let groups = nodes.all().filter(|it| !it.is_raft());
     let members: BTreeSet<u32> = groups.flat_map(|it| it.status.members).collect();
     these.retain(|node| members.contains(node));
     these
@@ -294,19 +304,14 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     }
     let consequence = format!("node {old} stays a member of groups that no other node has");
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
-    let ids = nodes.all().filter(|it| it.status.everybody().contains(&old)).map(|it| it.status.id);
-    let (ids, batch) = (Vec::from_iter(ids), Batch::new(output, "replacing", COPIES_MAX));
-    if ids.is_empty() {
+    let groups = Vec::from_iter(nodes.all().filter(|it| it.status.everybody().contains(&old)));
+    if groups.is_empty() {
         return Err(Failure::refused(format!("no node that answers has a group with node {old}")));
+    } else if groups.iter().all(|it| it.status.configuration.is_none()) {
+        groups[0].configuration()?;
     }
-    let work = async |id: &i32| {
-        let seen = nodes.group(*id).await?;
-        let change = edit(&seen, Verb::Replace, &[old, new], false)?;
-        nodes.change(&seen, &change, &|line| batch.note(line)).await
-    };
-    let show = |seen: Seen| output.value(&seen.status, |_| seen.progress());
-    let failed = batch.run(ids.iter(), work, show).await?;
-    all_done(failed, || format!("node {old} is still a member of {failed} of {} groups", ids.len()))
+    let request = Request::RemoveNode { node: NodeId(old), successor: Some(NodeId(new)) };
+    moves::run(nodes, request, Moving::default(), output).await
 }
 
 async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
@@ -363,11 +368,18 @@ async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
 
 async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> Result<(), Failure> {
     let mut nodes = Nodes::find(writer).await?;
-    let is_member = nodes.all().any(|it| it.status.everybody().contains(&node));
-    if !is_member && !nodes.addresses.contains_key(&node) && !nodes.silent.contains(&node) {
-        return Err(Failure::refused(format!("the cluster has no node {node}, or not any more")));
+    let consequence = format!("node {node} stays a member of groups that no other node has");
+    output.warn_of_silent(&nodes.silent_besides(node), &consequence);
+    if nodes.silent.contains(&node) {
+        output.warn_of_silent(&[node], "a group that has no other member is not moved");
     }
-    moves::empty(&nodes, node, moving, output).await?;
+    let request = Request::RemoveNode { node: NodeId(node), successor: None };
+    let state = async |nodes: &Nodes| {
+        Some(nodes.catalog(Ids::ALL).await?.intent.nodes().get(&NodeId(node))?.state)
+    };
+    if state(&nodes).await != Some(NodeState::Removed) {
+        moves::run(&nodes, request, moving, output).await?;
+    }
     if moving.dry_run {
         return Ok(());
     }
@@ -375,14 +387,18 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
     // forgotten, nobody asks it to delete its copies.
     let begun = Instant::now();
     while begun.elapsed() < writer.endpoints.timeout {
-        nodes.groups = ask_each(&nodes.admin, &nodes.addresses, "/v1/groups").await.said;
+        nodes = nodes.with_groups().await;
         let lists_it = |(own, list): (&u32, &GroupList)| {
             list.groups.iter().any(|it| *own == node || it.everybody().contains(&node))
         };
-        if !nodes.groups.iter().any(lists_it) {
+        if !nodes.groups.iter().any(lists_it) && state(&nodes).await != Some(NodeState::Draining) {
             break;
         }
         sleep(LOOK_AGAIN).await;
+    }
+    if state(&nodes).await == Some(NodeState::Draining) {
+        let hint = "the controller goes on, unless it is paused; repeat the command to wait for it";
+        return Err(Failure::unavailable(format!("node {node} is still draining"), hint));
     }
     set_address(Nodes::find(writer).await?, node, None, output).await
 }

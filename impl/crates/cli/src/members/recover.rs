@@ -9,6 +9,7 @@ use crate::{
 };
 use clap::Args as ClapArgs;
 use roadstead_base::api_types::Role;
+use roadstead_command::ids::Ids;
 use serde::Serialize;
 
 const AFTER_HELP: &str = "\
@@ -25,9 +26,9 @@ Example:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The group's id
-    #[arg(value_parser = clap::value_parser!(i32).range(0..))]
-    id: i32,
+    /// The group's id, or a range such as 100..199
+    #[arg(value_parser = Ids::valid)]
+    id: Ids,
     /// All members that are lost
     #[arg(long, value_name = "NODE,…")]
     lost: Vec<crate::endpoints::List<u32>>,
@@ -54,30 +55,32 @@ struct Plan {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let plan = block_on(async {
-        let nodes = Nodes::find(&args.writer).await?;
-        let seen = nodes.group(args.id).await?;
-        if !seen.is_raft() {
-            return Err(Failure::refused(format!(
-                "group {}: only raft groups go on from one member; if a pbft group has lost its \
-                 quorum, restore a backup into a new group",
-                args.id
-            )));
+    block_on(async {
+        let nodes = Nodes::reach(&args.writer, &[]).await?;
+        nodes.each(args.id, output, async |id| recover(args, &nodes, id, output).await).await
+    })
+}
+
+async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<(), Failure> {
+    let seen = nodes.group(id).await?;
+    if !seen.is_raft() {
+        return Err(Failure::refused(format!(
+            "group {id}: only raft groups go on from one member; if a pbft group has lost its \
+             quorum, restore a backup into a new group"
+        )));
+    }
+    seen.configuration()?;
+    let (best, plan) = plan(args, id, nodes.views(id).await)?;
+    if args.yes {
+        nodes.post(&best, "recover", &()).await?;
+        // One by one: two that have lost data would wait for each other.
+        for survivor in &plan.survivors {
+            let seen = nodes.group(id).await?;
+            let change = seen.configuration()?.unchanged().with_voter(*survivor);
+            nodes.post(&seen, "members", &change).await?;
+            nodes.wait(id, &change, &roadstead_command::terminal::report).await?;
         }
-        seen.configuration()?;
-        let (best, plan) = plan(args, nodes.views(args.id).await)?;
-        if args.yes {
-            nodes.post(&best, "recover", &()).await?;
-            // One by one: two that have lost data would wait for each other.
-            for survivor in &plan.survivors {
-                let seen = nodes.group(args.id).await?;
-                let change = seen.configuration()?.unchanged().with_voter(*survivor);
-                nodes.post(&seen, "members", &change).await?;
-                nodes.wait(args.id, &change, &roadstead_command::terminal::report).await?;
-            }
-        }
-        Ok(plan)
-    })?;
+    }
     output.value(&plan, |Plan { id, from, last, uncommitted, survivors, done }| {
         let end = if *done {
             "done; the voters are"
@@ -93,8 +96,8 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     })
 }
 
-fn plan(args: &Args, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
-    let refuse = |why: String| Err(Failure::refused(format!("group {}: {why}", args.id)));
+fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
+    let refuse = |why: String| Err(Failure::refused(format!("group {id}: {why}")));
     views.retain(|seen| seen.status.configuration.is_some());
     if let Some(alive) =
         views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
@@ -125,5 +128,5 @@ fn plan(args: &Args, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
     let commit = views.iter().map(|seen| seen.status.commit).max().unwrap_or(0);
     let (from, last) = (best.node, best.status.last);
     let uncommitted = last.saturating_sub(commit);
-    Ok((best, Plan { id: args.id, from, last, uncommitted, survivors, done: args.yes }))
+    Ok((best, Plan { id, from, last, uncommitted, survivors, done: args.yes }))
 }

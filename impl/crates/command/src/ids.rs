@@ -1,16 +1,46 @@
 //! One group's id, or a range of them.
 
+use roadstead_spec::{GroupId, cluster::GROUPS_MAX};
 use std::{fmt, str::FromStr};
 
 /// Groups of one command at most.
-const COUNT_MAX: i64 = 100_000;
+const COUNT_MAX: i64 = GROUPS_MAX as i64;
 
 /// Both ends are included. They are wider than an id, so that a wrong one gets an answer that says
 /// what is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ids {
-    pub(super) first: i64,
-    pub(super) last: i64,
+pub struct Ids {
+    /// The lowest id.
+    pub first: i64,
+    /// The highest id.
+    pub last: i64,
+}
+
+impl Ids {
+    /// Every id.
+    pub const ALL: Self = Self { first: 0, last: i32::MAX as i64 };
+
+    /// Parses ids that groups can have.
+    pub fn valid(text: &str) -> Result<Self, String> {
+        let ids: Self = text.parse()?;
+        let is_valid = ids.first >= 0 && ids.last <= Self::ALL.last;
+        is_valid.then_some(ids).ok_or_else(|| format!("ids are in 0..={}", i32::MAX))
+    }
+
+    /// The id, unless this is a range.
+    pub fn single(self) -> Option<i32> {
+        self.first.try_into().ok().filter(|_| self.first == self.last)
+    }
+
+    /// Whether the id is one of these.
+    pub fn contains(self, id: i32) -> bool {
+        (self.first..=self.last).contains(&id.into())
+    }
+
+    /// The first and the last of [valid](Self::valid) ids.
+    pub fn ends(self) -> [GroupId; 2] {
+        [self.first, self.last].map(|it| GroupId::new(it as i32).unwrap_or_default())
+    }
 }
 
 impl FromStr for Ids {

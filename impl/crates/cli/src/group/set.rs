@@ -1,0 +1,45 @@
+//! `roadstead group set`.
+
+use crate::{endpoints::Writer, failure::Failure, members, output::Output};
+use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_spec::cluster::Request;
+
+/// Change what the catalog says about groups
+#[derive(clap::Args, Debug)]
+#[command(after_help = "Example:\n  roadstead group set 1..1000 --replicas 3")]
+pub(super) struct Args {
+    /// The group's id, or a range such as 100..199
+    #[arg(value_parser = Ids::valid)]
+    id: Ids,
+    /// Keep so many voters, on nodes that the controller chooses
+    #[arg(long, value_name = "COUNT", required_unless_present_any = ["pin", "public", "private"])]
+    replicas: Option<usize>,
+    /// Keep the current members, even dead ones
+    #[arg(long, conflicts_with = "replicas")]
+    pin: bool,
+    /// Stay open to all clients when authentication is enabled
+    #[arg(long)]
+    public: bool,
+    /// Undo --public
+    #[arg(long, conflicts_with = "public")]
+    private: bool,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let nodes = members::Nodes::reach(&args.writer, &[]).await?;
+    let catalog = nodes.catalog(args.id).await.ok_or_else(Catalog::absent)?;
+    let ([first, last], is_pinned) = (args.id.ends(), args.pin.then_some(true));
+    let is_public = (args.public || args.private).then_some(args.public);
+    let request = Request::SetGroups { first, last, replicas: args.replicas, is_pinned, is_public };
+    let job = crate::intent::Job::state(&nodes, Some(&catalog), args.id, request).await?;
+    let (ids, count) = (job.groups.iter().copied(), job.groups.len());
+    if args.replicas.is_some() {
+        let batch = members::batch::Batch::new(output, "moving", members::COPIES_MAX);
+        let failed = batch.run(ids, |id| job.follow(id, &batch), |_| Ok(())).await?;
+        members::all_done(failed, || format!("{failed} of {count} groups have not changed yet"))?;
+    }
+    let value = serde_json::json!({ "groups": job.groups });
+    output.value(&value, |_| format!("{}: {count} updated", args.id))
+}

@@ -1,0 +1,179 @@
+//! The commands in a cluster with a catalog, and when that catalog is in trouble.
+
+use crate::{
+    admin,
+    cluster::{Cluster, until},
+};
+use serde_json::{Value, json};
+use std::process::{Command, Stdio};
+
+fn value(cluster: &Cluster, line: &str) -> Value {
+    serde_json::from_str(&cluster.does(&format!("{line} --json"))).unwrap()
+}
+
+/// Three nodes, a key in group 1, and the id of their catalog.
+fn adopted() -> (Cluster, i32) {
+    let cluster = Cluster::start(&[1], "");
+    cluster.does("kv put key kept --group 1");
+    let catalog = value(&cluster, "cluster adopt --yes")["catalog"].as_i64().unwrap();
+    (cluster, catalog as i32)
+}
+
+fn add_with_key(cluster: &Cluster, group: i32, members: &str) {
+    cluster.does(&format!("group add {group} --members {members} --consensus-protocol raft"));
+    cluster.does(&format!("kv put key kept --group {group}"));
+}
+
+#[track_caller]
+fn assert_kept(cluster: &Cluster, groups: &[i32]) {
+    for group in groups {
+        assert_eq!(cluster.does(&format!("kv get key --group {group} --value-only")), "kept\n");
+    }
+}
+
+fn grow(cluster: &mut Cluster) {
+    let node = cluster.add_node("");
+    cluster.node(node).start();
+    cluster.does(&format!("node address {node} {}", cluster.endpoint(node)));
+    cluster.wait_until_connected();
+}
+
+#[track_caller]
+fn wait_until_paused(cluster: &Cluster) {
+    until("the pause", || {
+        let copy = admin::get(cluster.endpoint(1), "/v1/catalog").ok()?;
+        (copy["records"][0]["settings"]["is_paused"] == true).then_some(())
+    });
+}
+
+#[test]
+fn adopt_needs_all_nodes_and_moves_nothing() {
+    let mut cluster = Cluster::start(&[], "");
+    add_with_key(&cluster, 2, "3");
+    assert!(cluster.does("cluster adopt").contains("would create the catalog, and pin 1"));
+    cluster.node(3).kill();
+    cluster.refuses("cluster adopt --yes", "node 3 does not answer");
+    cluster.refuses("cluster pause", "has no catalog");
+    cluster.node(3).start();
+    cluster.wait_until_connected();
+    cluster.does("cluster adopt --yes");
+    assert!(cluster.does("group show 2").contains("1 replicas, pinned to 3; public"));
+    assert_kept(&cluster, &[2]);
+
+    cluster.node(3).kill();
+    assert_eq!(value(&cluster, "group list")["missing"], json!([2]));
+    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    cluster.refuses(&format!("backup save {file} --without-node 3"), "group 2 of the catalog");
+}
+
+#[test]
+fn commands_take_ranges_and_name_what_blocks_them() {
+    let (cluster, _) = adopted();
+    assert!(cluster.does("group add 2..4 --replicas 1").contains("3 added"));
+    cluster.does("kv put key kept --group 3");
+    cluster.does("cluster pause");
+    cluster.refuses("group set 2..9 --replicas 3", "moves are paused");
+    cluster.does("cluster resume");
+    cluster.does("group set 2..9 --replicas 3");
+    assert_eq!(cluster.does("group members 2..9").matches(": 1, 2, 3").count(), 3);
+    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    cluster.does(&format!("backup save {file} --group 2..3"));
+    assert!(cluster.does("group remove 3..9 --yes").contains("2 removed"));
+    assert!(cluster.nodes.iter().all(|it| it.group(3).is_none()));
+    cluster.does(&format!("backup restore {file} --group 3..9 --generation 2"));
+    until("the record", || {
+        (value(&cluster, "group show 3")["record"]["generation"] == 2).then_some(())
+    });
+    assert_kept(&cluster, &[1, 3]);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_catalog_without_a_quorum_stops_only_changes_and_can_be_recovered() {
+    let (mut cluster, catalog) = adopted();
+    add_with_key(&cluster, 2, "1");
+    cluster.kill_all();
+    cluster.node(1).start();
+    cluster.node(1).wait_until_up();
+    cluster.refuses("group remove 2 --yes", "the catalog has no quorum");
+    cluster.does("kv put other value --group 2");
+    cluster.does(&format!("group recover {catalog} --lost 2,3 --yes"));
+    wait_until_paused(&cluster);
+    assert_kept(&cluster, &[2]);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_lost_catalog_is_rebuilt_from_the_copies() {
+    let (cluster, catalog) = adopted();
+    cluster.does("group set 1 --replicas 3 --private");
+    cluster.refuses("cluster adopt --rebuild --yes", "the catalog has a quorum");
+    cluster.does(&format!("group remove {catalog} --yes"));
+    assert!(cluster.does("cluster adopt --rebuild --yes").contains("moves are paused"));
+    assert!(cluster.does("group show 1").contains("placed on 1, 2, 3; private"));
+    cluster.does("cluster resume");
+    add_with_key(&cluster, 2, "2");
+    assert_kept(&cluster, &[1, 2]);
+}
+
+#[test]
+fn a_catalog_from_an_old_backup_reports_newer_groups() {
+    let (cluster, catalog) = adopted();
+    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    assert!(cluster.does(&format!("group show {catalog}")).contains("roadstead.catalog"));
+    cluster.does(&format!("backup save {file} --group {catalog}"));
+    add_with_key(&cluster, 2, "1,2");
+    cluster.refuses(&format!("backup restore {file}"), "is not empty");
+    cluster.does(&format!("group remove {catalog} --yes"));
+    cluster.does(&format!("backup restore {file} --generation 2"));
+    wait_until_paused(&cluster);
+    until("the report", || cluster.does("group show 2").contains("does not list it").then_some(()));
+    cluster.refuses("group add 3 --replicas 1", "the catalog was restored");
+    assert_eq!(value(&cluster, "cluster adopt --yes")["groups"], json!([2]));
+    cluster.does("cluster resume");
+    assert!(cluster.does("group show 2").contains("pinned to 1, 2"));
+    assert_kept(&cluster, &[1, 2]);
+}
+
+#[test]
+fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
+    let (mut cluster, _) = adopted();
+    grow(&mut cluster);
+    // The pause ensures that nothing has moved when the command dies.
+    cluster.does("cluster pause");
+    cluster.node(3).kill();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
+    command.args(["node", "remove", "3", "--endpoints", cluster.endpoint(1)]);
+    let mut command = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let state = |cluster: &Cluster| value(cluster, "node list")["nodes"][2]["state"].clone();
+    until("the request", || (state(&cluster) == "draining").then_some(()));
+    command.kill().and_then(|()| command.wait()).unwrap();
+    cluster.does("cluster resume");
+    until("the removal", || (state(&cluster) == "removed").then_some(()));
+    assert!(cluster.does("node remove 3").contains("node 3 is no peer any more"));
+
+    cluster.node(3).start();
+    cluster.node(3).wait_until_up();
+    cluster
+        .refuses("group add 2 --members 3 --consensus-protocol raft", "no node 3, or not any more");
+    assert_eq!(state(&cluster), "removed");
+    assert_eq!(value(&cluster, "group show 1")["status"]["members"], json!([1, 2, 4]));
+    assert!(cluster.node(3).group(1).is_some(), "its replica is not deleted");
+    cluster.node(3).kill();
+    assert_kept(&cluster, &[1]);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn commands_approve_and_delete_for_pbft_groups() {
+    let mut cluster = Cluster::pbft(&[1], "").start_steady();
+    grow(&mut cluster);
+    cluster.does("kv put key kept --group 1");
+    cluster.does("cluster adopt --yes");
+    let said = cluster.does("node remove 4 --moves 2");
+    assert!(said.contains("group 1: moved from 1, 2, 3, 4 to 1, 2, 3, 5"), "{said}");
+    cluster.node(4).kill();
+    assert_kept(&cluster, &[1]);
+    cluster.does("group remove 1 --yes");
+    assert!(cluster.nodes.iter().all(|it| it.group(1).is_none()));
+}
