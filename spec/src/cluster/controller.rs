@@ -60,6 +60,8 @@ pub struct Controller {
     due: BTreeSet<GroupId>,
     are_all_due: bool,
     down_since: BTreeMap<NodeId, u64>,
+    /// The nodes that this controller has seen alive.
+    seen: BTreeSet<NodeId>,
     back_since: BTreeMap<NodeId, u64>,
     refused_since: BTreeMap<(GroupId, NodeId), u64>,
     /// When to balance next.
@@ -173,9 +175,12 @@ impl Controller {
         for &node in intent.nodes().keys() {
             if self.observed.presence(node) == Presence::Down {
                 self.down_since.entry(node).or_insert(now);
-            } else if self.down_since.remove(&node).is_some() && self.has_served(intent, node) {
+                continue;
+            }
+            if self.down_since.remove(&node).is_some() && self.has_served(intent, node) {
                 self.back_since.insert(node, now);
             }
+            self.seen.insert(node);
         }
         self.back_since.retain(|_, since| now - *since < STABLE_MS.min(replace_after));
         self.refused_since.retain(|_, since| now - *since < replace_after.max(GIVE_UP_MS));
@@ -196,7 +201,7 @@ impl Controller {
     fn has_served(&self, intent: &Intent, node: NodeId) -> bool {
         intent.load.of(node) > 0
             || intent.nodes().get(&node).is_some_and(|it| it.is_dead)
-            || self.has_moved
+            || self.seen.contains(&node)
     }
 
     /// Bars nodes that do not join, and returns the records that cancel hopeless transfers.

@@ -221,6 +221,10 @@ impl<R: Rules> Pass<'_, R> {
         if target != *planned {
             return self.record(id, Group { target: Some(target), ..record.clone() });
         }
+        // The target ends when this configuration commits. A change planned on it would stay valid.
+        if !record.is_pbft && leader.is_changing && leader.voters == leader.goal.voters {
+            return Some(Wait::Moving);
+        }
         // One member's approval already shows as a PBFT group's goal.
         if !is_there || (record.target.is_some() && (record.is_pbft || !leader.is_changing)) {
             let goal = R::next_goal(leader, &target);
@@ -249,19 +253,32 @@ impl<R: Rules> Pass<'_, R> {
         planned: &Goal,
     ) -> (Goal, Option<Wait>) {
         let (intent, observed) = (self.intent, self.observed);
-        let is_dead = |node| {
+        let has_died = |node| {
             let is_recorded = intent.nodes().get(&node).is_some_and(|it| it.is_dead);
-            !record.is_pinned && is_recorded && observed.presence(node) == Presence::Down
+            is_recorded && observed.presence(node) == Presence::Down
         };
+        let is_dead = |node| !record.is_pinned && has_died(node);
+        // A restored catalog has no target for the moves that it began.
+        let is_move =
+            !record.is_pbft && leader.voters.iter().any(|it| !planned.voters.contains(it));
         let cannot_join = |node| {
             let has_failed = observed.presence(node) == Presence::Down
                 || observed.refused.contains(&(id, node))
                 || observed.nodes().get(&node).is_some_and(|it| it.has_bad_disk);
             // An operator may add a member before starting it.
-            intent.is_leaving(node) || is_dead(node) || (record.target.is_some() && has_failed)
+            intent.is_leaving(node)
+                || is_dead(node)
+                || (is_move && has_died(node))
+                || (record.target.is_some() && has_failed)
         };
         let mut goal = planned.clone();
-        if goal.voters.iter().any(|it| !leader.voters.contains(it) && cannot_join(it)) {
+        // The count may have been raised since the target was recorded.
+        let is_too_small = record.target.is_some()
+            && !record.is_pinned
+            && goal.voters.len() < record.replicas.min(leader.voters.len());
+        if is_too_small
+            || goal.voters.iter().any(|it| !leader.voters.contains(it) && cannot_join(it))
+        {
             goal.voters = leader.voters.clone();
         } else if leader.is_changing && record.target.is_none() {
             return (goal, None);

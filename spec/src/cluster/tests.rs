@@ -1,1 +1,16 @@
+//! The planner, the requests and the pacing. `roadstead-model` searches their interleavings.
 
+mod controller;
+mod fake;
+mod placement;
+mod requests;
+
+use crate::{GroupId, NodeId, raft::NodeSet};
+
+fn id(group: i32) -> GroupId {
+    GroupId::new(group).unwrap()
+}
+
+fn set(nodes: impl IntoIterator<Item = u32>) -> NodeSet {
+    nodes.into_iter().map(NodeId).collect()
+}
