@@ -6,6 +6,7 @@ mod dev;
 mod etcd_server;
 mod from_etcd;
 mod input;
+mod join;
 mod leaders;
 mod node;
 mod old_nodes;

@@ -100,8 +100,8 @@ fn keys_must_be_known() {
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
-         zone, priority, threads, memory_bytes, copy_bytes_per_second, listen, peer, group, etcd, \
-         route, jwt, timers, limits, storage, tls, admin, log, backup",
+         zone, priority, threads, memory_bytes, copy_bytes_per_second, join, advertise, listen, \
+         peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup, catalog",
     );
     append(
         "[timers]\nheartbeat = 3\n",

@@ -2,7 +2,7 @@
 
 use crate::{failure::Failure, node, output::Output};
 use roadstead_base::state_machine::Genesis;
-use roadstead_config::{GroupConfig, NodeConfig};
+use roadstead_config::{GroupConfig, NodeConfig, Sources};
 use roadstead_net::tls::NodeTls;
 use roadstead_services::{SERVICES, check_new_genesis};
 use roadstead_spec::Incarnation;
@@ -28,20 +28,23 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(), Failure> {
-    let (config, _) = NodeConfig::load_all(file, node::variables())?;
+    let (config, extras) = Sources::read(Some(file), node::variables())?.load(None)?;
+    let id = extras.join.map_or(Some(config.node), |it| it.node);
     if let Some(tls) = &config.tls {
-        NodeTls::open(tls, config.node).map_err(|error| Failure::Usage(error.to_string()))?;
+        let node = id.or_else(|| tls.certified_node().ok()?).unwrap_or(config.node);
+        NodeTls::open(tls, node).map_err(|error| Failure::Usage(error.to_string()))?;
     }
     for group in &config.groups {
         check_genesis(group).map_err(|why| {
             Failure::Usage(format!("{}: group {}: genesis: {why}", file.display(), group.id))
         })?;
     }
-    let NodeConfig { node, listen, data, peers, groups, .. } = config;
+    let node = id.map_or("a joining node".to_owned(), |id| format!("node {id}"));
+    let NodeConfig { listen, data, peers, groups, .. } = config;
     let (data, peers, groups) = (data.display().to_string(), peers.len(), groups.len());
     output.answer(
-        || json!({ "node": node.0, "listen": listen.to_string(), "data": data, "peers": peers, "groups": groups }),
-        || format!("{}: right; node {node} on {listen}, data in {data}; peers: {peers}, groups: \
+        || json!({ "node": id, "listen": listen.to_string(), "data": data, "peers": peers, "groups": groups }),
+        || format!("{}: right; {node} on {listen}, data in {data}; peers: {peers}, groups: \
                     {groups}\n", file.display()).into_bytes(),
     )
 }

@@ -12,7 +12,7 @@ use roadstead_base::{
     keys::SecretKey,
     settings::{HostPort, NotHostPort, PBFT_MEMBERS_MIN},
 };
-use roadstead_config::{NodeConfig, Protocol};
+use roadstead_config::{CatalogOptions, NodeConfig, Protocol, join::listen_address};
 use roadstead_net::tls::authority::{self, Authority};
 use roadstead_spec::NodeId;
 use roadstead_store::provision;
@@ -21,7 +21,7 @@ use std::{
     fmt::Write as _,
     fs,
     io::{self, Write as _},
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv6Addr},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt},
     path::{Component, Path, PathBuf},
 };
@@ -211,7 +211,7 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
             provision::create(&data).map_err(|error| Failure::of_file(&data, &error))?;
             tables = format!("\n[storage]\n{STORE_COMMENT}\nid = \"{}\"\n", random(16)?);
         }
-        tables += &peers;
+        tables += &(CatalogOptions::table_for(nodes.len()) + &peers);
         secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &tables, nodes.len()))?;
         NodeConfig::load(&own.join(CONFIG))?;
     }
@@ -225,13 +225,7 @@ fn config(
     tables: &str,
     nodes: usize,
 ) -> String {
-    let ip = match address.host.parse::<IpAddr>() {
-        Ok(ip) if ip.is_loopback() => ip,
-        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
-        _ if address.host == "localhost" => Ipv4Addr::LOCALHOST.into(),
-        _ => Ipv4Addr::UNSPECIFIED.into(),
-    };
-    let (listen, data) = (SocketAddr::new(ip, address.port), json!(init.data));
+    let (listen, data) = (listen_address(address), json!(init.data));
     let (members, protocol) = (Vec::from_iter(1..=nodes), init.protocol);
     let guard = if init.tls {
         "[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n".to_owned()

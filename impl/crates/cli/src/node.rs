@@ -25,6 +25,7 @@ ERROR line of the log says what to do.
 
 Examples:
   roadstead node --config node.toml
+  roadstead node --join 10.0.0.1:7400 --token-file admin.token
   roadstead node --config node.toml --log json 2>> node.log";
 
 /// Run a node; or replace, remove, drain or move one
@@ -38,7 +39,7 @@ pub(super) struct Args {
     #[command(subcommand)]
     command: Option<members::node::Command>,
     /// The node's configuration; docs/examples/node.toml explains every key
-    #[arg(long, value_name = "FILE", required = true)]
+    #[arg(long, value_name = "FILE", required_unless_present = "join")]
     config: Option<PathBuf>,
     /// Form of the log on stderr [default: `[log] format` of the configuration]
     #[arg(long, value_name = "FORMAT")]
@@ -56,20 +57,24 @@ pub(super) struct Args {
     /// Stop when stdin ends: a supervisor's death then stops the node, however it came
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
+    #[command(flatten)]
+    joining: Box<roadstead_join::Flags>,
 }
 
 pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failure> {
     if let Some(command) = &args.command {
         return members::node::run(command, output);
     }
-    let config = NodeConfig::load_all(&args.config.clone().unwrap_or_default(), variables());
-    let log = config.as_ref().map(|(config, _)| config.log).unwrap_or_default();
+    let sources = args.joining.sources(args.config.as_deref(), variables());
+    let log =
+        sources.as_ref().ok().and_then(|it| Some(it.load(None).ok()?.0.log)).unwrap_or_default();
     logging::init(LogConfig {
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
-    let (config, extras) = config.map_err(|error| Failure::logged(2, &error))?;
+    let sources = sources.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
+    let (config, extras) = roadstead_join::configure(&sources, &args.joining)?;
     replace_folder(&config, args.replaces)?;
     if let Some(store) = extras.store {
         prepare_directory(&config, store)?;

@@ -1,7 +1,14 @@
 //! `[catalog]`: who founds the cluster's catalog, and when a dead node's replicas are rebuilt.
 
+use super::{ConfigError, HeaderPolicy, NODE_MAX, NodeConfig, Problem, keys_of, node_id};
+use roadstead_base::{input, settings::section::Section};
 use roadstead_spec::NodeId;
 use std::time::Duration;
+
+const VOTERS: [usize; 3] = [1, 3, 5];
+/// The group that founders create.
+const GROUP: i32 = i32::MAX - 1;
+const REPLACE_AFTER_SECONDS_MAX: u64 = 10 * 366 * 86_400;
 
 /// A node's settings for the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,10 +19,56 @@ pub struct CatalogOptions {
     pub founders: Vec<NodeId>,
     /// How long a node must be down before its replicas are rebuilt elsewhere.
     pub replace_after: Duration,
+    /// The cluster had a catalog when this node joined it.
+    #[doc(hidden)]
+    pub exists: bool,
 }
 
 impl Default for CatalogOptions {
     fn default() -> Self {
-        Self { founders: Vec::new(), replace_after: Duration::from_secs(600) }
+        Self { founders: Vec::new(), replace_after: Duration::from_secs(600), exists: false }
+    }
+}
+
+impl CatalogOptions {
+    /// The table for a new cluster of nodes 1 to `nodes`.
+    #[doc(hidden)]
+    pub fn table_for(nodes: usize) -> String {
+        let count = VOTERS.into_iter().rfind(|it| *it <= nodes).unwrap_or(1);
+        format!("\n[catalog]\nfounders = {:?}\n", Vec::from_iter(1..=count))
+    }
+
+    pub(super) fn read(top: &Section<'_>, config: &NodeConfig) -> Result<Self, ConfigError> {
+        let (table, mut options) = (top.table("catalog", &keys_of("catalog"))?, Self::default());
+        let allowed = "a time of one second to ten years, such as \"10m\"";
+        let replace_after = table.parsed("replace_after", allowed, |text| {
+            input::duration(text, Duration::from_secs(1))
+                .filter(|it| (1..=REPLACE_AFTER_SECONDS_MAX).contains(&it.as_secs()))
+        })?;
+        options.replace_after = replace_after.unwrap_or(options.replace_after);
+
+        let mut ids = table.integers("founders", 1, NODE_MAX)?.unwrap_or_default();
+        ids.sort_unstable();
+        options.founders = ids.iter().copied().map(node_id).collect();
+        let is_unknown = |it: &&NodeId| **it != config.node && !config.peers.contains_key(it);
+        let rule = if ids.is_empty() {
+            return Ok(options);
+        } else if !VOTERS.contains(&ids.len()) || ids.windows(2).any(|it| it[0] == it[1]) {
+            "a catalog has 1, 3 or 5 different founders".to_owned()
+        } else if let Some(id) = options
+            .founders
+            .iter()
+            .find(is_unknown)
+            .filter(|_| options.founders.contains(&config.node))
+        {
+            format!("node {id} has no address; add a [[peer]] with id = {id}")
+        } else if config.header == HeaderPolicy::Legacy {
+            "the legacy header cannot carry a catalog; remove `founders` or `header`".to_owned()
+        } else if config.groups.iter().any(|it| it.id.get() == GROUP) {
+            format!("the catalog is group {GROUP}; give that [[group]] another id")
+        } else {
+            return Ok(options);
+        };
+        Err(table.refuse("founders", Problem::Conflict { value: format!("{ids:?}"), rule }))
     }
 }

@@ -23,7 +23,7 @@ impl Overrides {
         file_bytes: usize,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        let mut all = Self { text: " ".repeat(file_bytes) + "\n", variables: Vec::new() };
+        let mut all = Self::behind(file_bytes);
         for (name, value) in variables {
             let value = value.trim();
             let Some(rest) = name.strip_prefix(PREFIX).filter(|_| !value.is_empty()) else {
@@ -31,15 +31,22 @@ impl Overrides {
             };
             let key = keys().find(|key| key.replace('.', "_").eq_ignore_ascii_case(rest));
             let key = key.ok_or_else(|| unknown(&name, rest))?;
-            // `[::1]:7400` begins as a list does, too.
-            let is_list =
-                value.starts_with('[') && (value.ends_with(']') || LISTS.contains(&&*key));
-            let value =
-                if is_list { value.to_owned() } else { toml::Value::from(value).to_string() };
-            all.variables.push((all.text.len(), name));
-            all.text += &format!("{key} = {value}\n");
+            all.push(name, &key, value);
         }
         Ok(all)
+    }
+
+    /// An empty one, whose positions follow this one.
+    pub(super) fn behind(position: usize) -> Self {
+        Self { text: " ".repeat(position) + "\n", variables: Vec::new() }
+    }
+
+    pub(super) fn push(&mut self, name: String, key: &str, value: &str) {
+        // `[::1]:7400` begins as a list does, too.
+        let is_list = value.starts_with('[') && (value.ends_with(']') || LISTS.contains(&key));
+        let value = if is_list { value.to_owned() } else { toml::Value::from(value).to_string() };
+        self.variables.push((self.text.len(), name));
+        self.text += &format!("{key} = {value}\n");
     }
 }
 

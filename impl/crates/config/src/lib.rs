@@ -11,11 +11,14 @@ mod environment;
 mod etcd;
 mod genesis;
 mod group;
+#[doc(hidden)]
+pub mod join;
 mod jwt;
 mod keys;
 mod priorities;
 mod resources;
 mod service;
+mod sources;
 mod tls;
 
 use std::{
@@ -26,7 +29,6 @@ use std::{
 };
 
 use roadstead_spec::{NodeId, priority::Priorities};
-use toml::de::DeTable;
 
 use roadstead_base::{
     input,
@@ -34,6 +36,7 @@ use roadstead_base::{
 };
 use roadstead_net::{port::Listeners, tls::TlsOptions};
 
+#[allow(deprecated, reason = "programs of release 0.1 name it")]
 pub use self::service::Service;
 pub use self::{
     backup::BackupSchedule,
@@ -44,9 +47,8 @@ pub use self::{
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
 };
 #[doc(hidden)]
-pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis};
-#[allow(deprecated, reason = "programs of release 0.1 name it")]
-use roadstead_base::settings::section::{Section, Source};
+pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis, sources::Sources};
+use roadstead_base::settings::section::Section;
 pub use roadstead_base::settings::{
     ClusterId, ConfigError, HEARTBEATS_PER_ELECTION_TIMEOUT, HostPort, Invalid, Limits,
     NotHostPort, PBFT_MEMBERS_MIN, Parameter, Problem, Timers, Token,
@@ -96,7 +98,7 @@ pub struct NodeConfig {
 pub struct Extras {
     /// Which web pages are served.
     pub browsers: Browsers,
-    /// Where others reach this node: the address of its own `[[peer]]`.
+    /// Where others reach this node: `advertise`, or the address of its own `[[peer]]`.
     pub advertised: Option<HostPort>,
     /// The store id that `cluster init` assigned. With it, an empty data directory is a lost disk.
     pub store: Option<u128>,
@@ -104,6 +106,8 @@ pub struct Extras {
     pub backup: Option<BackupSchedule>,
     /// Its settings for the catalog.
     pub catalog: CatalogOptions,
+    /// How it joins its cluster.
+    pub join: Option<join::JoinOptions>,
     /// The failure domain that the node is in.
     pub zone: Option<String>,
     /// Its priorities in Raft groups.
@@ -225,6 +229,8 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "threads",
             "memory_bytes",
             "copy_bytes_per_second",
+            "join",
+            "advertise",
             "listen",
             "peer",
             "group",
@@ -238,6 +244,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "admin",
             "log",
             "backup",
+            "catalog",
         ],
     ),
     ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
@@ -265,6 +272,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("admin", &["token", "token_file"]),
     ("log", &["format", "level"]),
     ("backup", &["folder", "interval_seconds", "keep"]),
+    ("catalog", &["founders", "replace_after"]),
 ];
 
 /// Every key that a table may have: what the documentation must explain.
@@ -305,30 +313,19 @@ impl NodeConfig {
         file: &Path,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(Self, Extras), ConfigError> {
-        let text = input::read_text(file)
-            .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
-        let overrides = environment::Overrides::new(text.len(), variables)?;
-        Self::parse_all(file, &text, &overrides).map_err(note_misplaced_key)
+        Sources::read(Some(file), variables)?.load_alone()
     }
 
     /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
-        let overrides = environment::Overrides::default();
-        Ok(Self::parse_all(file, text, &overrides).map_err(note_misplaced_key)?.0)
+        Ok(Sources::of_text(file, text.to_owned()).load_alone()?.0)
     }
 
-    fn parse_all(
-        file: &Path,
-        text: &str,
-        overrides: &environment::Overrides,
+    fn read(
+        top: &Section<'_>,
+        admission: Option<&join::Admission>,
     ) -> Result<(Self, Extras), ConfigError> {
-        let source = Source { file, text, variables: &overrides.variables };
-        let parse = |text| DeTable::parse(text).map_err(|error| source.syntax(&error));
-        let mut table = parse(text)?.into_inner();
-        environment::merge(&mut table, parse(&overrides.text)?.into_inner());
-        let top = Section::new(source, String::new(), &table, 0, &keys_of(""))?;
-
         let node = top.integer("node", 1, NODE_MAX)?;
         let node = node_id(top.required("node", 1, node)?);
         let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
@@ -338,16 +335,21 @@ impl NodeConfig {
         let header =
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
         let has_tls = top.table("tls", &keys_of("tls"))?.is_there();
-        let listen = read_listen(&top, has_tls)?;
-        let (mut peers, keys) = read_peers(&top, has_tls)?;
-        let advertised = peers.remove(&node);
-        let keys = keys::read(&top, (cluster, node), keys)?;
-        let groups = read_groups(&top, node, &peers, keys.as_deref())?;
-        let priorities = priorities::read(&top, &groups)?;
-        let etcd = EtcdConfig::read(&top)?;
+        let listen = read_listen(top, has_tls)?;
+        let (mut peers, mut keys) = read_peers(top, has_tls)?;
+        if let Some(admission) = admission {
+            join::fill(&mut peers, &admission.peers);
+            join::fill(&mut keys, &admission.keys);
+        }
+        let admitted = admission.and_then(|it| it.address.parse().ok());
+        let advertised = join::read_advertise(top)?.or(peers.remove(&node)).or(admitted);
+        let keys = keys::read(top, (cluster, node), keys)?;
+        let groups = read_groups(top, node, &peers, keys.as_deref())?;
+        let priorities = priorities::read(top, &groups)?;
+        let etcd = EtcdConfig::read(top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
-        let resources = resources::read(&top, &limits, peers.len())?;
+        let resources = resources::read(top, &limits, peers.len())?;
         if groups.len() > limits.max_groups {
             let rule = format!("the file has {} groups", groups.len());
             return Err(top.refuse(
@@ -363,10 +365,10 @@ impl NodeConfig {
             u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32)
         })?;
         let reserve_bytes = storage.integer("reserve_bytes", RESERVE_MIN, RESERVE_MAX)?;
-        let tls = tls::read(&top)?;
+        let tls = tls::read(top)?;
         let admin = top.table("admin", &keys_of("admin"))?;
         let admin_token = read_token(&admin)?;
-        let log = read_log(&top)?;
+        let log = read_log(top)?;
         let config = Self {
             node,
             cluster,
@@ -384,9 +386,20 @@ impl NodeConfig {
             admin_token,
             log,
         };
-        let (browsers, backup) = (browsers::read(&top)?, backup::read(&top)?);
-        let etcd = EtcdExtras::read(&top)?;
-        Ok((config, Extras { etcd, browsers, advertised, store, backup, priorities, ..resources }))
+        let (browsers, backup) = (browsers::read(top)?, backup::read(top)?);
+        let etcd = EtcdExtras::read(top)?;
+        let mut catalog = CatalogOptions::read(top, &config)?;
+        if let Some(admission) = admission {
+            // Only the cluster knows whether it was founded with a catalog.
+            let is_listed = |it: &NodeId| *it == node || config.peers.contains_key(it);
+            let founders = Some(admission.founders.clone()).filter(|it| it.iter().all(is_listed));
+            (catalog.founders, catalog.exists) =
+                (founders.unwrap_or_default(), admission.has_catalog);
+        }
+        Ok((
+            config,
+            Extras { catalog, etcd, browsers, advertised, store, backup, priorities, ..resources },
+        ))
     }
 }
 

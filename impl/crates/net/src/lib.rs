@@ -11,6 +11,7 @@
 )]
 
 pub mod access;
+pub mod joining;
 pub mod port;
 pub mod side_channel;
 pub mod tls;

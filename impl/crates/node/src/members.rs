@@ -20,7 +20,7 @@ use roadstead_spec::{
     wire::body::{Founding, Invitation},
 };
 use roadstead_store::{GroupRecord, NewGroup, Protocol};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
 /// What the data folder holds about nodes.
@@ -33,6 +33,9 @@ pub struct Remembered {
     pub taken: BTreeSet<NodeId>,
     /// This node's address, if that was set at run time.
     pub own_address: Option<String>,
+    /// The store id of each node that was ever met.
+    #[doc(hidden)]
+    pub stores: BTreeMap<NodeId, u128>,
 }
 
 impl GroupHandler<'_> {

@@ -87,6 +87,7 @@ impl StatusView<'_> {
         Remembered {
             highest: registry.highest_node(),
             taken: met.chain(founders).copied().collect(),
+            stores: registry.stores().map(|(node, store)| (node, store.0)).collect(),
             own_address: own.and_then(|address| address.host_port.clone()),
         }
     }

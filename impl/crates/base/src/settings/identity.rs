@@ -107,6 +107,12 @@ impl Token {
             .then(|| Self(text.to_owned()))
     }
 
+    /// The secret, to present it to another node.
+    #[doc(hidden)]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
     /// Whether `offered` is this token; takes the same time wherever they differ.
     pub fn matches(&self, offered: &[u8]) -> bool {
         let (own, mut difference) = (self.0.as_bytes(), self.0.len() ^ offered.len());

@@ -13,7 +13,7 @@ use roadstead_base::{
     keys::{PublicKey, SecretKey},
     settings::{ClusterId, HostPort, PBFT_MEMBERS_MIN},
 };
-use roadstead_config::{GroupConfig, NodeConfig, Protocol};
+use roadstead_config::{CatalogOptions, GroupConfig, NodeConfig, Protocol};
 use roadstead_net::tls::{authority, authority::Plan};
 use roadstead_services as service;
 
@@ -151,6 +151,8 @@ impl Layout {
             genesis: users::prepare(&args.dir, &service, groups.keys().copied())?,
             keys,
             tls: tls.is_some(),
+            has_catalog: kept.is_empty()
+                || !NodeConfig::load_all(&places[0].config(), [])?.1.catalog.founders.is_empty(),
         };
         let mut cluster = ClusterId::of_name(CLUSTER);
         for place in &places {
@@ -178,6 +180,7 @@ struct Content<'a> {
     /// Public keys by node; `None`: the groups are Raft's.
     keys: Option<BTreeMap<u32, PublicKey>>,
     tls: bool,
+    has_catalog: bool,
 }
 
 /// The nodes' public keys. Those that have no secret yet get one.
@@ -332,7 +335,7 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
 }
 
 fn config_text(place: &Place, content: &Content<'_>) -> String {
-    let Content { places, groups, service, genesis, keys, tls } = content;
+    let Content { places, groups, service, genesis, keys, tls, has_catalog } = content;
     let secret = if keys.is_some() { format!("key = \"{KEY}\"\n") } else { String::new() };
     let protocol = if keys.is_some() { Protocol::Pbft } else { Protocol::Raft };
     let mut text = format!(
@@ -341,6 +344,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
          addr = \"{}\"\n",
         place.id, place.endpoint
     );
+    text.extend(has_catalog.then(|| CatalogOptions::table_for(places.len())));
     for peer in *places {
         let _ = write!(text, "\n[[peer]]\nid = {}\naddr = \"{}\"\n", peer.id, peer.endpoint);
         if let Some(key) = keys.as_ref().and_then(|keys| keys.get(&peer.id)) {

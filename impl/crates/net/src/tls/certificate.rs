@@ -94,6 +94,20 @@ impl Named {
     }
 }
 
+impl super::TlsOptions {
+    /// The node that `cert` names in any domain, if that is exactly one.
+    #[doc(hidden)]
+    pub fn certified_node(&self) -> Result<Option<NodeId>, TlsError> {
+        let named = Named::by(&read_chain("cert", &self.cert)?[0]);
+        let named = named.map_err(|why| malformed("cert", &self.cert, why))?;
+        let mut nodes = named.nodes(&self.domain);
+        if nodes.is_empty() {
+            nodes.extend(named.names.iter().filter_map(|it| node_of(it, it.split_once('.')?.1)));
+        }
+        Ok(nodes.first().copied().filter(|first| nodes.iter().all(|it| it == first)))
+    }
+}
+
 /// Whether a server with this certificate would be taken for that name or IP address.
 pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
     let read =

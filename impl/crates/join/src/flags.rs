@@ -1,0 +1,80 @@
+//! The flags of `roadstead node` that stand in for a configuration file.
+
+use roadstead_command::endpoints::User;
+use roadstead_config::{ConfigError, Sources};
+use std::path::{Path, PathBuf, absolute};
+
+#[derive(clap::Args, Debug)]
+#[command(next_help_heading = "Joining")]
+#[allow(missing_docs, reason = "clap would show it as the command's help")]
+pub struct Flags {
+    /// Join the cluster of these nodes, unless the data directory has joined already
+    #[arg(long, value_name = "HOST:PORT,…")]
+    join: Option<String>,
+    /// This node's id; by default the certificate's, that of the node with this address, or a new one
+    #[arg(long, value_name = "ID")]
+    id: Option<String>,
+    /// The data directory [default: roadstead-data]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// The address to listen on; by default the port of --advertise, or 7400
+    #[arg(long, value_name = "IP:PORT")]
+    listen: Option<String>,
+    /// Where other nodes reach this one; by default the local address that leads to --join
+    #[arg(long, value_name = "HOST:PORT")]
+    advertise: Option<String>,
+    /// This node's failure domain
+    #[arg(long)]
+    zone: Option<String>,
+    /// A file with the cluster's admin token, which becomes this node's too
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The cluster's certificate authority
+    #[arg(long, value_name = "FILE", requires_all = ["cert", "key"])]
+    cacert: Option<PathBuf>,
+    /// This node's certificate, from `roadstead certs add --node`
+    #[arg(long, value_name = "FILE", requires = "cacert")]
+    cert: Option<PathBuf>,
+    /// Its private key
+    #[arg(long, value_name = "FILE", requires = "cacert")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) user: User,
+}
+
+impl Flags {
+    /// The configuration, with these flags on top.
+    pub fn sources(
+        &self,
+        file: Option<&Path>,
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Sources, ConfigError> {
+        let mut sources = Sources::read(file, variables)?;
+        // A relative path would begin at the file.
+        let path = |it: &Option<PathBuf>| {
+            it.as_ref().map(|it| absolute(it).as_ref().unwrap_or(it).display().to_string())
+        };
+        // Without a file, the token comes from the same variables as for other commands.
+        let is_bare = file.is_none() && self.token_file.is_none();
+        let variable = |name| std::env::var(name).ok().filter(|it| is_bare && !it.is_empty());
+        let token = variable("ROADSTEAD_TOKEN");
+        let token_file = variable("ROADSTEAD_TOKEN_FILE").filter(|_| token.is_none());
+        for (name, key, value) in [
+            ("ROADSTEAD_TOKEN", "admin.token", &token),
+            ("ROADSTEAD_TOKEN_FILE", "admin.token_file", &token_file),
+            ("--join", "join", &self.join),
+            ("--id", "node", &self.id),
+            ("--data", "data", &path(&self.data)),
+            ("--listen", "listen.addr", &self.listen),
+            ("--advertise", "advertise", &self.advertise),
+            ("--zone", "zone", &self.zone),
+            ("--token-file", "admin.token_file", &path(&self.token_file)),
+            ("--cacert", "tls.ca", &path(&self.cacert)),
+            ("--cert", "tls.cert", &path(&self.cert)),
+            ("--key", "tls.key", &path(&self.key)),
+        ] {
+            value.iter().for_each(|value| sources.set(name, key, value));
+        }
+        Ok(sources)
+    }
+}
