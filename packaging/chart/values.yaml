@@ -5,11 +5,12 @@ image:
   tag: ""
   pullPolicy: IfNotPresent
 
-# Pods; pod NAME-2 is node 2.
+# Pods; pod NAME-2 is node 2. Change it with `helm upgrade`, which first moves all replicas off the nodes that go.
 nodes: 3
-# The first members of group 1, which serves etcd's clients. Never change it: further nodes join with
-# `roadstead group members`.
+# The first members of group 1, which serves etcd's clients, and the lower bound of `nodes`. Never change it.
 founders: 3
+# The value of `nodes` before this change. Only for `helm template`, which cannot look it up.
+previousNodes: 0
 
 # An existing secret with ca.pem, node-1.pem, node-1-key.pem and so on, as `roadstead certs init` makes them.
 # Empty: plain text.
@@ -17,8 +18,24 @@ tlsSecret: ""
 # An existing secret whose key `token` is the admin token. Empty: the chart makes one, NAME-admin.
 adminSecret: ""
 
-# Further tables of node.toml, such as [backup] or [timers].
+# Further keys and tables of node.toml, such as [etcd], [catalog] or [backup].
 config: ""
+# Top-level keys for single nodes, such as {"1": 'zone = "a"'}.
+nodeConfig: {}
+# The nodes' public keys for PBFT, by id.
+peerKeys: {}
+# Further keys of group 1's [[group]].
+groupConfig: ""
+# Further variables. ROADSTEAD_CONFIG_* override the file, and $(ROADSTEAD_CONFIG_NODE) is the node's id.
+extraEnv: []
+# For backups, and for the key files that the configuration names.
+extraVolumes: []
+extraVolumeMounts: []
+
+# How long a terminating pod waits until its groups keep their quorums without it; 1 to 600.
+stopWaitSeconds: 120
+# Of both Services, such as PreferDualStack. The nodes listen on IPv4 and IPv6.
+ipFamilyPolicy: ""
 
 storage:
   size: 10Gi

@@ -7,26 +7,51 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Values.adminSecret | default (printf "%s-admin" .Release.Name) }}
 {{- end }}
 
-{{/* What the files of all nodes share. Only founders name group 1. */}}
-{{- define "roadstead.config" -}}
-{{- if gt (int .Values.founders) (int .Values.nodes) }}{{ fail "founders must not exceed nodes" }}{{ end -}}
-cluster = "{{ .Release.Namespace }}-{{ .Release.Name }}"
-data = "/var/lib/roadstead/data"
+{{- define "roadstead.image" -}}
+image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
 
-[listen]
-addr = "0.0.0.0:7400"
+{{/* Not empty if the values pin an image that has no catalog. */}}
+{{- define "roadstead.isImage03" -}}
+{{ if regexMatch `^v?0\.3\b` (toString .Values.image.tag) }}true{{ end }}
+{{- end }}
 
-[admin]
-token_file = "/etc/roadstead/admin/token"
+{{- define "roadstead.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+nodeSelector: {{- toYaml .Values.nodeSelector | nindent 2 }}
+tolerations: {{- toYaml .Values.tolerations | nindent 2 }}
+{{- end }}
 
-[etcd]
-default_group = 1
-{{ range $id := untilStep 1 (int (add1 .Values.nodes)) 1 }}
-[[peer]]
-id = {{ $id }}
-addr = "{{ $.Release.Name }}-{{ $id }}.{{ $.Release.Name }}-peers.{{ $.Release.Namespace }}.svc:7400"
-{{ end }}
-{{ .Values.config }}
+{{- define "roadstead.secretVolumes" -}}
+- { name: admin, secret: { secretName: {{ include "roadstead.adminSecret" . }}, defaultMode: 288 } } # 0440
+{{- if .Values.tlsSecret }}
+- { name: tls, secret: { secretName: {{ .Values.tlsSecret }}, defaultMode: 288 } }
+{{- end }}
+{{- end }}
+
+{{- define "roadstead.secretMounts" -}}
+- { name: admin, mountPath: /etc/roadstead/admin, readOnly: true }
+{{- if .Values.tlsSecret }}
+- { name: tls, mountPath: /etc/roadstead/tls, readOnly: true }
+{{- end }}
+{{- end }}
+
+{{/* Takes the release and a node's id. */}}
+{{- define "roadstead.address" -}}
+{{ (first .).Name }}-{{ last . }}.{{ (first .).Name }}-peers.{{ (first .).Namespace }}.svc:7400
 {{- end }}
 
 {{- define "roadstead.probe" -}}

@@ -10,6 +10,9 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {{- include "roadstead.selector" . | nindent 4 }}
+  {{- with .Values.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   ports: [{ name: roadstead, port: 7400, targetPort: roadstead }]
 ---
 apiVersion: v1
@@ -19,6 +22,9 @@ metadata:
   labels: {{- include "roadstead.selector" . | nindent 4 }}
 spec:
   selector: {{- include "roadstead.selector" . | nindent 4 }}
+  {{- with .Values.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   ports: [{ name: roadstead, port: 7400, targetPort: roadstead }]
 ---
 apiVersion: policy/v1
@@ -46,6 +52,9 @@ spec:
       app.kubernetes.io/component: peers
   endpoints:
     - port: roadstead
+      # The alert rules expect one job per cluster, with "roadstead" in its name.
+      relabelings:
+        - { action: replace, targetLabel: job, replacement: "roadstead/{{ .Release.Namespace }}/{{ .Release.Name }}" }
       {{- if .Values.tlsSecret }}
       scheme: https
       tlsConfig:

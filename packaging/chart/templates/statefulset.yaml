@@ -1,3 +1,4 @@
+{{- $stopWait := int (.Values.stopWaitSeconds | default 120) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,19 +15,11 @@ spec:
     metadata:
       labels: {{- include "roadstead.selector" . | nindent 8 }}
       annotations:
-        checksum/config: {{ include "roadstead.config" . | sha256sum }}
+        # Without the peers, so that scaling restarts no pod.
+        checksum/config: {{ list .Chart.Version .Values.config .Values.nodeConfig .Values.peerKeys .Values.groupConfig | toJson | sha256sum }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
-      nodeSelector: {{- toYaml .Values.nodeSelector | nindent 8 }}
-      tolerations: {{- toYaml .Values.tolerations | nindent 8 }}
+      {{- include "roadstead.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $stopWait 30 }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
@@ -41,8 +34,7 @@ spec:
         {{- end }}
       containers:
         - name: roadstead
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "roadstead.image" . | nindent 10 }}
           args: [node, --config, /etc/roadstead/config/node-$(ROADSTEAD_CONFIG_NODE).toml]
           env:
             - name: ROADSTEAD_CONFIG_NODE
@@ -58,6 +50,7 @@ spec:
             {{- end }}
             - { name: ROADSTEAD_ENDPOINTS, value: "localhost:7400" }
             - { name: ROADSTEAD_TOKEN_FILE, value: /etc/roadstead/admin/token }
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports: [{ name: roadstead, containerPort: 7400 }]
           startupProbe:
             {{- include "roadstead.probe" (dict "path" "/livez" "Values" .Values) | nindent 12 }}
@@ -69,24 +62,19 @@ spec:
           readinessProbe:
             {{- include "roadstead.probe" (dict "path" "/readyz" "Values" .Values) | nindent 12 }}
             periodSeconds: 5
+          lifecycle:
+            preStop:
+              httpGet: { path: "/readyz/can_stop?wait={{ $stopWait }}", port: roadstead, scheme: {{ if .Values.tlsSecret }}HTTPS{{ else }}HTTP{{ end }} }
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/roadstead }
             - { name: config, mountPath: /etc/roadstead/config, readOnly: true }
-            - { name: admin, mountPath: /etc/roadstead/admin, readOnly: true }
-            {{- if .Values.tlsSecret }}
-            - { name: tls, mountPath: /etc/roadstead/tls, readOnly: true }
-            {{- end }}
+            {{- include "roadstead.secretMounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
-        - { name: config, configMap: { name: {{ .Release.Name }} } }
-        - { name: admin, secret: { secretName: {{ include "roadstead.adminSecret" . }}, defaultMode: 288 } } # 0440
-        {{- if .Values.tlsSecret }}
-        - { name: tls, secret: { secretName: {{ .Values.tlsSecret }}, defaultMode: 288 } }
-        {{- end }}
+        - { name: config, configMap: { name: {{ .Release.Name }}{{ if not (include "roadstead.isImage03" .) }}-nodes{{ end }} } }
+        {{- include "roadstead.secretVolumes" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -1,0 +1,60 @@
+{{/* The file of node `id`: the value `config`, with the chart's defaults for the keys that it leaves out. */}}
+{{- define "roadstead.config" -}}
+{{- $founders := untilStep 1 (int (add1 .Values.founders)) 1 }}
+{{- $own := get (.Values.nodeConfig | default dict) (toString .id) }}
+{{- $text := printf "%s\n%s" $own (.Values.config | default "") | replace "\r\n" "\n" | replace "\ufeff" "" }}
+
+{{- $top := dict "cluster" (printf `"%s-%s"` .Release.Namespace .Release.Name) "data" `"/var/lib/roadstead/data"` }}
+{{- $tables := dict
+  "listen" (list "addr" (ternary `addr = "0.0.0.0:7400"` `addr = "[::]:7400"` .is03))
+  "admin" (list "token(_file)?" `token_file = "/etc/roadstead/admin/token"`)
+  "etcd" (list "default_group" "default_group = 1") }}
+{{- if not .is03 }}
+{{- $voters := min 5 (sub (len $founders) (mod (add1 (len $founders)) 2)) }}
+{{- $_ := set $tables "catalog" (list "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson))) }}
+{{- /* A node with an empty volume also asks all its peers. */}}
+{{- $_ := set $top "join" (include "roadstead.address" (list .Release 1) | quote) }}
+{{- end }}
+
+{{- /* TOML allows a table only once, so a default goes wherever `config` has that table. */}}
+{{- range $table, $default := $tables }}
+{{- $header := printf `(?m)^[ \t]*\[[ \t]*%s[ \t]*\].*$` $table }}
+{{- $dotted := printf `(?m)^[ \t]*%s\.` $table }}
+{{- $isSet := regexMatch (printf `(%s(\n[ \t]*([^\[\s].*)?)*\n[ \t]*|%s)%s[ \t]*=` $header $dotted (first $default)) $text }}
+{{- if $isSet }}
+{{- else if regexMatch $header $text }}
+{{- $text = regexReplaceAll $header $text (printf "${0}\n%s" (last $default)) }}
+{{- else if regexMatch $dotted $text }}
+{{- $text = printf "%s.%s\n%s" $table (last $default) $text }}
+{{- else }}
+{{- $text = printf "%s\n\n[%s]\n%s" (trim $text) $table (last $default) }}
+{{- end }}
+{{- end }}
+
+{{- range $key, $value := $top }}
+{{- if not (regexMatch (printf `(?m)^[ \t]*%s[ \t]*=` $key) $text) }}
+{{ $key }} = {{ $value }}
+{{- end }}
+{{- end }}
+
+{{ trim $text }}
+{{- range $id := untilStep 1 (int (add1 .Values.nodes)) 1 }}
+
+[[peer]]
+id = {{ $id }}
+addr = "{{ include "roadstead.address" (list $.Release $id) }}"
+{{- with get ($.Values.peerKeys | default dict) (toString $id) }}
+key = {{ quote . }}
+{{- end }}
+{{- end }}
+{{- if has .id $founders }}
+
+[[group]]
+id = 1
+members = {{ toJson $founders }}
+{{- if not (regexMatch `(?m)^[ \t]*consensus_protocol` (.Values.groupConfig | default "")) }}
+consensus_protocol = "raft"
+{{- end }}
+{{ .Values.groupConfig }}
+{{- end }}
+{{- end }}
