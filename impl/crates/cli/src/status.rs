@@ -67,13 +67,9 @@ struct NodeReport<'a> {
     error: Option<String>,
 }
 
-/// Status needs no login, so credentials in the environment that cannot be read are no obstacle.
-pub(super) fn connect(access: &Writer) -> Result<Admin, Failure> {
-    Admin::writer(access).or_else(|_| Admin::reader(&access.endpoints))
-}
-
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let (admin, endpoints) = (connect(&args.access)?, &args.access.endpoints);
+    // Status needs no login, so credentials are accepted, but not sent.
+    let (admin, endpoints) = (Admin::reader(&args.access.endpoints)?, &args.access.endpoints);
     block_on(async {
         let answers = cluster::ask_cluster(&admin, &endpoints.nodes()).await;
         let mut cluster = Cluster::new(&answers);

@@ -1,6 +1,7 @@
 //! `roadstead top`: the busiest and the slowest groups, live.
 
 use super::{
+    admin::Admin,
     block_on,
     endpoints::Writer,
     failure::Failure,
@@ -58,9 +59,9 @@ struct Top<'a> {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let admin = super::status::connect(&args.access)?;
-    let look =
-        async || Ok::<Overview, _>(admin.get_any(&args.access.endpoints, "/v1/cluster").await?.1);
+    let endpoints = &args.access.endpoints;
+    let admin = Admin::reader(endpoints)?;
+    let look = async || Ok::<Overview, _>(admin.get_any(endpoints, "/v1/cluster").await?.1);
     let rows = args.groups.map(|count| count as usize);
     block_on(async {
         let mut view = look().await?;

@@ -78,7 +78,11 @@ async fn refresh(admin: Admin) -> Result<Arc<Latest>, ApiError> {
     collect::keep_earlier_answers(&mut responses.nodes, std::mem::take(&mut earlier));
     let (survey, verdict) = responses.judge(handle, None);
     let overview = merge::overview(own, &responses.nodes, &survey, &verdict);
-    let overview = Overview { transfers, ..overview };
+    let mut overview = Overview { transfers, ..overview };
+    for row in overview.nodes.iter_mut().filter(|it| it.age_seconds.is_none()) {
+        let zone = handle.with_catalog(|it| it.intent.nodes().get(&NodeId(row.id))?.zone.clone());
+        row.zone = zone.flatten();
+    }
     let latest = Arc::new(Latest { ended: Instant::now(), overview, json: OnceLock::new() });
     *earlier = responses.nodes;
     if surveys.latest.send_replace(Some(Arc::clone(&latest))).is_none() {
