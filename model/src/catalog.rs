@@ -51,6 +51,7 @@ const MODELS: &[Register] = &[
     crate::joining::register,
     crate::watermarks::register,
     crate::quiet::register,
+    crate::controller::register,
 ];
 
 /// All models with their configurations, walks and mutants.

@@ -13,6 +13,7 @@ pub mod checkpoint;
 pub mod cli;
 pub mod clients;
 pub mod composed;
+pub mod controller;
 pub mod database;
 pub mod dispatcher;
 pub mod engine;

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 20] = [
+const MODELS: [(&str, &str); 21] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -31,6 +31,7 @@ const MODELS: [(&str, &str); 20] = [
     ("joining", "## Raft invitations"),
     ("watermarks", "## Restored snapshots"),
     ("quiet", "## Quiet groups"),
+    ("controller", "## The controller"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the

@@ -4,6 +4,7 @@
 mod catalog;
 mod cli;
 mod composition;
+mod controller;
 mod counterexamples;
 mod dice;
 mod document;
