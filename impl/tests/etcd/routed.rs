@@ -186,6 +186,22 @@ async fn a_default_group_that_has_lost_its_users_opens_no_other() {
 }
 
 #[tokio::test]
+async fn calls_for_all_routed_groups_skip_one_that_was_deleted() {
+    let cluster = start(PATIENT, &[(1, &[1]), (2, &[2])], routes(1, &[("/b/", 2)])).await;
+    let root = Client::at(&cluster, ONE).await.turn_users_on().await;
+    cluster.node(NODES[1]).handle().remove_group(group(2)).await.unwrap();
+    root.add_user("bob").await.unwrap();
+
+    let mut maintenance = pb::maintenance_client::MaintenanceClient::new(root.channel.clone());
+    let action = pb::alarm_request::AlarmAction::Deactivate.into();
+    let disarm = pb::AlarmRequest { action, member_id: 1, alarm: pb::AlarmType::Nospace.into() };
+    maintenance.alarm(root.request(disarm)).await.unwrap();
+    let mut snapshot = maintenance.snapshot(root.request(pb::SnapshotRequest {})).await.unwrap();
+    while snapshot.get_mut().message().await.unwrap().is_some() {}
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
 async fn an_absent_group_stops_no_lock_and_begins_closed() {
     let mut cluster = start(2 * REQUEST_TIMEOUT, &[(1, &[1])], routes(1, &[("/later/", 7)])).await;
     let client = Client::at(&cluster, ONE).await;

@@ -100,7 +100,7 @@ impl Etcd {
         request: AlarmRequest,
     ) -> Result<Vec<pb::AlarmMember>, Status> {
         let mut alarms = BTreeSet::new();
-        for group in self.0.groups_of(asked)? {
+        for group in self.0.remaining_groups_of(asked).await? {
             alarms.extend(listed(self.0.write(asked, group, &Request::Alarm(request)).await?)?);
         }
         Ok(alarms.into_iter().map(described).collect())

@@ -238,7 +238,7 @@ impl Etcd {
         asked: &Asked,
         edit: impl Fn(MembersChange) -> MembersChange,
     ) -> Result<(), Status> {
-        for group in self.0.groups_of(asked)?.into_iter().rev() {
+        for group in self.0.remaining_groups_of(asked).await?.into_iter().rev() {
             self.change_group(group, &edit).await?;
         }
         Ok(())

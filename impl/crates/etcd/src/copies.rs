@@ -10,6 +10,7 @@ use super::{
     asked::{Asked, left},
     error,
     routed::SHORT_WAIT,
+    unrouted::ON_DEMAND,
 };
 use futures_util::future::join_all;
 use roadstead_base::env::random;
@@ -46,7 +47,7 @@ impl Etcd {
         self.0.node_query(asked, group, &NodeRequest::UsersVersion, serializable).await
     }
 
-    async fn read_users(
+    pub(super) async fn read_users(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -163,6 +164,7 @@ impl Etcd {
         own: UsersVersion,
     ) -> Result<Option<GroupId>, Status> {
         let followed = match own.origin() {
+            Some(ON_DEMAND) => None,
             Some(Origin::Copy(decider)) => Some(decider),
             None if own.revision == 0 => None,
             _ => return Ok(None),
@@ -258,7 +260,7 @@ fn provenance_of_copy(original: UsersVersion) -> Option<Provenance> {
 fn follows(own: UsersVersion, are_on: bool, offered: Option<Provenance>) -> bool {
     match own.origin() {
         _ if !own.enabled => true,
-        None | Some(Origin::Unrouted) => are_on,
+        None | Some(Origin::Unrouted | ON_DEMAND) => are_on,
         named => are_on && named == offered.map(|it| it.origin),
     }
 }

@@ -106,7 +106,7 @@ const PATHS: &[(&str, &str)] = &[
     ("auth/role/revoke", "Auth/RoleRevokePermission"),
 ];
 
-static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
+pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     // The bytes are a part of this program, and a test decodes them.
     DescriptorPool::decode(roadstead_proto::DESCRIPTORS).unwrap_or_default()
 });

@@ -31,6 +31,7 @@ mod gateway;
 mod health;
 mod history;
 mod keyspace;
+mod known_users;
 mod kv;
 mod lease;
 mod lock;
@@ -47,6 +48,7 @@ mod routed;
 mod services;
 mod shared;
 mod translate;
+mod unrouted;
 mod upkeep;
 mod users;
 mod watch;
@@ -157,6 +159,7 @@ impl Etcd {
             keyspace,
             refusals: tokio::sync::watch::Sender::default(),
             gates: replicas::Gates::default(),
+            copies: unrouted::copy_permits(),
             lagging_copies: Default::default(),
             meter: Arc::new(services::meter(extras.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
@@ -172,6 +175,8 @@ impl Etcd {
             },
         }));
         upkeep::start(&etcd);
+        known_users::start(&etcd, &options.data);
+        unrouted::start(&etcd);
         agreement::start(&etcd, &options.data, extras.abandon_keys.clone());
         flags::start(&etcd, extras);
         if let Some(kept) = options.etcd.history {

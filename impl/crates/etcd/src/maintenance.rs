@@ -98,7 +98,7 @@ impl maintenance_server::Maintenance for Etcd {
         request: tonic::Request<pb::SnapshotRequest>,
     ) -> Answer<BoxStream<pb::SnapshotResponse>> {
         let asked = Asked::of(&request, &self.0.policy)?;
-        let groups = self.0.groups_of(&asked)?;
+        let groups = self.0.remaining_groups_of(&asked).await?;
         let (out, responses) = mpsc::channel(1);
         let etcd = self.clone();
         let first = *groups.first().ok_or_else(error::stopped)?;
@@ -126,6 +126,8 @@ impl maintenance_server::Maintenance for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let group = self.0.group_without_keys(asked)?;
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
+        // This read bypasses the gate.
+        self.prepare(group).await?;
         let answered = self.0.query_here(asked, group, &request).await?;
         match answered.response()? {
             kv::Response::HashKv(hashed) => Ok(Response::new(pb::HashKvResponse {

@@ -32,6 +32,7 @@ pub struct Share {
     pub(super) answer_bytes_max: usize,
     /// Whether this request may do what the admin API's may.
     pub is_admin: bool,
+    pub(super) audit: Option<Arc<roadstead_http::audit::Auditor>>,
 }
 
 impl Share {

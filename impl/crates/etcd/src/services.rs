@@ -1,5 +1,6 @@
 //! Dispatches each gRPC request to its service, by path.
 
+mod audit;
 mod counted;
 mod gzip;
 mod txn;
@@ -16,7 +17,10 @@ use axum::http::{Request, Response, header};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use roadstead_base::flow::Permit;
-use roadstead_http::metrics::{EtcdMeter, Method};
+use roadstead_http::{
+    audit::Auditor,
+    metrics::{EtcdMeter, Method},
+};
 use roadstead_proto::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -97,8 +101,8 @@ impl Services {
     }
 
     /// For a new connection.
-    pub fn share(&self) -> Share {
-        self.0.etcd.0.share()
+    pub fn share(&self, audit: Arc<Auditor>) -> Share {
+        Share { audit: Some(audit), ..self.0.etcd.0.share() }
     }
 
     /// Whether a request is gRPC's.
@@ -175,7 +179,11 @@ impl Services {
                 };
                 let request =
                     request.map(|body| memory::counted(body.map_frame(count), call.clone()));
-                self.call_counted(service, request).await?
+                if audit::may_change(service, method) {
+                    Box::pin(self.call_audited((service, method), request.map(Body::new))).await?
+                } else {
+                    self.call_counted(service, request).await?
+                }
             }
         };
         let answer = response.extensions_mut().remove::<Arc<Permit>>();

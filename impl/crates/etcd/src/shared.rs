@@ -49,6 +49,8 @@ pub(super) struct Shared {
     /// The keys whose routes are not settled.
     pub(super) refusals: tokio::sync::watch::Sender<Refusals>,
     pub(super) gates: Gates,
+    /// For copies of the users to unrouted groups.
+    pub(super) copies: tokio::sync::Semaphore,
     /// The users at the last login, by their digest, and the routed groups that lacked them.
     pub(super) lagging_copies: Mutex<Option<([u8; 32], Vec<GroupId>)>>,
     pub(super) meter: Arc<EtcdMeter>,
@@ -116,6 +118,7 @@ impl Shared {
             passwords: self.passwords.account(),
             answer_bytes_max: kv::ANSWER_BYTES_MAX,
             is_admin: false,
+            audit: None,
         }
     }
 
@@ -168,6 +171,19 @@ impl Shared {
     /// The group that the metadata names, or else [all](Self::all_groups).
     pub(super) fn groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
         asked.group.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
+    }
+
+    /// The same without routed groups that were deleted.
+    pub(super) async fn remaining_groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
+        let mut remaining = Vec::new();
+        for group in self.groups_of(asked)? {
+            let is_deleted = asked.group.is_none()
+                && self.is_other(group)
+                && self.standing(group).await.is_err_and(|it| error::is_absent(&it))
+                && self.handle.was_deleted(group).await;
+            remaining.extend((!is_deleted).then_some(group));
+        }
+        Ok(remaining)
     }
 
     /// The group of a request with keys, if this member [admits](Self::admit) it.
@@ -247,6 +263,11 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
+        if asked.group.is_some() && self.is_catalog(group) {
+            return Err(Status::invalid_argument(format!(
+                "roadstead: group {group} is the catalog, and has no keys"
+            )));
+        }
         // The encoded request is a second copy, which may wait long for a leader.
         let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
         let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
@@ -278,6 +299,12 @@ impl Shared {
             return Err(error::waits_for_users(group));
         }
         self.answered(asked, group, outcome)
+    }
+
+    fn is_catalog(&self, group: GroupId) -> bool {
+        self.handle
+            .with_catalog(|it| it.head.lineage)
+            .is_some_and(|it| it.epoch > 0 && it.group == group)
     }
 
     /// For reads that must fail while the local replica, if there is one, is cut off.

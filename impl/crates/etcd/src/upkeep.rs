@@ -6,6 +6,7 @@ use super::{
     asked::Asked,
     copies::{Versions, needs_key},
     shared::Shared,
+    unrouted::ON_DEMAND,
 };
 use roadstead_base::api_types::GroupStatus;
 use roadstead_kv::Origin;
@@ -95,7 +96,8 @@ async fn sweep(shared: Weak<Shared>, routed: Vec<GroupId>) {
         let before = std::mem::take(&mut settled);
         let led = etcd.0.handle.led_groups(KV_SERVICE).await;
         for (group, at) in led.into_iter().filter(|(group, _)| !routed.contains(group)) {
-            if before.get(&group) == Some(&at) || etcd.settle(group).await.unwrap_or(false) {
+            let seen = before.get(&group);
+            if seen == Some(&at) || etcd.settle(group, seen.is_some()).await.unwrap_or(false) {
                 settled.insert(group, at);
             }
         }
@@ -111,7 +113,9 @@ impl Etcd {
     async fn knows_users(&self, group: GroupId) -> bool {
         let asked = &Asked::by_this_node();
         let Ok(own) = self.users_version(asked, group, true).await else { return false };
-        if matches!(own.origin(), Some(Origin::Decides(_) | Origin::Copy(_))) {
+        if matches!(own.origin(), Some(Origin::Decides(_) | Origin::Copy(_)))
+            && own.origin() != Some(ON_DEMAND)
+        {
             return true;
         }
         if self.0.first_group().ok() == Some(group) {
@@ -139,9 +143,15 @@ impl Etcd {
     }
 
     /// Does what a group needs that shares nothing; whether it needed nothing.
-    async fn settle(&self, group: GroupId) -> Result<bool, Status> {
+    async fn settle(&self, group: GroupId, was_active: bool) -> Result<bool, Status> {
         let asked = &Asked::by_this_node();
         let own = self.users_version(asked, group, true).await?;
+        // Users can vanish behind an open gate: a group's own root disables them, or the removal of a
+        // copy commits just after the group was closed again.
+        let had_users = own.revision > 0 || (was_active && own.provenance.is_some());
+        if !own.enabled && had_users && self.is_closed(group).await {
+            self.prepare(group).await?;
+        }
         let is_first = self.0.first_group().ok() == Some(group);
         let decides = matches!(own.origin(), Some(Origin::Decides(_)));
         let is_to_decide = is_first && !decides && (own.enabled || own.provenance.is_some());

@@ -2,11 +2,20 @@
 //!
 //! The first routed group owns them. The others hold [copies](super::copies).
 
-use super::{Etcd, asked::Asked, copies::needs_key, error, routed::SHORT_WAIT, shared::Answered};
-use futures_util::future::join_all;
+use super::{
+    Etcd,
+    asked::{Asked, left},
+    copies::needs_key,
+    error,
+    routed::SHORT_WAIT,
+    shared::Answered,
+    unrouted::ON_DEMAND,
+};
+use futures_util::future::{join, join_all};
 use roadstead_base::flow::Account;
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request, UsersVersion};
+use roadstead_node::router::Retry;
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
@@ -40,10 +49,14 @@ impl Etcd {
         let answer = answer(&self.0.write_anywhere(asked, first, &request).await?)?;
         let hand_over = async |group| {
             let why = self.hand_over(group, deadline).await.err()?;
-            Some(format!("group {group} ({})", why.message()))
+            let is_deleted = error::is_absent(&why) && self.0.handle.was_deleted(group).await;
+            (!is_deleted).then(|| format!("group {group} ({})", why.message()))
         };
-        let lacking = join_all(self.0.other_groups().into_iter().map(hand_over)).await;
-        let lacking: Vec<String> = lacking.into_iter().flatten().collect();
+        let routed = join_all(self.0.other_groups().into_iter().map(hand_over));
+        let unrouted = self.announce_users(answer.1.users_revision, Retry::within(left(deadline)));
+        let (routed, unrouted) = join(routed, unrouted).await;
+        let unrouted = unrouted.err().map(|why| format!("the unrouted groups ({})", why.message()));
+        let lacking: Vec<String> = routed.into_iter().flatten().chain(unrouted).collect();
         if lacking.is_empty() {
             return Ok(answer);
         }
@@ -54,8 +67,8 @@ impl Etcd {
         )))
     }
 
-    /// `AuthDisable` for one group, by a root of that group. A routed group takes the users of the
-    /// first one instead of those that it has; any other one turns its users off.
+    /// `AuthDisable` for one group, by a root of that group. A routed or closed group takes the users
+    /// of the first one instead of those that it has; any other one turns its users off.
     pub(super) async fn give_up_users(
         &self,
         asked: &Asked,
@@ -72,6 +85,12 @@ impl Etcd {
         if self.0.is_other(group) {
             let versions = self.compare(own, group).await?;
             let is_done = self.copy(own, group, versions, true).await?;
+            return is_done.then_some(header).ok_or_else(error::too_many_requests);
+        }
+        if self.is_closed(group).await {
+            self.0.status(group).await?;
+            let seen = self.users_version(own, group, false).await?;
+            let is_done = self.install_copy(group, seen, ON_DEMAND).await?;
             return is_done.then_some(header).ok_or_else(error::too_many_requests);
         }
         self.detach(own, group).await?;
@@ -92,7 +111,7 @@ impl Etcd {
             (own.origin(), theirs),
             (Some(Origin::Copy(ours)), Some(Origin::Decides(theirs))) if ours == theirs
         );
-        own.enabled && !is_copy
+        own.enabled && !is_copy && own.origin() != Some(ON_DEMAND)
     }
 
     /// Gives the routed groups a moment to get these users, whose tokens they might refuse.
@@ -155,6 +174,10 @@ impl Etcd {
         let login = answer.login.ok_or_else(|| error::foreign_answer(group))?;
         if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
+        }
+        if self.known_version().is_some_and(|it| it.revision < answer.users_revision) {
+            // The key may just have been rotated.
+            let _ = self.announce_users(answer.users_revision, Retry::within(SHORT_WAIT)).await;
         }
         self.hurry_copies(asked, before, answer.users_revision).await;
         let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };

@@ -1,11 +1,12 @@
 //! The routes that save a group, and begin its restore.
 
 use super::{
+    audit::DryRun,
     error::ApiError,
-    routes::{Admin, Answer, group_id},
+    routes::{Admin, group_id},
 };
 use axum::{
-    Json,
+    Extension, Json,
     body::Body,
     extract::{Path, RawQuery, State, rejection::JsonRejection},
     http::header,
@@ -92,12 +93,15 @@ pub(super) async fn restore(
     State(admin): State<Admin>,
     Path(id): Path<String>,
     asked: Result<Json<Asked>, JsonRejection>,
-) -> Answer<Reached> {
+) -> Result<impl IntoResponse, ApiError> {
     let Json(Asked { service, begin, check_only }) =
         asked.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
     let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
     let progress = if check_only { group.check(&begin).await } else { group.begin(&begin).await };
-    progress.map(|progress| Json(Reached { progress })).map_err(error)
+    Ok((
+        check_only.then_some(Extension(DryRun)),
+        Json(Reached { progress: progress.map_err(error)? }),
+    ))
 }
 
 fn error(fault: Fault) -> ApiError {

@@ -11,17 +11,20 @@
     )
 )]
 
+pub mod audit;
 mod backup;
 pub mod catalog;
 mod cluster;
 mod console;
 pub mod error;
 mod health;
+pub mod join;
 mod members;
 mod memory;
 pub mod metrics;
 mod nuraft;
 mod old_commands;
+mod operators;
 mod process;
 pub mod refusal;
 pub mod routes;

@@ -92,8 +92,8 @@ impl From<Refusal> for ApiError {
             ),
             Refusal::NotRoot(why) => forbidden(
                 &format!("users are on, and this takes the role root ({why})"),
-                "name such a user (--user NAME:PASSWORD, or its certificate), or show the token of \
-                 [admin] (--token) or a node's certificate (--cert and --key)",
+                "name such a user or an operator (--user NAME:PASSWORD, or its certificate), or show \
+                 the token of [admin] (--token) or a node's certificate (--cert and --key)",
             ),
             Refusal::NoToken => forbidden(
                 "this node has an admin token, and the request does not show it",

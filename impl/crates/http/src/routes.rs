@@ -2,8 +2,8 @@
 //! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{
-    backup, catalog, cluster, console, error::ApiError, health, members, memory, metrics, nuraft,
-    old_commands,
+    backup, catalog, cluster, console, error::ApiError, health, join, members, memory, metrics,
+    nuraft, old_commands, operators,
 };
 use crate::refusal::Refusal;
 use axum::{
@@ -56,7 +56,7 @@ pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 
 /// The routes of the admin API, of probes and of metrics.
 pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
-    let health = health::router(admin.handle.clone());
+    let health = health::router(admin.clone());
     let quota = AtomicQuota::new(ADMIN_BYTES_MAX);
     Router::new()
         .route("/v1/status", get(status))
@@ -74,6 +74,9 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/catalog", get(catalog::list).post(catalog::change))
         .route("/v1/catalog/progress", get(catalog::progress))
         .route("/v1/catalog/rebuild", post(catalog::rebuild))
+        .route("/v1/catalog/join", post(join::join))
+        .route("/v1/catalog/operators", get(operators::list))
+        .route("/v1/catalog/audit", get(operators::audit))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
         .route("/v1/alarms/clear", post(clear_alarms))
@@ -82,6 +85,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/metrics", get(metrics::exposition))
         .route("/v1/cluster", get(cluster::overview))
         .route("/v1/cluster/groups/{id}", get(cluster::group))
+        .route("/v1/diagnostics", get(cluster::diagnostics))
         .merge(console::router())
         // Paths of interfaces that this build lacks.
         .fallback(|| async { Refusal::NoPath })

@@ -14,6 +14,7 @@ use roadstead_services as service;
 use roadstead_shard::Extent;
 use roadstead_spec::{
     GroupId, Index,
+    cluster::CATALOG,
     raft::Config,
     wire::body::{Numbered, Resolution},
 };
@@ -43,6 +44,7 @@ impl ReadHandler<'_> {
         let describes = machine.map(|machine| machine.describes());
         let is_secret: Predicate = match record {
             Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
+            Some(record) if record.service == CATALOG => |_| true,
             _ => |_| false,
         };
         let reader = self.readers.reader.clone();

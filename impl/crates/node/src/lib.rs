@@ -33,6 +33,7 @@ mod export;
 mod fatal;
 mod fence;
 mod files;
+mod gates;
 mod group;
 mod handle;
 mod inputs;
@@ -73,6 +74,8 @@ pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
+#[doc(hidden)]
+pub use gates::KnownUsers;
 pub use group::{Group, Leadership, Members, Ticket};
 pub use handle::{Handle, Observation};
 #[doc(hidden)]

@@ -42,6 +42,7 @@ impl EventLoop {
             self.callers.respond(token, reason.map_or_else(|| response.into(), Into::into));
         }
         routed.calls.into_iter().for_each(|call| self.router.serve(call));
+        self.send_gate_tickets();
         for (group, index) in outputs.applied {
             self.callers.report_applied(group, index);
         }

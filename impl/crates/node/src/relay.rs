@@ -9,7 +9,7 @@ use roadstead_base::{
     outcome::Outcome,
     response::{Rejection, Response},
 };
-use roadstead_shard::{Hop, Operation, PeerCall, ReplyTo, Request};
+use roadstead_shard::{GateTicket, Hop, Operation, PeerCall, ReplyTo, Request};
 use roadstead_spec::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::sync::oneshot;
@@ -26,10 +26,13 @@ pub(crate) enum RelayCommand {
     },
     Respond(PeerCall, Response),
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
+    Connected(oneshot::Sender<Vec<NodeId>>),
     CanRelay(oneshot::Sender<bool>),
     Tls(oneshot::Sender<Option<roadstead_net::tls::NodeTls>>),
     Route(Vec<GroupId>),
     OpenGate(GroupId, u64, oneshot::Sender<()>),
+    ReleaseGate(GateTicket, bool),
+    WasDeleted(GroupId, oneshot::Sender<bool>),
 }
 
 /// A request that the event loop has been given.
@@ -113,8 +116,10 @@ impl Handle {
 }
 
 impl EventLoop {
-    /// Before each turn: tells the router about connections that have changed.
+    /// Before each turn: tells the router about connections that have changed, and the shard
+    /// about gates.
     pub(super) fn update_links(&mut self) {
+        self.update_gates();
         if self.router.has_stale_links() {
             let (node, peers) = (self.options.node, self.status_view().port_status().peers);
             let is_up =
@@ -134,6 +139,10 @@ impl EventLoop {
             }
             RelayCommand::Respond(call, response) => self.shard.respond(call, response),
             RelayCommand::PeersMet(reply) => drop(reply.send(self.shard.peers_met())),
+            RelayCommand::Connected(reply) => {
+                let met = self.shard.peers_met().into_keys();
+                let _ = reply.send(met.filter(|it| self.peers.introductions.is_up(*it)).collect());
+            }
             RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
             RelayCommand::Tls(reply) => {
                 let first = self.surveyed.certificates.first();
@@ -146,6 +155,13 @@ impl EventLoop {
                 if groups.len() > 1 {
                     groups.into_iter().for_each(|group| shard.set_gate(group, None));
                 }
+            }
+            RelayCommand::WasDeleted(group, reply) => {
+                _ = reply.send(self.registry.was_deleted(group))
+            }
+            RelayCommand::ReleaseGate(ticket, is_prepared) => {
+                self.update_gates();
+                self.shard.release_gate(self.now(), ticket, is_prepared);
             }
             RelayCommand::OpenGate(group, generation, reply) => {
                 self.shard.set_gate(group, Some(generation));

@@ -1,12 +1,13 @@
 //! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
 //! also carries gRPC.
 
+mod audit;
 mod glue;
 mod pool;
 #[cfg(feature = "etcd")]
 mod turns;
 
-use super::access::{Access, Claim, Remote, Users, share_with};
+use super::access::{Access, Remote, Users, share_with};
 use axum::{
     Router,
     http::{Method, Request, Response, StatusCode},
@@ -19,7 +20,14 @@ use roadstead_base::{flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
-use roadstead_http::{refusal::Refusal, routes, routes::Admin, services, services::Visitor};
+use roadstead_http::{
+    audit::{AuditLog, Auditor},
+    refusal::Refusal,
+    routes,
+    routes::Admin,
+    services,
+    services::Visitor,
+};
 use roadstead_net::{
     port::{HttpConnection, HttpHandler, LoginHandler},
     tls::Protection,
@@ -103,16 +111,18 @@ async fn serve_connection(
 ) {
     let HttpConnection { stream, remote, proof, slot, mut leaving } = connection;
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
+    let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
-    let share = front.grpc.share();
+    let share = front.grpc.share(Arc::clone(&auditor));
     let visited = Visited {
         visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
         front,
-        remote: Remote { address: remote, proof, terms },
+        remote: Arc::new(Remote { address: remote, proof, terms }),
+        auditor,
         #[cfg(feature = "etcd")]
         share,
         #[cfg(feature = "etcd")]
-        turns: turns::Turns::new(REQUESTS_MAX),
+        turns: Arc::new(turns::Turns::new(REQUESTS_MAX)),
     };
     if is_probe {
         let mut once = http1::Builder::new();
@@ -143,6 +153,7 @@ async fn serve_connection(
 struct Front {
     node: Handle,
     access: Arc<Access>,
+    audit: Arc<AuditLog>,
     routes: TowerToHyperService<Router>,
     /// Of all requests to [`services`].
     memory: AtomicQuota,
@@ -151,15 +162,17 @@ struct Front {
 }
 
 /// The front as one connection sees it.
+#[derive(Clone)]
 struct Visited {
     front: Front,
-    remote: Remote,
+    remote: Arc<Remote>,
+    auditor: Arc<Auditor>,
     visitor: Visitor,
     /// Its accounts with the quotas of etcd's API.
     #[cfg(feature = "etcd")]
     share: etcd::Share,
     #[cfg(feature = "etcd")]
-    turns: turns::Turns,
+    turns: Arc<turns::Turns>,
 }
 
 #[cfg(feature = "etcd")]
@@ -171,6 +184,7 @@ type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>
 
 impl Front {
     fn new(handle: &Handle, options: &mut NodeOptions, extras: Extras) -> Self {
+        let joining = Arc::new(roadstead_http::join::Template::new(options, &extras));
         #[cfg(feature = "etcd")]
         let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised, extras.etcd);
         let users = Arc::new(Users::new(
@@ -189,12 +203,14 @@ impl Front {
         #[cfg(not(feature = "etcd"))]
         let admin = Admin::new(handle.clone(), extras.zone, None);
         let routes = routes::router(admin, options.limits.http_body_bytes)
+            .layer(axum::Extension(joining))
             .merge(services::router(handle, options, logins));
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
         let browsers = extras.browsers;
         Self {
             node: handle.clone(),
+            audit: AuditLog::new(handle.clone()),
             access: Arc::new(Access {
                 node: options.node,
                 token: options.admin_token.take(),
@@ -311,13 +327,17 @@ impl Visited {
             Ok(Some(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
         };
-        let handled = self.handled(interface, request, Some(&claim));
-        let access = Arc::clone(&self.front.access);
+        let (call, visited) = (self.front.node.begin_call(), self.clone());
         Box::pin(async move {
-            match access.authorize(&claim).await {
-                Ok(()) => handled.await,
-                Err(refusal) => Ok(interface.refuse(refusal)),
-            }
+            let _call = call;
+            let name = match visited.front.access.authorize(&claim).await {
+                Ok(name) => name,
+                Err(refusal) => return Ok(interface.refuse(refusal)),
+            };
+            let change = audit::Change::begin(&visited.auditor, &name, &request);
+            let response = visited.handled(interface, request, Some(&name)).await?;
+            let Some(change) = change else { return Ok(response) };
+            Ok(change.end(response.into_response()).await.map(Body::new))
         })
     }
 
@@ -328,13 +348,11 @@ impl Visited {
         &self,
         interface: Interface,
         mut request: Request<Incoming>,
-        claim: Option<&Claim>,
+        operator: Option<&str>,
     ) -> Answering {
         let call = self.front.node.begin_call();
-        if claim.is_some() {
-            request
-                .extensions_mut()
-                .insert(roadstead_http::catalog::Caller::from(self.remote.address.to_string()));
+        if let Some(name) = operator {
+            request.extensions_mut().insert(self.auditor.caller(name));
         }
         if let Some(client) = &self.remote.proof.client {
             request.extensions_mut().insert(client.clone());
@@ -342,7 +360,7 @@ impl Visited {
         #[cfg(feature = "etcd")]
         {
             let mut share = self.share.clone();
-            share.is_admin = claim.is_some();
+            share.is_admin = operator.is_some();
             if interface.is_grpc() {
                 let services = self.front.grpc.clone();
                 return Box::pin(async move {

@@ -31,6 +31,7 @@ mod disk;
 mod features;
 mod forwards;
 mod frames;
+mod gates;
 mod inflights;
 mod inputs;
 mod intake;
@@ -68,6 +69,7 @@ mod transfers;
 
 pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
+pub use gates::GateTicket;
 pub use io::{
     ClientAnswers, ClientAnswers as Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation,
     Outputs, ReadFor, ReplyTo, Request, RouterOutputs,
@@ -132,7 +134,7 @@ pub struct Shard {
     searches: locate::Searches,
     /// How many data folders the last announcement named.
     announced: usize,
-    gates: relay::Gates,
+    gates: gates::Gates,
     users_group: Option<GroupId>,
     /// What peers have asked of this node in this turn.
     surveys: Vec<(ReplyTo, bytes::Bytes)>,
@@ -159,7 +161,7 @@ impl Shard {
             announcement_due: Millis(0),
             searches: Default::default(),
             announced: 0,
-            gates: relay::Gates::new(),
+            gates: gates::Gates::default(),
             users_group: None,
             surveys: Vec::new(),
         }

@@ -1,5 +1,4 @@
 //! Routes a node's requests to a local group, through a peer to a remote one, or to the peer itself.
-//! Also gates, which keep clients out of a group until the node has prepared it.
 
 use super::{
     Shard,
@@ -24,14 +23,10 @@ use roadstead_spec::{
         },
     },
 };
-use roadstead_store::prefix::Local;
 use std::collections::BTreeMap;
 
 /// Surveys that one turn answers. Each may look at thousands of groups.
 const SURVEYS_MAX: usize = 16;
-
-/// The groups that have a gate, each with the generation for which it is open.
-pub(super) type Gates = BTreeMap<GroupId, Option<u64>>;
 
 /// How a request travels to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,32 +65,9 @@ pub struct PeerCall {
 }
 
 impl Shard {
-    /// From now on a group serves clients only in this generation; `None`: in none.
-    pub fn set_gate(&mut self, group: GroupId, open_for: Option<u64>) {
-        self.gates.insert(group, open_for);
-    }
-
     /// Peers that ask for [`Relay::USERS`] reach this group.
     pub fn set_users_group(&mut self, group: GroupId) {
         self.users_group = Some(group);
-    }
-
-    /// Whether a gate stops a request. What another member sends has passed the gate there.
-    pub(super) fn is_gated(
-        &self,
-        origin: Origin,
-        group: GroupId,
-        local: Local,
-        reply: ReplyTo,
-    ) -> bool {
-        let Some(open_for) = self.gates.get(&group) else { return false };
-        let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
-        let has_passed = match origin {
-            Origin::Client => matches!(reply, ReplyTo::Peer { .. }),
-            Origin::Peer { is_gated, .. } => !is_gated,
-            Origin::Node => true,
-        };
-        !has_passed && slot.is_some_and(|slot| *open_for != Some(slot.record.generation))
     }
 
     /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].

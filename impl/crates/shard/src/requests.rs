@@ -51,7 +51,7 @@ impl Shard {
             return self.ctx.reply(group, request.reply, Reason::FollowsNuRaft);
         }
         match slot.running() {
-            Some(_) if is_gated => self.ctx.reply(group, request.reply, Reason::AwaitsUsers),
+            Some(_) if is_gated => self.hold(origin, group, local, request),
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, origin, request);
                 self.dirty.push(local);

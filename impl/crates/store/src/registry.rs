@@ -364,6 +364,12 @@ impl Registry {
         self.tombstones.contains_key(&(group, incarnation))
     }
 
+    /// Whether some incarnation of the group was deleted here, as opposed to moved away.
+    pub fn was_deleted(&self, group: GroupId) -> bool {
+        let incarnations = (group, Incarnation(0))..=(group, Incarnation(u64::MAX));
+        self.tombstones.range(incarnations).any(|(_, ended)| matches!(ended, Ended::Removed))
+    }
+
     /// Adds a group.
     pub fn plan_create(&mut self, new: NewGroup) -> Result<(GroupRecord, Change), RegistryError> {
         let is_barred = self.is_removed(new.group, new.incarnation);

@@ -2,6 +2,7 @@
 
 mod browsers;
 mod caller;
+mod catalog;
 mod frames;
 mod login;
 mod operators;
@@ -15,6 +16,7 @@ use roadstead::{
     config::Timers,
     tls::{Demands, TlsOptions},
 };
+use roadstead_spec::cluster::{Operator, Request};
 use roadstead_tools::free_address;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -68,6 +70,18 @@ impl Site {
         let login = json!({"name": user, "password": PASSWORD});
         let token = caller.etcd("auth/authenticate", login).await["token"].take();
         caller.with("authorization", token.as_str().unwrap())
+    }
+
+    /// `olga` has a certificate, and `otto` a password.
+    async fn with_operators(self) -> Self {
+        let handle = self.node.handle();
+        handle.adopt_cluster("test", false).await.unwrap();
+        let password = Operator::Password(bcrypt::hash(PASSWORD, 4).unwrap());
+        for (name, operator) in [("olga", Operator::Certificate), ("otto", password)] {
+            let add = Request::SetOperator { name: name.into(), operator: Some(operator) };
+            handle.change_cluster("test", add).await.unwrap();
+        }
+        self
     }
 
     async fn with_users(self) -> Self {

@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-fn basic(user: &str, password: &str) -> String {
+pub(super) fn basic(user: &str, password: &str) -> String {
     format!("Basic {}", base64(&format!("{user}:{password}")))
 }
 

@@ -147,7 +147,7 @@ fn hex(text: &str) -> String {
 }
 
 /// How the hashes of passwords begin, as text and in a preview.
-fn hashes() -> Vec<String> {
+pub(super) fn hashes() -> Vec<String> {
     ["$2a$", "$2b$"].iter().flat_map(|it| [(*it).to_owned(), hex(it)]).collect()
 }
 
@@ -209,6 +209,19 @@ async fn the_table_holds_with_tls() {
 async fn the_table_holds_with_certificates() {
     let all = Protection::Certificate;
     walk(Some(Demands { clients: all, peers: all, admin: all })).await;
+}
+
+#[tokio::test]
+async fn an_operator_of_the_catalog_is_neither_an_owner_nor_a_user() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await;
+    let site = site.with_operators().await.with_users().await;
+    let (olga, root) = (site.caller(Some("olga")).await, site.caller(Some("root")).await);
+    for (rule, _, asked, answer) in answers(&olga, &root).await {
+        let is_welcome =
+            ["probe", "status", "client", "log", "operator", "backup"].contains(&&*rule);
+        assert_ne!(answer.is_refusal(), is_welcome, "{asked}: {answer:?}");
+        assert!(rule == "backup" || !hashes().iter().any(|it| answer.text.contains(it)), "{asked}");
+    }
 }
 
 #[tokio::test]

@@ -55,6 +55,18 @@ impl<S> Asker<S> {
     }
 }
 
+impl Asker {
+    /// The user that the caller claims to be. A token is not verified.
+    #[doc(hidden)]
+    pub fn claimed_user(&self) -> Option<String> {
+        match self {
+            Self::Token(text) => token::claimed_user(text),
+            Self::Certificate(user) | Self::Jwt { user, .. } => Some(user.clone()),
+            Self::Node => None,
+        }
+    }
+}
+
 /// What a permission opens. The order of the variants is part of the stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Access {

@@ -25,10 +25,12 @@ impl Token {
     pub(super) fn read(text: &str, secret: &[u8; 32]) -> Option<Self> {
         let (says, signature) = text.rsplit_once('.')?;
         signer(secret, says).verify_slice(&hex::decode(signature)?).ok()?;
-        let (user, password) = says.split_once('.')?;
-        let user = String::from_utf8(hex::decode(user)?.to_vec()).ok()?;
-        Some(Self { user, password: password.parse().ok()? })
+        Some(Self { user: claimed_user(says)?, password: says.split_once('.')?.1.parse().ok()? })
     }
+}
+
+pub(super) fn claimed_user(text: &str) -> Option<String> {
+    String::from_utf8(hex::decode(text.split_once('.')?.0)?.to_vec()).ok()
 }
 
 fn signer(secret: &[u8; 32], says: &str) -> Hmac<Sha256> {

@@ -32,6 +32,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/v1/client-addresses", Rule::Status),
     ("GET", "/v1/cluster", Rule::Status),
     ("GET", "/v1/cluster/groups/{id}", Rule::Status),
+    ("GET", "/v1/diagnostics", Rule::Status),
     ("GET", "/ui", Rule::Status),
     ("GET", "/ui/", Rule::Status),
     ("GET", "/ui/{id}", Rule::Status),

@@ -50,6 +50,8 @@ pub(super) struct Claim {
     identity: Identity,
     /// The admin token, or a node's certificate.
     is_admin: bool,
+    /// What the token or the connection proves, for the audit log.
+    proven: String,
     /// It shows something that other members of a PBFT group lack. They have certificates of
     /// nodes, and can set root's password.
     is_owner: bool,
@@ -168,7 +170,14 @@ impl Access {
         let is_local = remote.is_loopback() && !is_rebound && !is_page;
         let is_client =
             proof.nodes.is_empty() && (is_local || proof.protection == Protection::Certificate);
+        let proven = match (proof.nodes.first(), &proof.client) {
+            (Some(node), _) => format!("node {node}"),
+            (_, Some(client)) => format!("certificate {client}"),
+            _ if has_token => "admin token".to_owned(),
+            _ => "anonymous".to_owned(),
+        };
         Claim {
+            proven,
             rule,
             needs_tls,
             group,
@@ -183,19 +192,26 @@ impl Access {
         }
     }
 
-    /// Whether the caller is an operator; for the log, also whether its data is open to all.
-    pub(super) async fn authorize(&self, claim: &Claim) -> Result<(), Refusal> {
+    /// Whether the caller is an operator; for the log, also whether its data is open to all. Returns
+    /// its name for the audit log.
+    pub(super) async fn authorize(&self, claim: &Claim) -> Result<String, Refusal> {
         if claim.rule == Rule::Owner && !claim.is_owner {
             return Err(Refusal::NotOwner);
         }
         if claim.is_admin {
-            return Ok(());
+            return Ok(claim.proven.clone());
+        }
+        let named =
+            |kind| format!("{kind} {}", self.users.name(&claim.identity).unwrap_or_default());
+        // Any member of a PBFT group can add an operator, so that must not help to approve.
+        if claim.rule != Rule::Owner && self.users.is_operator(&claim.identity).await? {
+            return Ok(named("operator"));
         }
         let (deciding, cluster) = self.users.of_cluster(&claim.identity).await;
         // A group that no key is routed to may have users of its own. They guard that group, and
         // give no rights on the node.
         let own = match (&cluster, claim.group.filter(|group| Some(*group) != deciding)) {
-            (Standing::Root, _) => return Ok(()),
+            (Standing::Root, _) => return Ok(named("user")),
             (Standing::Off | Standing::Unknown, Some(group)) => {
                 self.users.of_group(group, &claim.identity).await.unwrap_or(Standing::Off)
             }
@@ -203,17 +219,17 @@ impl Access {
         };
         let is_known = match (cluster, own) {
             (Standing::Refused(why), _) | (_, Standing::Refused(why)) => return Err(why),
-            (_, Standing::Root) if claim.rule == Rule::Log => return Ok(()),
+            (_, Standing::Root) if claim.rule == Rule::Log => return Ok(named("user")),
             (Standing::Unknown, _) | (_, Standing::Unknown) => false,
             _ => true,
         };
         match claim {
             Claim { rule: Rule::Log, is_rebound: true, .. } => Err(Refusal::ForeignHost),
-            Claim { rule: Rule::Log, .. } if is_known => Ok(()),
+            Claim { rule: Rule::Log, .. } if is_known => Ok(claim.proven.clone()),
             _ if self.token.is_some() => Err(Refusal::NoToken),
-            Claim { is_near: true, .. } => Ok(()),
+            Claim { is_near: true, .. } => Ok(claim.proven.clone()),
             _ if !is_known => Err(Refusal::UsersUnknown),
-            Claim { has_certificate: true, .. } => Ok(()),
+            Claim { has_certificate: true, .. } => Ok(claim.proven.clone()),
             Claim { needs_tls: true, .. } => Err(Refusal::NoCertificate),
             Claim { is_rebound: true, .. } => Err(Refusal::ForeignHost),
             _ => Err(Refusal::NotNear),

@@ -21,6 +21,7 @@ use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,
+    cluster::Operator,
     wire::body::{Consistency, Relay},
 };
 use sha2::{Digest, Sha256};
@@ -120,8 +121,17 @@ impl Users {
         }
     }
 
-    /// What the first routed group says that is here and can tell, and which that is.
+    /// What the cluster's users say, and from which group.
     pub(super) async fn of_cluster(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
+        match self.of_routed(identity).await {
+            // The default group was lost or rolled back; nobody has disabled authentication.
+            (group, Standing::Off) if self.handle.is_auth_enabled() => (group, Standing::Unknown),
+            found => found,
+        }
+    }
+
+    /// What the first routed group says that is here and can tell, and which that is.
+    async fn of_routed(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
         let mut found = (None, Standing::Off);
         for group in &self.routed {
             match self.of_group(*group, identity).await {
@@ -259,6 +269,9 @@ impl Users {
         credentials: &Credentials,
     ) -> Answer<(String, Option<String>)> {
         self.kv_group(group).await?;
+        // A stale login bypasses the gate, and would be checked against outdated users.
+        #[cfg(feature = "etcd")]
+        self.etcd.prepare(group).await.map_err(|_| Unanswered::Unavailable(Reason::AwaitsUsers))?;
         // If the group does not answer, the login says so.
         #[cfg(feature = "etcd")]
         if consistency == Consistency::Linearizable {
@@ -290,15 +303,47 @@ impl Users {
             Ok(_) => return Ok(Err(AuthError::Failed)),
             Err(why) => return Ok(Err(why)),
         };
-        let pair = Sha256::new().chain_update(Sha256::digest(&login.password));
+        let is_right = self.verify(password, login.password).await?;
+        Ok(is_right.then_some((login.token, revision)).ok_or(AuthError::Failed))
+    }
+
+    /// Whether the local copy of the catalog lists the caller as an operator. No group is asked.
+    pub(super) async fn is_operator(&self, identity: &Identity) -> Result<bool, Refusal> {
+        let listed = |name: String| {
+            self.handle.with_catalog(|it| it.intent.operators().get(&name).cloned())?
+        };
+        match (identity, self.name(identity).and_then(listed)) {
+            (Identity::Certificate(_), Some(Operator::Certificate)) => Ok(true),
+            (Identity::Password(given), Some(Operator::Password(hash))) => {
+                match self.verify(&given.password, hash).await {
+                    Err(Rejection::Busy(_)) => Err(Refusal::Busy),
+                    verified => Ok(verified.unwrap_or(false)),
+                }
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// The name that a caller claims.
+    pub(super) fn name(&self, identity: &Identity) -> Option<String> {
+        match identity {
+            Identity::Nobody => None,
+            Identity::Token(token) => jwt::asker(self.jwt.as_ref(), token).claimed_user(),
+            Identity::Password(credentials) => Some(credentials.user.clone()),
+            Identity::Certificate(name) => Some(name.to_string()),
+        }
+    }
+
+    async fn verify(&self, password: &str, hash: String) -> Result<bool, Rejection> {
+        let pair = Sha256::new().chain_update(Sha256::digest(&hash));
         let pair = Some(pair.chain_update(password).finalize().into());
         let last_right = || self.last_right.lock().unwrap_or_else(PoisonError::into_inner);
         let is_known = *last_right() == pair;
-        if !is_known && (password.is_empty() || !self.is_right(password, login.password).await?) {
-            return Ok(Err(AuthError::Failed));
+        if !is_known && (password.is_empty() || !self.is_right(password, hash).await?) {
+            return Ok(false);
         }
         *last_right() = pair;
-        Ok(Ok((login.token, revision)))
+        Ok(true)
     }
 
     #[cfg(feature = "etcd")]

@@ -1,0 +1,121 @@
+//! `roadstead operator` and `roadstead cluster audit`.
+
+use clap::{Args, Subcommand};
+use roadstead_base::{catalog::Applied, input};
+use roadstead_command::{
+    admin::Admin,
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    output::{Output, lines, table},
+};
+use roadstead_spec::cluster::{Operator, Request};
+use serde_json::Value;
+use std::{
+    path::{Path, PathBuf},
+    time::{Duration, UNIX_EPOCH},
+};
+
+/// As for etcd's users.
+const BCRYPT_COST: u32 = 10;
+/// The end of the year 9999, beyond which RFC 3339 has no dates.
+const TIME_MAX: u64 = 253_402_300_799;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Add an operator, or replace its credentials
+    #[command(after_help = "Example:\n  roadstead operator add oncall --new-password-file pw")]
+    Add {
+        /// The operator's name
+        name: String,
+        /// It presents a client certificate with this common name
+        #[arg(long, required_unless_present = "new_password_file")]
+        certificate: bool,
+        /// It logs in with the password in this file; `-` reads standard input
+        #[arg(long, value_name = "FILE", conflicts_with = "certificate")]
+        new_password_file: Option<PathBuf>,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// Remove an operator
+    #[command(after_help = "Example:\n  roadstead operator remove oncall")]
+    Remove {
+        /// The operator's name
+        name: String,
+        #[command(flatten)]
+        writer: Writer,
+    },
+    /// List the operators
+    #[command(after_help = "Example:\n  roadstead operator list")]
+    List(Writer),
+}
+
+/// List recent administrative changes with their callers
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  roadstead cluster audit")]
+pub(crate) struct Audit {
+    #[command(flatten)]
+    writer: Writer,
+}
+
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    let (name, operator, writer, done) = match command {
+        Command::Add { name, new_password_file, writer, .. } => {
+            let hash = new_password_file.as_deref().map(hash).transpose()?;
+            (name, Some(hash.map_or(Operator::Certificate, Operator::Password)), writer, "added")
+        }
+        Command::Remove { name, writer } => (name, None, writer, "removed"),
+        Command::List(writer) => {
+            return list(writer, output, ["operators"; 2], &["NAME", "CREDENTIAL"]);
+        }
+    };
+    let (admin, request) =
+        (Admin::writer(writer)?, Request::SetOperator { name: name.clone(), operator });
+    let applied: Applied = block_on(async {
+        let (node, _) = admin.get_any::<Value>(&writer.endpoints, "/v1/catalog/operators").await?;
+        Ok(admin.patient().post(&node, "/v1/catalog", &request).await?)
+    })?;
+    output.value(&applied, |_| format!("{done} operator {name}"))
+}
+
+pub(crate) fn audit(audit: &Audit, output: Output) -> Result<(), Failure> {
+    list(&audit.writer, output, ["audit", "entries"], &["TIME", "CALLER", "CHANGE"])
+}
+
+fn hash(file: &Path) -> Result<String, Failure> {
+    let text = if file == "-" { input::text(std::io::stdin()) } else { input::read_text(file) };
+    let text = text.map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
+    let password = text.trim_end_matches('\n');
+    if !(1..=72).contains(&password.len()) || password.contains(['\0', '\n']) {
+        return Err(Failure::Usage("a password is one line of 1 to 72 bytes".to_owned()));
+    }
+    let hash = bcrypt::hash_with_result(password, BCRYPT_COST).map_err(Failure::refused)?;
+    Ok(hash.format_for_version(bcrypt::Version::TwoA))
+}
+
+fn list(
+    writer: &Writer,
+    output: Output,
+    [path, field]: [&str; 2],
+    columns: &[&str],
+) -> Result<(), Failure> {
+    let (admin, path) = (Admin::writer(writer)?, format!("/v1/catalog/{path}"));
+    let (_, response) = block_on(admin.get_any::<Value>(&writer.endpoints, &path))?;
+    output.value(&response, |response| {
+        let mut table = table(columns);
+        for row in response.get(field).and_then(Value::as_array).into_iter().flatten() {
+            table.add_row(
+                columns.iter().map(|it| row.get(it.to_lowercase()).map(cell).unwrap_or_default()),
+            );
+        }
+        lines(&table)
+    })
+}
+
+/// A time, or text that cannot pose as another row.
+fn cell(value: &Value) -> String {
+    match value.as_u64().map(|it| UNIX_EPOCH + Duration::from_secs(it.min(TIME_MAX))) {
+        Some(time) => humantime::format_rfc3339_seconds(time).to_string(),
+        None => value.as_str().unwrap_or_default().replace(char::is_control, "\u{fffd}"),
+    }
+}

@@ -1,0 +1,106 @@
+//! Describes the administrative calls of etcd's API for the [audit log](roadstead_http::audit).
+
+use super::HEAD_BYTES;
+use crate::{Etcd, Share, asked::Asked, gateway::POOL};
+use axum::http::{Request, Response};
+use http_body_util::{BodyExt, Full, Limited};
+use prost_reflect::DynamicMessage;
+use roadstead_kv::Asker;
+use roadstead_net::tls::ClientName;
+use serde_json::{Map, Value};
+use tonic::{Code, Status, body::Body, metadata::MetadataMap};
+
+/// The fields that are logged, by their names in JSON. None holds a secret.
+const FIELDS: [&str; 13] = [
+    "name",
+    "user",
+    "role",
+    "perm",
+    "key",
+    "rangeEnd",
+    "ID",
+    "peerURLs",
+    "isLearner",
+    "targetID",
+    "action",
+    "memberID",
+    "alarm",
+];
+
+/// Decoding by reflection takes many times the memory that a call is charged.
+const DECODED_BYTES_MAX: usize = 64 << 10;
+
+pub(super) fn may_change(service: &str, method: &str) -> bool {
+    match service {
+        "etcdserverpb.Auth" => !matches!(
+            method,
+            "Authenticate" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList"
+        ),
+        "etcdserverpb.Cluster" => method != "MemberList",
+        "etcdserverpb.Maintenance" => matches!(method, "MoveLeader" | "Defragment" | "Alarm"),
+        _ => false,
+    }
+}
+
+impl super::Services {
+    pub(super) async fn call_audited(
+        self,
+        (service, method): (&str, &str),
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Status> {
+        let (head, body) = request.into_parts();
+        let body = Limited::new(body, HEAD_BYTES + crate::error::MESSAGE_BYTES_MAX).collect().await;
+        let body = body.map_err(Status::from_error)?.to_bytes();
+        let (etcd, fields) = (self.0.etcd.clone(), fields(service, method, &body));
+        let mut entry = None;
+        if let Some(share) = head.extensions.get::<Share>()
+            && (method != "Alarm" || fields.as_ref().is_none_or(|it| it.contains_key("action")))
+        {
+            let asked =
+                Asked::read(&MetadataMap::from_headers(head.headers.clone()), &etcd.0.policy)?;
+            let name = etcd.caller(&asked, head.extensions.get()).await;
+            let group = asked.group.map(|it| format!(" in group {it}")).unwrap_or_default();
+            let change = format!("{method}{group} {}", fields.map_or(Value::Null, Value::Object));
+            entry = share.audit.as_ref().map(|it| it.begin(&name, change));
+        }
+        let body = Full::new(body).map_err(|never| match never {});
+        let response = self.call_counted(service, Request::from_parts(head, body)).await?;
+        // The error of a unary call is in its headers.
+        match (entry, Status::from_header_map(response.headers())) {
+            (Some(entry), Some(status)) if status.code() != Code::Ok => entry.log(status.message()),
+            (Some(entry), _) => entry.record(""),
+            (None, _) => {}
+        }
+        Ok(response)
+    }
+}
+
+fn fields(service: &str, method: &str, body: &[u8]) -> Option<Map<String, Value>> {
+    let method = POOL.get_service_by_name(service)?.methods().find(|it| it.name() == method)?;
+    let length = u32::from_be_bytes(body.get(1..HEAD_BYTES)?.try_into().ok()?);
+    let message = body
+        .get(HEAD_BYTES..)?
+        .get(..length as usize)
+        .filter(|it| it.len() <= DECODED_BYTES_MAX)?;
+    let message = DynamicMessage::decode(method.input(), message).ok()?;
+    let Ok(Value::Object(mut fields)) = serde_json::to_value(message) else { return None };
+    fields.retain(|name, _| FIELDS.contains(&name.as_str()));
+    Some(fields)
+}
+
+impl Etcd {
+    /// A token names the caller only if the users confirm it.
+    async fn caller(&self, asked: &Asked, certificate: Option<&ClientName>) -> String {
+        let with_token = asked.asker.as_deref().filter(|it| !matches!(it, Asker::Certificate(_)));
+        if let Some(user) = with_token.and_then(Asker::claimed_user) {
+            let (own, source) = self.source();
+            let request =
+                roadstead_kv::Request::Auth(roadstead_kv::AuthRequest::GetUser(user.clone()));
+            let asked = Asked { asker: asked.asker.clone(), ..own };
+            let answered = self.0.query(&asked, source, &request, true).await;
+            let is_verified = answered.is_ok_and(|it| matches!(it.response(), Ok(roadstead_kv::Response::Auth(users)) if users.enabled));
+            return format!("{}user {user}", if is_verified { "" } else { "unverified " });
+        }
+        certificate.map_or_else(|| "anonymous".to_owned(), |it| format!("certificate {it}"))
+    }
+}

@@ -1,0 +1,111 @@
+//! Logs administrative changes with their callers: every attempt in the node's log, and those that
+//! succeed in the catalog too.
+
+use crate::catalog::Caller;
+use roadstead_node::Handle;
+use roadstead_rt::time::Instant;
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+/// A node adds at most so many entries to the catalog per window. A command for thousands of groups
+/// would otherwise keep the controller busy, and displace all older entries.
+const ENTRIES_MAX: u32 = 100;
+const WINDOW: Duration = Duration::from_secs(10);
+const NAME_BYTES_MAX: usize = 128;
+const TEXT_BYTES_MAX: usize = 1024;
+
+/// A response extension: the request was a dry run.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct DryRun;
+
+/// The audit log of a node.
+#[derive(Debug)]
+pub struct AuditLog {
+    handle: Handle,
+    /// When the window began, and the changes since.
+    window: Mutex<(Instant, u32)>,
+}
+
+/// The audit log for one connection.
+#[derive(Debug)]
+pub struct Auditor {
+    log: Arc<AuditLog>,
+    address: SocketAddr,
+}
+
+/// A change in progress. It is logged when dropped, so a caller cannot hide it by disconnecting.
+#[derive(Debug)]
+pub struct Entry {
+    log: Arc<AuditLog>,
+    caller: Caller,
+    change: String,
+    outcome: Option<String>,
+}
+
+impl AuditLog {
+    /// For this node.
+    pub fn new(handle: Handle) -> Arc<Self> {
+        Arc::new(Self { handle, window: Mutex::new((Instant::now(), 0)) })
+    }
+
+    /// For a connection from this address.
+    pub fn auditor(self: &Arc<Self>, address: SocketAddr) -> Arc<Auditor> {
+        Arc::new(Auditor { log: Arc::clone(self), address })
+    }
+
+    fn append(&self, caller: &str, change: &str) {
+        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        if window.0.elapsed() >= WINDOW {
+            *window = (Instant::now(), 0);
+        }
+        window.1 += 1;
+        match window.1 {
+            _ if !self.handle.has_catalog() => {}
+            ..ENTRIES_MAX => self.handle.audit(caller, change),
+            ENTRIES_MAX => self.handle.audit(caller, "more changes; see the nodes' logs"),
+            _ => {}
+        }
+    }
+}
+
+impl Auditor {
+    /// A name with the connection's address.
+    pub fn caller(&self, name: &str) -> Caller {
+        format!("{} from {}", truncated(name, NAME_BYTES_MAX), self.address).into()
+    }
+
+    /// To be called before the change is made.
+    pub fn begin(&self, name: &str, change: String) -> Entry {
+        Entry { log: Arc::clone(&self.log), caller: self.caller(name), change, outcome: None }
+    }
+}
+
+impl Entry {
+    /// The change was made.
+    pub fn record(mut self, details: &str) {
+        self.change = format!("{} {details}", self.change).trim_end().to_owned();
+        self.log.append(&self.caller, &self.change);
+        self.log("ok");
+    }
+
+    /// Writes only to the node's log.
+    pub fn log(mut self, outcome: &str) {
+        self.outcome = Some(outcome.to_owned());
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        let (caller, change) = (&*self.caller, truncated(&self.change, TEXT_BYTES_MAX));
+        let outcome = self.outcome.as_deref().unwrap_or("unknown");
+        tracing::info!(caller, change, outcome, "administrative request");
+    }
+}
+
+fn truncated(text: &str, bytes: usize) -> &str {
+    &text[..text.floor_char_boundary(bytes)]
+}

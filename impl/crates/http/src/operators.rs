@@ -1,0 +1,37 @@
+//! Admin API handlers that list the catalog's operators and its audit log, from the local copy.
+
+use super::{
+    error::ApiError,
+    routes::{Admin, Answer},
+};
+use axum::{Json, extract::State};
+use roadstead_base::api_types::ErrorCode;
+use roadstead_spec::cluster::{Intent, Operator};
+use serde_json::{Value, json};
+
+pub(super) async fn list(State(admin): State<Admin>) -> Answer<Value> {
+    read(&admin, |intent| {
+        let operators = intent.operators().iter().map(|(name, it)| {
+            let credential = if *it == Operator::Certificate { "certificate" } else { "password" };
+            json!({"name": name, "credential": credential})
+        });
+        json!({"operators": Vec::from_iter(operators)})
+    })
+}
+
+pub(super) async fn audit(State(admin): State<Admin>) -> Answer<Value> {
+    read(&admin, |intent| json!({"entries": Vec::from_iter(intent.audit())}))
+}
+
+fn read(admin: &Admin, view: impl FnOnce(&Intent) -> Value) -> Answer<Value> {
+    admin.handle.with_catalog(|it| Json(view(&it.intent))).ok_or_else(|| {
+        if admin.handle.has_catalog() {
+            return ApiError::new(
+                ErrorCode::Unavailable,
+                "this node has no copy of the catalog yet",
+            );
+        }
+        ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
+            .with_hint("`roadstead cluster adopt --yes` creates one")
+    })
+}

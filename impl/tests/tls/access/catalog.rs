@@ -1,0 +1,205 @@
+//! Operators, closed groups and the audit log of a cluster with a catalog.
+
+use super::{
+    Answer, Caller, GROUP, PASSWORD, Site, base64, operators::basic, turn_users_on, walk::hashes,
+};
+use roadstead::{
+    GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
+    client::{Client, ClientOptions, KvClient},
+    config::{NodeConfig, Timers},
+    service::kv::{AuthRequest, ROOT, Request},
+    tls::Demands,
+};
+use roadstead_harness::embedded::until;
+use roadstead_tools::free_address;
+use serde_json::{Value, json};
+use std::{fs, time::Duration};
+
+const NINE: GroupId = GroupId::new(9).unwrap();
+
+async fn add_group(site: &Site, id: GroupId) {
+    site.node.handle().add_group(GroupOptions::raft(id, "kv", &[NodeId(1)]), None).await.unwrap();
+    site.node.group(id).await.unwrap().query("").await.answer().unwrap();
+}
+
+/// A node with a catalog and the unrouted group 9, and an anonymous caller.
+async fn start() -> (Site, Caller) {
+    let site = Site::start(None, |_| {}).await.with_operators().await;
+    add_group(&site, NINE).await;
+    let nobody = site.caller(None).await;
+    (site, nobody)
+}
+
+async fn call(caller: &Caller, group: GroupId, path: &str) -> Answer {
+    let request = json!({"key": base64("mine/a"), "serializable": true});
+    caller
+        .with("roadstead-group", &group.to_string())
+        .http("POST", &format!("/v3/{path}"), &request)
+        .await
+}
+
+async fn change(caller: &Caller, request: Value) {
+    let answer = caller.http("POST", "/v1/catalog", &request).await;
+    assert_eq!(answer.status, 200, "{answer:?}");
+}
+
+#[tokio::test]
+async fn the_first_request_to_an_unrouted_group_is_checked_on_every_interface() {
+    let (site, nobody) = start().await;
+    let groups = [10, 11, 12, 13].map(|it| GroupId::new(it).unwrap());
+    for group in groups {
+        add_group(&site, group).await;
+    }
+    turn_users_on(&nobody).await;
+    for (group, path) in groups.into_iter().zip(["kv/range", "kv/put", "maintenance/hashkv"]) {
+        assert!(call(&nobody, group, path).await.is_refusal(), "{path}");
+    }
+    assert!(nobody.ask("GET /v1/groups/13/log").await.is_refusal());
+    let query = json!({"query": r#"{ get(key: "a") { value } }"#});
+    assert!(nobody.http("POST", "/v1/groups/13/graphql", &query).await.is_refusal());
+    let kv = KvClient::new(Client::new(ClientOptions::of([site.address.to_string()])).group(NINE));
+    assert!(kv.get("a").await.unwrap_err().to_string().contains("user name is empty"));
+}
+
+#[tokio::test]
+async fn a_closed_group_follows_the_users_and_its_record_when_it_is_used() {
+    let (site, nobody) = start().await;
+    turn_users_on(&nobody).await;
+    let (root, ann) = (site.logged_in("root").await, site.logged_in("ann").await);
+    assert_eq!(call(&ann, NINE, "kv/put").await.status, 200);
+    let commit = async || site.node.handle().group(NINE).await.unwrap().commit;
+    let before = commit().await;
+    root.etcd("auth/user/revoke", json!({"name": "ann", "role": "mine"})).await;
+    assert_eq!(commit().await, before, "an idle group is not written to");
+    assert!(call(&ann, NINE, "kv/range").await.is_refusal());
+
+    for (is_public, status) in [(true, 200), (false, 400)] {
+        change(&root, json!({"set_groups": {"first": 9, "last": 9, "is_public": is_public}})).await;
+        assert_eq!(call(&nobody, NINE, "kv/range").await.status, status);
+    }
+    root.etcd("auth/disable", json!({})).await;
+    assert_eq!(call(&nobody, NINE, "kv/range").await.status, 200);
+}
+
+#[tokio::test]
+async fn a_closed_group_keeps_its_own_users_until_its_root_gives_them_up() {
+    let (site, nobody) = start().await;
+    let group = site.node.group(NINE).await.unwrap();
+    for request in [
+        AuthRequest::AddUser { name: ROOT.into(), password: bcrypt::hash("own", 4).ok() },
+        AuthRequest::GrantRole { user: ROOT.into(), role: ROOT.into() },
+        AuthRequest::Enable { secret: [9; 32] },
+    ] {
+        group.write(Request::Auth(request).encode()).await.answer().unwrap();
+    }
+    turn_users_on(&nobody).await;
+    let (root, there) = (site.logged_in("root").await, nobody.with("roadstead-group", "9"));
+    assert_eq!(call(&root, NINE, "kv/range").await.status, 401);
+    let login = there.etcd("auth/authenticate", json!({"name": ROOT, "password": "own"})).await;
+    there
+        .with("authorization", login["token"].as_str().unwrap())
+        .etcd("auth/disable", json!({}))
+        .await;
+    assert!(call(&nobody, NINE, "kv/range").await.is_refusal());
+    assert_eq!(call(&root, NINE, "kv/range").await.status, 200);
+}
+
+/// Node 1 has the default group and the catalog. Node 2 has group 9, and restarts alone.
+#[tokio::test]
+async fn a_node_knows_without_any_quorum_whether_groups_are_closed() {
+    let (directory, addresses) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
+    let start = async |node: usize| {
+        let ([first, second], own, group) = (addresses, addresses[node - 1], [1, 9][node - 1]);
+        let file = directory.path().join("node.toml");
+        let text = format!(
+            "node = {node}\ncluster = 'test'\ndata = 'd{node}'\n\
+             [listen]\naddr = '{own}'\n[etcd]\ndefault_group = 1\n\
+             [[peer]]\nid = 1\naddr = '{first}'\n[[peer]]\nid = 2\naddr = '{second}'\n\
+             [[group]]\nid = {group}\nmembers = [{node}]\nconsensus_protocol = 'raft'\n"
+        );
+        fs::write(&file, text).unwrap();
+        let options =
+            NodeOptions { timers: Timers::fast(), ..NodeConfig::load(&file).unwrap().into() };
+        let node = Launcher::builder(options).catalog([NodeId(1)]).bind(own).await.unwrap();
+        (node, Caller::connect(own, None).await)
+    };
+    let (second, there) = start(2).await;
+    assert_eq!(call(&there, NINE, "kv/put").await.status, 200);
+    let (first, proxy) = start(1).await;
+    until("the proxy", || async {
+        (call(&proxy, NINE, "kv/range").await.status == 200).then_some(())
+    })
+    .await;
+    turn_users_on(&proxy).await;
+    assert!(second.handle().is_auth_enabled());
+    until("the file", || async { fs::metadata(directory.path().join("d2/users.json")).ok() }).await;
+    for node in [first, second] {
+        node.shutdown(Duration::ZERO).await.unwrap();
+    }
+
+    let (_second, there) = start(2).await;
+    assert_eq!(call(&there.with("hasleader", "true"), NINE, "kv/range").await.status, 503);
+    let (_first, proxy) = start(1).await;
+    let answered =
+        || async { Some(call(&proxy, NINE, "kv/range").await).filter(|it| it.status != 503) };
+    assert!(until("the users", answered).await.is_refusal());
+}
+
+#[tokio::test]
+async fn operators_outlast_the_default_group_and_its_loss_opens_nothing() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
+    add_group(&site, NINE).await;
+    let site = site.with_users().await;
+    site.node.handle().remove_group(GROUP).await.unwrap();
+    let empty = GroupOptions { generation: 2, ..GroupOptions::raft(GROUP, "kv", &[NodeId(1)]) };
+    site.node.handle().add_group(empty, None).await.unwrap();
+
+    let (nobody, olga) = (site.caller(None).await, site.caller(Some("olga")).await);
+    let with = |name, password| nobody.with("authorization", &basic(name, password));
+    let passes = async |it: &Caller| it.ask("GET /v1/groups/9/log").await.status == 200;
+    assert!(passes(&olga).await && passes(&with("otto", PASSWORD)).await);
+    for other in [with("otto", "guess"), with("olga", ""), site.caller(Some("otto")).await] {
+        assert!(!passes(&other).await);
+    }
+    assert_eq!(call(&nobody.with("hasleader", "true"), NINE, "kv/range").await.status, 503);
+    change(&olga, json!({"set_operator": {"name": "otto"}})).await;
+    assert!(!passes(&with("otto", PASSWORD)).await);
+}
+
+#[tokio::test]
+async fn changes_are_recorded_with_their_callers_and_without_secrets() {
+    let (site, nobody) = start().await;
+    turn_users_on(&nobody).await;
+    let otto = nobody.with("authorization", &basic("otto", PASSWORD));
+    assert!(
+        nobody.http("POST", "/v3/auth/role/add", &json!({"name": "denied"})).await.is_refusal()
+    );
+    site.logged_in("root").await.etcd("auth/user/delete", json!({"name": "ann"})).await;
+    assert_eq!(otto.ask("POST /v1/groups/9/snapshot").await.status, 200);
+    change(&otto, json!({"set": {"is_paused": true}})).await;
+    let log = async || otto.ask("GET /v1/catalog/audit").await.text;
+    for (caller, change) in [
+        ("anonymous from 127.", "AuthEnable"),
+        ("user root from 127.", r#"UserDelete {"name":"ann"}"#),
+        ("operator otto from 127.", r#"POST /v1/groups/9/snapshot {"id":9"#),
+        ("operator otto from 127.", r#"{"set":{"is_paused":true"#),
+    ] {
+        let begins = |text: &Value, with| text.as_str().unwrap().starts_with(with);
+        let found = || async {
+            let log: Value = serde_json::from_str(&log().await).unwrap();
+            log["entries"].as_array()?.iter().find(|it| begins(&it["change"], change)).cloned()
+        };
+        assert!(begins(&until(change, found).await["caller"], caller), "{change}");
+    }
+    let (log, absent) = (log().await, [hashes(), vec![PASSWORD.into(), "denied".into()]].concat());
+    assert!(!absent.iter().any(|it| log.contains(it)), "{log}");
+
+    let catalog = site.node.handle().with_catalog(|it| it.head.lineage.group).unwrap();
+    assert!(call(&nobody, catalog, "kv/put").await.text.contains("is the catalog"));
+    let page = otto.ask(&format!("GET /v1/groups/{catalog}/log")).await.text;
+    let page: Value = serde_json::from_str(&page).unwrap();
+    let commands = page["entries"].as_array().unwrap().iter().filter(|it| it["kind"] == "command");
+    assert_eq!(commands.map(|it| it["preview"].as_str().unwrap().len()).max(), Some(0));
+    let unhashed = json!({"set_operator": {"name": "x", "operator": {"password": PASSWORD}}});
+    assert_eq!(otto.http("POST", "/v1/catalog", &unhashed).await.status, 400);
+}
