@@ -11,9 +11,15 @@ fn value(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.does(&format!("{line} --json"))).unwrap()
 }
 
+fn start(groups: &[i32]) -> Cluster {
+    let cluster = Cluster::new(groups, "").start_steady();
+    cluster.wait_until_connected();
+    cluster
+}
+
 /// Three nodes, a key in group 1, and the id of their catalog.
 fn adopted() -> (Cluster, i32) {
-    let cluster = Cluster::start(&[1], "");
+    let cluster = start(&[1]);
     cluster.does("kv put key kept --group 1");
     let catalog = value(&cluster, "cluster adopt --yes")["catalog"].as_i64().unwrap();
     (cluster, catalog as i32)
@@ -48,7 +54,7 @@ fn wait_until_paused(cluster: &Cluster) {
 
 #[test]
 fn adopt_needs_all_nodes_and_moves_nothing() {
-    let mut cluster = Cluster::start(&[], "");
+    let mut cluster = start(&[]);
     add_with_key(&cluster, 2, "3");
     assert!(cluster.does("cluster adopt").contains("would create the catalog, and pin 1"));
     cluster.node(3).kill();

@@ -36,8 +36,8 @@ const OF_THE_SYSTEM: [&str; 8] = [
 
 #[test]
 fn fields_of_json_stay() {
-    let parts: [fn() -> Lines; 9] =
-        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft, trace];
+    let parts: [fn() -> Lines; 10] =
+        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft, trace, catalog];
     let lines: Lines = thread::scope(|scope| {
         let parts = parts.map(|part| scope.spawn(part));
         parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
@@ -97,6 +97,23 @@ fn groups() -> Lines {
     cluster.node(1).kill();
     session.run_failing("status", "");
     folder(&mut session, &cluster.node(1).data());
+    session.lines
+}
+
+fn catalog() -> Lines {
+    let (_cluster, mut session) = one_node();
+    session.run("cluster adopt", "--yes");
+    session.run("cluster set", "--replace-after 5m --moves 4");
+    session.run("cluster pause", "");
+    session.run("cluster resume", "");
+    session.run("group set", "1 --replicas 1");
+    session.run("group show", "1");
+    session.run("node list", "");
+    session.run("cluster audit", "");
+    session.file("password", "secret");
+    session.run("operator add", "oncall --new-password-file password");
+    session.run("operator list", "--user oncall:secret");
+    session.run("operator remove", "oncall --user oncall:secret");
     session.lines
 }
 

@@ -104,12 +104,18 @@ async fn follow(
         Request::DrainLeaders { node } => it.is_raft() && it.status.leader == Some(node.0),
         _ => false,
     };
-    // An interrupted command may have recorded or begun some moves.
+    // The controller or an interrupted command may have recorded or begun some moves.
     let unfinished = job.intent.groups().iter().filter(|(id, it)| match request {
         Request::RemoveNode { node, .. } => {
             it.involves(node) || before.get(&id.get()).is_some_and(is_pending)
         }
-        Request::Balance { leaders_only } => !leaders_only && it.target.is_some(),
+        Request::Balance { leaders_only } => {
+            if it.target.is_some() {
+                !leaders_only
+            } else {
+                it.next_leader.is_some()
+            }
+        }
         _ => false,
     });
     let mut ids = BTreeSet::from_iter(unfinished.map(|it| it.0).chain(&job.groups).copied());
@@ -122,7 +128,12 @@ async fn follow(
             seen.status.leader = record.next_leader.map(|it| it.0);
             return Ok(seen);
         }
-        let seen = Some(job.follow(id, &batch).await?).filter(|it| !is_pending(it));
+        // The catalog's controller gives up a transfer that keeps failing.
+        let planned = catalog.and_then(|_| Some(job.intent.groups().get(&id)?.next_leader?.0));
+        let old =
+            planned.and_then(|to| before.get(&id.get())?.status.leader.filter(|it| *it != to));
+        let has_moved = |it: &Seen| !is_pending(it) && (old.is_none() || it.status.leader != old);
+        let seen = Some(job.follow(id, &batch).await?).filter(has_moved);
         seen.ok_or_else(|| Failure::unavailable("it has not moved", "`roadstead status` says why"))
     };
     let (moved, leads) = if dry_run { ("would move", "would lead") } else { ("moved", "leads") };

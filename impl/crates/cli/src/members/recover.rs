@@ -8,6 +8,7 @@ use crate::{
     output::{Output, list},
 };
 use clap::Args as ClapArgs;
+use futures_util::TryFutureExt;
 use roadstead_base::api_types::Role;
 use roadstead_command::ids::Ids;
 use serde::Serialize;
@@ -73,12 +74,15 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     let (best, plan) = plan(args, id, nodes.views(id).await)?;
     if args.yes {
         nodes.post(&best, "recover", &()).await?;
-        // One by one: two that have lost data would wait for each other.
-        for survivor in &plan.survivors {
+        let add = async |survivor| {
             let seen = nodes.group(id).await?;
-            let change = seen.configuration()?.unchanged().with_voter(*survivor);
-            nodes.post(&seen, "members", &change).await?;
-            nodes.wait(id, &change, &roadstead_command::terminal::report).await?;
+            let change = seen.configuration()?.unchanged().with_voter(survivor);
+            nodes.change(&seen, &change, &roadstead_command::terminal::report).await
+        };
+        // One by one: two that have lost data would wait for each other.
+        for &survivor in &plan.survivors {
+            // The controller's repair may overtake the first attempt.
+            add(survivor).or_else(|_| add(survivor)).await?;
         }
     }
     output.value(&plan, |Plan { id, from, last, uncommitted, survivors, done }| {
