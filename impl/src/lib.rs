@@ -79,6 +79,17 @@ pub mod cli {
     }
 }
 
+/// What [`node::Handle::change_cluster`] takes and returns.
+pub mod cluster {
+    #[doc(inline)]
+    pub use {
+        roadstead_base::catalog::{Applied, Head, Lineage, Progress},
+        roadstead_spec::cluster::{
+            Action, NewGroups, Operation, Operator, Presence, Request, Task, Wait,
+        },
+    };
+}
+
 /// The JSON of the admin API.
 pub mod api {
     #[doc(inline)]

@@ -13,6 +13,7 @@
 
 mod action;
 mod controller;
+pub mod health;
 mod intent;
 mod leaders;
 mod observed;

@@ -59,6 +59,7 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
             Message::Rebuild { caller } => {
                 adopt::found(handle, caller, true).await.map(Reply::Applied)
             }
+            Message::Gossip(it) => Ok(Reply::Gossip(handle.hear(it).await)),
             Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
         };
         reply.unwrap_or_else(Reply::Failed)
@@ -72,15 +73,19 @@ async fn tell(handle: &Handle, command: ClusterCommand) {
 /// Brings the copy up to the controller's version.
 async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
     let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
-    if from.head.lineage < known.lineage {
-        return Err(unavailable("a newer catalog has replaced the controller's"));
-    }
+    let check_lineage = || {
+        let is_current = from.head.lineage >= shared.copy.head().lineage;
+        is_current
+            .then_some(())
+            .ok_or_else(|| unavailable("a newer catalog has replaced the controller's"))
+    };
+    check_lineage()?;
     *lock(&shared.leader) = Some(from.node);
     if from.head > known {
         let returned = shared.copy.sync(handle, from.head).await?;
         tell(handle, ClusterCommand::AddPeers { returned }).await;
     }
-    Ok(())
+    check_lineage()
 }
 
 async fn act(

@@ -6,7 +6,7 @@ use super::{
     lock,
     message::{Call, Message, Reply, failure, send, unavailable},
 };
-use crate::{GroupOptions, Handle, handle::Command, router::Retry};
+use crate::{GroupOptions, Handle, gates::Gossip, handle::Command, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Catalog, Progress},
@@ -25,12 +25,16 @@ const FAILOVER: Duration = Duration::from_secs(8);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the controller may take to notice a node that has just started.
 const DISCOVERY: Duration = Duration::from_secs(3);
+/// What a write of one group's record takes besides the genesis.
+const RECORD_OVERHEAD_BYTES: usize = 768;
 const TEXT_BYTES_MAX: usize = 256;
 
 impl Handle {
     /// Whether the cluster has a catalog, even if this node has no copy of it yet.
     pub fn has_catalog(&self) -> bool {
-        !self.cluster.options.founders.is_empty() || self.with_catalog(|_| ()).is_some()
+        self.cluster.options.exists
+            || !self.cluster.options.founders.is_empty()
+            || self.with_catalog(|_| ()).is_some()
     }
 
     /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
@@ -59,6 +63,7 @@ impl Handle {
             .await
             .map_err(|it| failure(ErrorCode::BadRequest, it, None))?;
         let (caller, change) = (shortened(caller), shortened(&describe(&request)));
+        tracing::info!(caller, change, "requesting a change of the catalog");
         let (call, begun) =
             (Call::Change { caller, change, request: Some(request) }, Instant::now());
         loop {
@@ -139,6 +144,18 @@ impl Handle {
         }
     }
 
+    pub(crate) async fn send_gossip(
+        &self,
+        to: NodeId,
+        gossip: Gossip,
+        timeout: Duration,
+    ) -> Option<Gossip> {
+        match send(self, to, Message::Gossip(gossip), timeout).await {
+            Reply::Gossip(response) => Some(response),
+            _ => None,
+        }
+    }
+
     /// Checks what the pure function cannot know.
     async fn check_request(&self, request: &Request) -> Result<(), String> {
         match request {
@@ -146,6 +163,12 @@ impl Handle {
                 Err("a group needs one of the node's services, and a generation from 1".to_owned())
             }
             Request::AddGroups(new) => {
+                let escaped = serde_json::to_string(&new.genesis).unwrap_or_default();
+                if escaped.len() + RECORD_OVERHEAD_BYTES > self.cluster.entry_bytes_max {
+                    return Err("the group's record does not fit into a log entry; shorten its \
+                                genesis, or raise limits.max_entry_bytes"
+                        .to_owned());
+                }
                 let mut options = GroupOptions::raft(new.first, &new.service, &[]);
                 options.genesis.clone_from(&new.genesis);
                 let checked = self.ask(|it| Command::Cluster(ClusterCommand::Check(options, it)));
@@ -153,6 +176,13 @@ impl Handle {
             }
             Request::AddNode { address, .. } => {
                 address.parse::<HostPort>().map(drop).map_err(|why| why.to_string())
+            }
+            Request::SetOperator { name, operator: Some(Operator::Password(hash)) }
+                if name.contains(':') || !is_bcrypt(hash) =>
+            {
+                Err("an operator with a password needs a name without a colon, and a bcrypt hash \
+                     with a cost of 4 to 16"
+                    .to_owned())
             }
             Request::SetOperator { name, operator } => {
                 let hash = if let Some(Operator::Password(hash)) = operator { hash } else { name };
@@ -201,6 +231,12 @@ fn describe(request: &Request) -> String {
         _ => {}
     }
     serde_json::to_string(&request).unwrap_or_default()
+}
+
+/// A higher cost would let anybody who knows the name block all logins.
+fn is_bcrypt(hash: &str) -> bool {
+    matches!(Vec::from_iter(hash.split('$'))[..], ["", "2a" | "2b" | "2y", cost, rest]
+        if rest.len() == 53 && matches!(cost.parse(), Ok(4..=16u8)))
 }
 
 fn shortened(text: &str) -> String {

@@ -2,7 +2,7 @@
 //! later releases can add fields.
 
 use super::{agent, journal::Cursor};
-use crate::{Handle, survey::Question};
+use crate::{Handle, gates::Gossip, survey::Question};
 use bytes::Bytes;
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
@@ -31,6 +31,8 @@ pub(super) enum Message {
     Rebuild { caller: String },
     /// For the controller.
     Call(Call),
+    /// For the peer's gates.
+    Gossip(Gossip),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -62,6 +64,7 @@ pub(super) enum Reply {
     Acted(Vec<(Action, String)>),
     Applied(Applied),
     Progress(Progress),
+    Gossip(Gossip),
     NoController,
     Failed(ErrorBody),
     /// Not sent: the peer's release does not know these messages.

@@ -18,6 +18,8 @@ mod local;
 mod message;
 mod poller;
 mod store;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use agent::serve;
 pub(crate) use copy::keep_saved;

@@ -1,0 +1,74 @@
+use super::{
+    message::{Controller, Message, Reply, send},
+    store,
+};
+use crate::{
+    Handle,
+    tests::{DEADLINE, assert_says, id, on_disk, options, raft, run, start, until},
+};
+use roadstead_base::catalog::Head;
+use roadstead_spec::{
+    NodeId,
+    cluster::{Intent, Operator, Record, Request},
+};
+
+/// Records as format 1 stores them. Later releases must read them like this.
+const FORMAT_1: &str = r#"[
+{"node":[2,{"address":"b:1","zone":"west","state":"draining","is_dead":true}]},
+{"group":[7,{"state":"creating","generation":2,"incarnation":9,"service":"kv","is_pbft":true,
+"genesis":"g","replicas":1,"is_pinned":true,"is_public":true,"members":{"voters":[1],"learners":[2]},
+"index":4,"target":{"voters":[2],"learners":[]},"next_leader":2,"tombstones":[8]}]},
+{"operator":["a","certificate"]},{"operator":["b",{"password":"hash"}]},
+{"audit":{"number":1,"time":5,"caller":"a","change":"c"}},
+{"settings":{"is_paused":true,"is_restored":true,"replace_after_ms":1000,"moves":3}}]"#;
+
+#[test]
+fn stored_records_are_read_whole() {
+    let intent = Intent::from_iter(serde_json::from_str::<Vec<Record>>(FORMAT_1).unwrap());
+    let written = serde_json::to_string(&Vec::from_iter(intent.records())).unwrap();
+    assert_eq!(written, FORMAT_1.replace('\n', ""));
+}
+
+async fn add_operator(node: &Handle) -> Head {
+    let request =
+        Request::SetOperator { name: "ops".into(), operator: Some(Operator::Certificate) };
+    node.change_cluster("test", request).await.unwrap().head
+}
+
+#[test]
+fn a_deposed_controller_neither_records_nor_deletes() {
+    run(async {
+        let node = start(options(&[raft(1, "kv", &[1])])).await;
+        let head = node.adopt_cluster("test", false).await.unwrap().head;
+        add_operator(&node).await;
+        let removal = [Record::Operator("ops".into(), None)];
+        let refusal = store::write(&node, head, head.lineage, &removal).await.unwrap_err();
+        assert_says(refusal.error, "another controller");
+
+        let incarnation = node.with_catalog(|it| it.intent.groups()[&id(1)].incarnation);
+        let action = serde_json::json!({"node": 1, "group": 1, "incarnation": incarnation, "operation": "delete"});
+        let (from, actions) =
+            (Controller { node: NodeId(1), head }, vec![serde_json::from_value(action).unwrap()]);
+        let reply =
+            send(&node, NodeId(1), Message::Act { from, actions, forget: vec![] }, DEADLINE);
+        assert!(matches!(reply.await, Reply::Acted(_)));
+        assert_eq!(Vec::from_iter(node.groups().await.iter().map(|it| it.id)), [1]);
+    });
+}
+
+#[test]
+fn the_copy_outlasts_the_catalog_and_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    run(async {
+        let node = start(on_disk(dir.path(), &[])).await;
+        node.adopt_cluster("test", false).await.unwrap();
+        let (head, data) = (add_operator(&node).await, on_disk(dir.path(), &[]).data);
+        until(async || super::copy::LocalCopy::open(&data).head() >= head).await;
+        node.remove_group(head.lineage.group).await.unwrap();
+        node.shutdown(DEADLINE).await;
+    });
+    run(async {
+        let node = start(on_disk(dir.path(), &[])).await;
+        assert_eq!(node.with_catalog(|it| it.intent.operators().len()), Some(1));
+    });
+}
