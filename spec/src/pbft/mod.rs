@@ -25,6 +25,7 @@ mod log;
 mod message;
 mod params;
 mod position;
+pub mod read;
 mod recover;
 mod rules;
 mod state;

@@ -534,6 +534,21 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
             PbftBody::Epoch(EpochBody::Certificates(2, vec![resolution(Stage::End(at(9, 5)))])),
         ),
         ("pbft, leaving", PbftBody::Epoch(EpochBody::Leaving(3))),
+        (
+            "pbft, part",
+            PbftBody::Part {
+                reply: Entries { committed: None, entries: b"ab", ..answer },
+                offset: 5,
+                done: true,
+            },
+        ),
+        ("pbft, ping", PbftBody::Ping(5)),
+        ("pbft, pong", PbftBody::Pong(5)),
+        ("pbft, read index", PbftBody::ReadIndex { nonce: [3, 5] }),
+        (
+            "pbft, read index response",
+            PbftBody::ReadIndexResponse { nonce: [3, 5], index: Index(9), signature },
+        ),
     ];
     let frame = |(name, body): (&'static str, PbftBody<'_>)| {
         let frame = encoded(|out| body.encode(&route(), out).unwrap());

@@ -86,8 +86,6 @@ impl Cluster {
     pub(super) fn catch_up(&mut self, nodes: &[NodeId], cause: Cause) {
         let bytes = self.state_bytes();
         let rate = (bytes / self.rng.random_range(1..=4_u64)).clamp(RATE_MIN, RATE_MAX);
-        // PBFT gives a source ten election timeouts for a segment of 1 MiB, and then asks another.
-        let rate = if self.plan.has_pbft() { RATE_MAX } else { rate };
         let needed = bytes * SECOND / rate;
         tracing::warn!(bytes, rate, "the outage is over");
         network(|it| it.throttled.extend(nodes.iter().map(|id| (*id, (rate, 0)))));
@@ -95,15 +93,10 @@ impl Cluster {
             self.interrupt(nodes[0], needed);
         }
         self.bounds.traffic = Traffic::default();
-        let (attempts, waits) = match cause {
-            // The receiver cannot tell a busy source from a faulty one, and may turn to another.
-            _ if self.plan.has_pbft() => (2, 2 * PROMPT),
-            // Each recovery ends a term, and with it the snapshots for other nodes.
-            Cause::LostDisk => (nodes.len() as u64, PROMPT),
-            _ => (1, PROMPT),
-        };
+        // Each recovery ends a term, and with it the snapshots for other nodes.
+        let attempts = if cause == Cause::LostDisk { nodes.len() as u64 } else { 1 };
         let (mut targets, what) = (self.commits(), format!("did not catch up on {nodes:?}"));
-        self.within(Check::CatchUpTime, (attempts + 1) * needed + waits, &what, |it| {
+        self.within(Check::CatchUpTime, (attempts + 1) * needed + PROMPT, &what, |it| {
             let targets = std::mem::replace(&mut targets, it.commits());
             let has = |id, group, commit| {
                 let status = it.status(id, group);

@@ -101,8 +101,6 @@ impl Plan {
         tuning.keep_entries /= 3;
         tuning.entries_per_message += 8;
         tuning.inflight_messages += 4;
-        // A narrow link is one queue for all connections. TCP's congestion control keeps it short.
-        tuning.window_bytes = 20 << 10;
     }
 }
 

@@ -13,6 +13,8 @@ use std::{
 };
 
 const PORT: u16 = 2379;
+/// A throttled link delivers a large write gradually, in packets of this size.
+const PACKET_BYTES: usize = 4 << 10;
 
 /// The two ends of a connection differ in the lowest bit.
 pub(in crate::sim) type EndId = u64;
@@ -187,8 +189,17 @@ impl World {
         self.draw(0, self.network.delay_max + slow.unwrap_or(&0)) + MILLI / 20
     }
 
-    /// Sends a segment, which leaves `after` this time.
-    pub(super) fn send(&mut self, to: EndId, bytes: Bytes, after: Micros) {
+    /// Sends bytes, which leave `after` this time.
+    pub(super) fn send(&mut self, to: EndId, mut bytes: Bytes, after: Micros) {
+        let Network { ends, throttled, .. } = &self.network;
+        let is_throttled = ends.get(&to).is_some_and(|it| throttled.contains_key(&it.machine));
+        while is_throttled && bytes.len() > PACKET_BYTES {
+            self.send_segment(to, bytes.split_to(PACKET_BYTES), after);
+        }
+        self.send_segment(to, bytes, after);
+    }
+
+    fn send_segment(&mut self, to: EndId, bytes: Bytes, after: Micros) {
         let Some(end) = self.network.ends.get(&to).filter(|it| !it.is_cut) else { return };
         let (from, machine, mut leaves) = (end.remote, end.machine, self.now() + after);
         if let Some((rate, busy_until)) = self.network.throttled.get_mut(&machine) {

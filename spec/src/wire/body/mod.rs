@@ -33,8 +33,9 @@ pub use members::{
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
 pub use numbered::{FEATURE_NUMBERS, Numbered, PATH_MAX, Path, Receipt, split_path};
 pub use pbft::{
-    Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
-    Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
+    Bundle, Checkpoint, Entries, FEATURE_PBFT_CONTROL, Fetch, PackedEntry, PbftBody, Proposal,
+    Signature, Signed, Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes,
+    unpack_entries,
 };
 pub use quiet::{FEATURE_CLOCKS, FEATURE_QUIET, QuietBody};
 pub use raft::{

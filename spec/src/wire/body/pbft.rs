@@ -19,6 +19,10 @@ use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, ops::Range};
 use serde::{Deserialize, Serialize};
 
+/// Feature bit of a hello: this node knows the variants of [`PbftBody`] from `Part` on. It shares
+/// the bit with other messages of the same release.
+pub const FEATURE_PBFT_CONTROL: u64 = super::FEATURE_REJOIN;
+
 /// An Ed25519 signature. What is signed is the runtime's; this crate carries it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -210,6 +214,34 @@ pub enum PbftBody<'a> {
     Proposals(Proposal, Option<Box<Proposal>>),
     /// About a change of the members.
     Epoch(super::EpochBody),
+    /// A part of a large response to a fetch, so that the receiver sees its progress.
+    Part {
+        /// The response, with a range of the bytes of its entries.
+        #[serde(borrow)]
+        reply: Entries<'a>,
+        /// Where that range starts.
+        offset: u64,
+        /// Whether it is the last one.
+        done: bool,
+    },
+    /// Requests a `Pong` with this number. It arrives after earlier responses on the control lane.
+    Ping(u64),
+    /// The response to `Ping`.
+    Pong(u64),
+    /// Requests the receiver's [read index](crate::pbft::read).
+    ReadIndex {
+        /// Never used before by the sender.
+        nonce: [u64; 2],
+    },
+    /// The response to `ReadIndex`.
+    ReadIndexResponse {
+        /// As in the request.
+        nonce: [u64; 2],
+        /// See [`crate::pbft::read::reported`].
+        index: Index,
+        /// Covers both, and the id of the member that asked.
+        signature: Signature,
+    },
 }
 
 impl<'a> PbftBody<'a> {

@@ -94,14 +94,17 @@ impl Admin {
 
     /// Writes must be rejected, and reads served.
     pub(super) async fn fill_all_disks(&self, group: GroupId) {
-        // PBFT orders a linearizable read through the log, like a write.
-        let is_pbft = self.plan.pbft_groups.contains(&group);
-        let consistency = if is_pbft { Consistency::Stale } else { Consistency::Linearizable };
         let is_read_only = async || {
+            // A PBFT member trusts no other to read for it, so it must not miss a write.
+            if self.plan.pbft_groups.contains(&group) {
+                for node in self.plan.members() {
+                    has_alarm(node, AlarmKind::NoSpace.name()).await?;
+                }
+            }
             for node in self.plan.members() {
                 let response = self.put(node, group).await;
                 ensure(matches!(response, Response::Rejected(_)), response)?;
-                self.read(node, group, consistency).await?;
+                self.read(node, group, Consistency::Linearizable).await?;
             }
             Ok(())
         };

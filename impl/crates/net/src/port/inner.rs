@@ -8,6 +8,7 @@ use super::{
     options::{PortLimits, PortTimers},
     peer::Peer,
     session::SessionLimits,
+    silence::Inbound,
     slots::Slots,
     throttle::Throttle,
     uploads::Uploads,
@@ -59,6 +60,7 @@ pub(crate) struct Inner {
     pub(crate) peers: RefCell<BTreeMap<NodeId, Rc<Peer>>>,
     pub(crate) clients: RefCell<BTreeMap<ConnId, Rc<Connection>>>,
     pub(crate) uploads: Uploads,
+    pub(crate) inbound: RefCell<Inbound>,
     pub(crate) stopping: watch::Sender<bool>,
     /// Nobody is let in any more.
     pub(crate) leaving: watch::Sender<bool>,
@@ -97,6 +99,7 @@ impl Inner {
             peers: RefCell::default(),
             clients: RefCell::default(),
             uploads: Uploads::default(),
+            inbound: RefCell::default(),
             stopping: watch::Sender::new(false),
             leaving: watch::Sender::new(false),
             rng: RefCell::new(rng),

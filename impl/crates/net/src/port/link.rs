@@ -131,11 +131,13 @@ impl Task {
                 }
             }
             let wanted = reserve(&mut buffer, lacking, room);
-            match self.read_some(half, &mut buffer, wanted).await {
+            let count = match self.read_some(half, &mut buffer, wanted).await {
                 Err(reason) => return reason,
                 Ok(0) => return CloseReason::Ended,
-                Ok(count) if count == wanted => room = (room * 2).min(READ_BYTES_MAX),
-                Ok(_) => {}
+                Ok(count) => count,
+            };
+            if count == wanted {
+                room = (room * 2).min(READ_BYTES_MAX);
             }
             if self.is_answered_in_tls(&buffer) {
                 return CloseReason::TlsOnly;
@@ -150,6 +152,9 @@ impl Task {
                 }
             }
             let turn = self.session.on_bytes(inner.now(), &mut buffer, |node| inner.known(node));
+            if let Some(silence) = self.session.silence() {
+                silence.report(count, &mut inner.inbound.borrow_mut());
+            }
             if !turn.frames.is_empty() {
                 upload = None;
             }
@@ -173,6 +178,9 @@ impl Task {
                 Some(deadline) => match timeout_at(self.inner.origin + deadline, read).await {
                     Ok(count) => count?,
                     Err(_) => {
+                        if let Some(silence) = self.session.silence() {
+                            silence.excuse(*self.inner.inbound.borrow(), self.inner.timers.read);
+                        }
                         let turn = self.session.on_timer(self.inner.now());
                         self.speak(turn.write);
                         match turn.close {

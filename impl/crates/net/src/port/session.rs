@@ -287,6 +287,11 @@ impl Session {
         turn
     }
 
+    /// The keepalive timers, if the other end is a peer that sends keepalives.
+    pub(super) const fn silence(&mut self) -> Option<&mut Silence> {
+        self.silence.as_mut()
+    }
+
     /// When our next keepalive is due, also while nothing is read.
     pub fn speak_at(&self) -> Option<Duration> {
         self.silence.as_ref().map(Silence::speak_at)
@@ -459,6 +464,8 @@ impl Session {
                     {
                         let watermark = Watermark { boot: header.term, batch: header.index };
                         turn.watermark = Some((peer, watermark));
+                    } else if let Some(silence) = &mut self.silence {
+                        silence.on_keepalive();
                     }
                 }
                 Err(reason) => break Err(reason),

@@ -5,11 +5,28 @@
 //! retransmission goes on for a quarter of an hour. So both ends send keepalives, whatever else
 //! they send, and each closes a connection on which it receives nothing at all. Bytes of an
 //! incomplete frame count too: a slow link that carries a large frame is alive.
+//!
+//! A slow link may also be one long queue, in which keepalives wait behind the data of other
+//! connections. Reconnecting would only add that data again. So a silent connection stays open while
+//! data arrives on others, unless keepalives are getting through on one of them.
 
 use std::time::Duration;
 
 /// Keepalives that must be missing in a row.
 const MISSED_MAX: u32 = 4;
+
+/// A smaller read is no sign of a busy link.
+const DATA_BYTES_MIN: usize = 1 << 10;
+
+/// What has arrived on all peer connections of a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Inbound {
+    /// When data last arrived.
+    data: Duration,
+    /// Some connection has received three keepalives since then. In a shared queue, every live
+    /// connection would have had one of its own between them.
+    flowing_since: Duration,
+}
 
 /// One end's keepalive timers.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +35,10 @@ pub(super) struct Silence {
     limit: Duration,
     /// When it was heard last.
     heard: Duration,
+    /// When its last keepalives arrived, oldest first.
+    keepalives: [Duration; 3],
+    /// Until then a busy link explains its silence.
+    excused_until: Duration,
     /// Time between our own keepalives.
     interval: Duration,
     /// When the next one is due.
@@ -41,6 +62,8 @@ impl Silence {
         Self {
             limit: if dialled { limit } else { limit * 2 },
             heard: now,
+            keepalives: [Duration::ZERO; 3],
+            excused_until: now,
             interval,
             speak_at: now.saturating_add(interval),
         }
@@ -51,9 +74,35 @@ impl Silence {
         self.heard = now;
     }
 
+    /// The bytes that were heard last include a keepalive.
+    pub(super) const fn on_keepalive(&mut self) {
+        self.keepalives = [self.keepalives[1], self.keepalives[2], self.heard];
+    }
+
+    /// Adds the last read, of so many bytes, to what the node has received.
+    pub(super) fn report(&self, bytes: usize, inbound: &mut Inbound) {
+        inbound.flowing_since = inbound.flowing_since.max(self.keepalives[0]);
+        if bytes >= DATA_BYTES_MIN {
+            inbound.data = self.heard;
+        }
+    }
+
+    /// Allows a silence of up to `max`, if keepalives may be queued behind data.
+    pub(super) fn excuse(&mut self, inbound: Inbound, max: Duration) {
+        self.excused_until = if inbound.flowing_since <= self.heard {
+            inbound.data.saturating_add(2 * self.interval).min(self.heard.saturating_add(max))
+        } else {
+            self.heard
+        };
+    }
+
+    fn close_at(&self) -> Duration {
+        self.heard.saturating_add(self.limit).max(self.excused_until)
+    }
+
     /// When to ask [`Self::due`].
     pub(super) fn deadline(&self) -> Duration {
-        self.speak_at.min(self.heard.saturating_add(self.limit))
+        self.speak_at.min(self.close_at())
     }
 
     /// When our next sign is due.
@@ -63,7 +112,7 @@ impl Silence {
 
     /// What is due now.
     pub(super) fn due(&mut self, now: Duration) -> Option<Due> {
-        if now >= self.heard.saturating_add(self.limit) {
+        if now >= self.close_at() {
             return Some(Due::Close(self.limit));
         }
         (now >= self.speak_at).then(|| {
@@ -98,6 +147,29 @@ mod tests {
             }
         }
         assert_eq!(ends, [("dialler", ms(1000)), ("acceptor", ms(2000))]);
+    }
+
+    #[test]
+    fn data_on_another_connection_excuses_silence_unless_keepalives_get_through() {
+        for (data_until, has_keepalives, closed) in [
+            (0, false, 1_000),
+            (3_000, false, 3_500),
+            (60_000, false, 10_000),
+            (60_000, true, 1_000),
+        ] {
+            let [mut silent, mut busy] = [Silence::new(ms(0), ms(1000), true); 2];
+            let mut inbound = Inbound::default();
+            let found = (250..60_000).step_by(250).find(|&now| {
+                busy.heard(ms(now));
+                if has_keepalives {
+                    busy.on_keepalive();
+                }
+                busy.report(if now <= data_until { 1_400 } else { 50 }, &mut inbound);
+                silent.excuse(inbound, ms(10_000));
+                matches!(silent.due(ms(now)), Some(Due::Close(_)))
+            });
+            assert_eq!(found, Some(closed));
+        }
     }
 
     #[test]

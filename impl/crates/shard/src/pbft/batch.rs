@@ -12,7 +12,7 @@ use super::sha256::Sha256;
 use super::signer::{Signer, Statement};
 use bytes::Bytes;
 use roadstead_spec::{
-    NodeId, Term,
+    Index, NodeId, Term,
     pbft::{ChainDigest, Position, View},
     wire::{
         BodyError,
@@ -23,6 +23,12 @@ use roadstead_store::{EntryKind, entry::Entry};
 
 /// Entries of a batch at most.
 pub(super) const BATCH_ENTRIES_MAX: usize = 4_096;
+
+/// Whether a batch between these indices is too short for a command. A full disk still takes it,
+/// since it may be the checkpoint that lets the log be compacted.
+pub(super) fn is_without_commands(after: Index, end: Index) -> bool {
+    end.0.saturating_sub(after.0) <= 2
+}
 
 /// Packs entries for a frame or a record.
 pub fn pack<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Bytes {

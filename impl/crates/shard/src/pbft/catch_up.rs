@@ -5,17 +5,19 @@
 //! After no reply, or a wrong one, the next member is asked.
 
 use super::{
-    batch::{BATCH_ENTRIES_MAX, bytes_of, link},
+    batch::{BATCH_ENTRIES_MAX, bytes_of, is_without_commands, link},
     chain::Chain,
-    core::{Core, timeout_ms},
+    core::Core,
+    fetch_timer::FetchTimer,
     laggards::{Laggards, id},
     peers::Peers,
     signer::Statement,
     sources::Sources,
-    state_transfer::SILENT_TIMEOUTS,
+    state_transfer::StateReceiver,
     step::{NO_PAYLOAD, Payload},
 };
 use crate::{context::Context, timers::Millis};
+use bytes::Bytes;
 use roadstead_spec::{
     Index, NodeId,
     pbft::{
@@ -41,8 +43,8 @@ const OPEN_ENTRIES_MAX: u64 = 2 * super::OPEN_BATCHES_MAX as u64 * BATCH_ENTRIES
 const REPLIES_MAX: usize = 6 * super::OPEN_BATCHES_MAX as usize;
 /// The bytes of those replies at most.
 const REPLY_BYTES_MAX: usize = super::OPEN_BATCHES_MAX as usize * ENTRY_BYTES_MAX as usize;
-/// So many bytes extend the timeout by a millisecond: a sender that trickles gains nothing.
-const BYTES_PER_MS: usize = 2 << 10;
+/// A large reply is sent in parts of this size; part of the protocol.
+pub(super) const PART_BYTES: usize = 16 << 10;
 /// The timeout doubles with each fetch in a row that timed out, at most this often. Then a state
 /// transfer is requested too, whatever the others report of their logs.
 const TIMEOUTS_MAX: u32 = 4;
@@ -55,6 +57,8 @@ const FETCH_BYTES: usize = 256 << 10;
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
     target: Target,
+    /// The furthest position for which a quorum has signed COMMIT.
+    committed: Position,
     in_flight: Option<InFlight>,
     /// More is lacking than one reply holds: segments are fetched as far as others have committed.
     by_segments: bool,
@@ -72,14 +76,38 @@ struct InFlight {
     /// The member that is to send the entries, and its replies so far.
     source: NodeId,
     replies: usize,
-    since: Millis,
-    /// The source has announced a large reply, which may take long on a slow link.
-    is_announced: bool,
+    timer: FetchTimer,
+    /// The parts of a reply so far.
+    parts: Vec<u8>,
+    /// The furthest position that a member has signed as committed.
+    claimed: Position,
     received: Payload,
     proof: Proof,
 }
 
+impl InFlight {
+    /// Under steady writes, the others may all have signed later positions than the source. Fetches
+    /// the entries in between, once, instead of the whole segment again. Returns whether it does.
+    fn extend_segment(&mut self, ctx: &mut Context, core: &Core) -> bool {
+        let after = self.received.after.plus(self.received.entries.len() as u64);
+        let has_segment = self.fetch.wanted.is_none() && !self.received.entries.is_empty();
+        let extends = has_segment && self.claimed.index > after && self.replies < REPLIES_MAX;
+        if extends {
+            self.fetch = Fetch { after, wanted: Some(self.claimed), signature_only: false };
+            (self.timer, self.replies) = (FetchTimer::new(ctx.now), REPLIES_MAX);
+            core.send(ctx, self.source, Lane::Control, &PbftBody::Fetch(self.fetch));
+        }
+        extends
+    }
+}
+
 impl CatchUp {
+    /// Whether a large reply is on its way that makes a state needless. After one timeout no source
+    /// can hold up a state transfer that way.
+    pub(super) fn is_receiving(&self) -> bool {
+        self.timeouts == 0 && self.in_flight.as_ref().is_some_and(|it| it.timer.is_announced)
+    }
+
     pub(super) const fn is_idle(&self) -> bool {
         self.target.wanted().is_none() && self.in_flight.is_none()
     }
@@ -91,6 +119,7 @@ impl CatchUp {
 
     /// A quorum signed COMMIT for `at`. It is fetched, unless the core wants something else.
     pub(super) fn want_committed(&mut self, core: &Core, at: Position) {
+        self.committed = std::cmp::max_by_key(self.committed, at, |it| it.index);
         if let Some(it) = &mut self.in_flight {
             it.proof.on_commits::<Paper>(at);
         }
@@ -133,17 +162,24 @@ impl CatchUp {
         &mut self,
         ctx: &mut Context,
         core: &Core,
-        (peers, laggards): (&Peers, &Laggards),
+        (peers, laggards, state): (&Peers, &Laggards, &StateReceiver),
         stalled: bool,
     ) {
         let id = id(core, core.state.id);
-        if let Some(it) = &self.in_flight {
-            let (waited, timeout) = (ctx.now.since(it.since), timeout_ms(ctx));
-            let timeout = if it.is_announced { SILENT_TIMEOUTS * timeout } else { timeout / 2 };
-            if waited >= timeout {
+        // Otherwise a view change may wait for the entries, which a faulty source must not delay.
+        let is_behind = peers.committed(core).max(self.committed.index) > core.committed();
+        if let Some(it) = &mut self.in_flight {
+            if is_behind && it.timer.is_late(ctx, 0) {
+                it.timer.ping_if_due(ctx, core);
+            }
+            let has_expired = |ctx: &Context, doublings| {
+                it.timer.is_late(ctx, doublings)
+                    && !(is_behind && it.timer.is_delayed(ctx, core, it.source, doublings))
+            };
+            if has_expired(ctx, 0) {
                 ctx.transfers.end(id);
             }
-            if waited < timeout << self.timeouts {
+            if !has_expired(ctx, self.timeouts) || it.extend_segment(ctx, core) {
                 return;
             }
             // The other kind of fetch may fare better.
@@ -157,11 +193,20 @@ impl CatchUp {
         let lacking = peers.committed(core).0.saturating_sub(core.committed().0);
         self.by_segments &= lacking > 0;
         let near = core.committed().plus(OPEN_ENTRIES_MAX);
-        let wanted =
-            self.target.wanted().filter(|wanted| wanted.index <= near && !self.by_segments);
+        // The next batch would supersede a position that is only prepared, and cancel its fetch.
+        let committed = Some(self.committed).filter(|it| it.index > core.state.log.last().index);
+        let wanted = self.target.wanted().map(|wanted| committed.unwrap_or(wanted));
+        let wanted = wanted.filter(|wanted| wanted.index <= near && !self.by_segments);
         self.by_segments |= wanted.is_none() && lacking > 0 && stalled;
+        let is_small = wanted.is_some_and(|it| is_without_commands(core.committed(), it.index));
+        // Too few members could sign a segment, and a state will replace the entries anyway.
+        let is_futile = lacking > 0
+            && peers.holding(&ctx.peers, core.committed().next()) < core.weak_quorum()
+            && (wanted.is_none() || !state.is_idle());
+        self.by_segments &= !is_futile;
         if (wanted.is_none() && !self.by_segments)
-            || ctx.space.room() == Room::Full
+            || is_futile
+            || (ctx.space.room() == Room::Full && !is_small)
             || (lacking > 0 && peers.have_discarded(&ctx.peers, core))
         {
             self.timeouts = 0;
@@ -176,7 +221,37 @@ impl CatchUp {
 
     /// An announced reply may have been lost with the connection.
     pub(super) fn on_disconnect(&mut self, peer: NodeId) {
-        self.in_flight.iter_mut().for_each(|it| it.is_announced &= it.source != peer);
+        self.in_flight.iter_mut().for_each(|it| it.timer.is_announced &= it.source != peer);
+    }
+
+    /// The pong of another member suffices if the source has fallen silent.
+    pub(super) fn on_pong(&mut self, peers: &Peers, from: NodeId, number: u64) {
+        if let Some(it) = &mut self.in_flight
+            && (from == it.source || peers.last_heard.get(&it.source) < Some(&it.timer.since))
+        {
+            it.timer.on_pong(number);
+        }
+    }
+
+    /// Collects the parts of a reply. Returns its packed entries with the last one.
+    pub(super) fn on_part(
+        &mut self,
+        ctx: &mut Context,
+        (from, reply): (NodeId, &Entries<'_>),
+        offset: u64,
+        done: bool,
+    ) -> Option<Bytes> {
+        let it = self.in_flight.as_mut().filter(|it| {
+            (from, reply.after, reply.wanted) == (it.source, it.fetch.after, it.fetch.wanted)
+                && (offset == 0 || offset == it.parts.len() as u64)
+                && offset as usize <= ENTRY_BYTES_MAX as usize + SEGMENT_BYTES
+                && (done || reply.entries.len() == PART_BYTES)
+        })?;
+        it.parts.truncate(offset as usize);
+        it.parts.extend_from_slice(reply.entries);
+        it.timer.on_part();
+        ctx.transfers.received = ctx.now;
+        done.then(|| std::mem::take(&mut it.parts).into())
     }
 
     fn send_fetch(&mut self, ctx: &mut Context, core: &Core, wanted: Option<Position>) {
@@ -188,8 +263,9 @@ impl CatchUp {
             fetch,
             source,
             replies: 0,
-            since,
-            is_announced: false,
+            timer: FetchTimer::new(since),
+            parts: Vec::new(),
+            claimed: Position::default(),
             received,
             proof,
         });
@@ -208,6 +284,7 @@ impl CatchUp {
     pub(super) fn needs_state(&self, ctx: &Context, core: &Core, peers: &Peers) -> bool {
         let next = core.committed().next();
         peers.committed(core) >= next
+            && !self.is_receiving()
             && (peers.holding(&ctx.peers, next) < core.weak_quorum()
                 || self.timeouts == TIMEOUTS_MAX)
     }
@@ -227,27 +304,26 @@ impl CatchUp {
         }
         let has_segment = reply.wanted.is_none() && !it.received.entries.is_empty();
         if reply.after.0 & NOTICE != 0 {
-            // Otherwise a view change may wait for it, which a faulty source must not delay.
-            let is_behind = peers.committed(core) > core.committed();
-            it.is_announced |= from == it.source && !has_segment && is_behind;
+            it.timer.is_announced |= from == it.source && !has_segment;
             return;
         }
         if let Some((at, signature)) = &reply.committed
             && core.signer.has_signed(from, &Statement::committed(*at), signature)
         {
             it.proof.on_claim(from, *at);
+            it.claimed = std::cmp::max_by_key(it.claimed, *at, |it| it.index);
         }
         if from != it.source || entries.is_empty() || has_segment {
             return;
         }
         let Some(wanted) = reply.wanted else {
             // Only signatures are missing now, and those are small.
-            (it.is_announced, it.since) = (false, ctx.now);
+            it.timer = FetchTimer::new(ctx.now);
             it.received.entries = entries;
             return;
         };
         it.fetch.after = it.fetch.after.plus(entries.len() as u64);
-        it.since = it.since.plus((bytes_of(&entries) / BYTES_PER_MS) as u64).min(ctx.now);
+        it.timer.on_bytes(ctx.now, bytes_of(&entries));
         it.received.entries.extend(entries);
         if it.fetch.after < wanted.index {
             // Committed entries come in segments, since each can be verified and kept on its own.
@@ -258,7 +334,7 @@ impl CatchUp {
                 // What has arrived is the first segment, and lacks only the signatures.
                 it.fetch = Fetch { after: it.received.after, wanted: None, signature_only: true };
                 it.proof = Proof::default();
-                (it.is_announced, it.since) = (false, ctx.now);
+                it.timer = FetchTimer::new(ctx.now);
                 core.multicast(ctx, &PbftBody::Fetch(it.fetch));
             } else if self.by_segments
                 || it.replies >= REPLIES_MAX

@@ -6,6 +6,7 @@ use super::{
     batcher::Batcher,
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
     core::Core,
+    read_index,
     send::retransmit_to,
     time::{self, Expiries},
 };
@@ -136,7 +137,8 @@ impl Clients {
         let (node, boot, since) = (core.state.id, ctx.options.boot, ctx.now);
         while self.bundles.has_room()
             && self.is_current(core)
-            && (!self.intake.arrived.is_empty() || self.intake.reads.has_arrived())
+            && (!self.intake.arrived.is_empty()
+                || (self.intake.reads.has_arrived() && !read_index::is_used(ctx, core)))
         {
             let (arrived, mut bytes) = (&mut self.intake.arrived, 0);
             let fitting =

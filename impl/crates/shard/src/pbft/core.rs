@@ -11,7 +11,7 @@ use roadstead_spec::{
     trace::{Digest, PbftFact},
     wire::{
         Lane,
-        body::{PbftBody, Route},
+        body::{FEATURE_PBFT_CONTROL, PbftBody, Route},
     },
 };
 use std::sync::Arc;
@@ -104,6 +104,19 @@ impl Core {
 
     pub(super) fn others(&self) -> impl Iterator<Item = NodeId> {
         self.params.members().iter().filter(|member| *member != self.state.id)
+    }
+
+    /// The connected members that have announced [`FEATURE_PBFT_CONTROL`].
+    pub(super) fn upgraded(&self, ctx: &Context) -> impl Iterator<Item = NodeId> {
+        self.others().filter(|it| {
+            ctx.peers.links.contains(it) && ctx.peers.features.has(*it, FEATURE_PBFT_CONTROL)
+        })
+    }
+
+    /// Sends a small frame to those.
+    pub(super) fn multicast_to_upgraded(&self, ctx: &mut Context, body: &PbftBody<'_>) {
+        let members = Vec::from_iter(self.upgraded(ctx));
+        members.into_iter().for_each(|to| self.send(ctx, to, Lane::Control, body));
     }
 
     /// Picks one of the connected members, round robin.

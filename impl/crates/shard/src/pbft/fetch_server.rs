@@ -2,7 +2,7 @@
 
 use super::{
     batch::{link, pack, unpack},
-    catch_up::{NOTICE, SEGMENT_BYTES, SEGMENT_ENTRIES},
+    catch_up::{NOTICE, PART_BYTES, SEGMENT_BYTES, SEGMENT_ENTRIES},
     core::Core,
     log::Log,
     signer::Statement,
@@ -16,7 +16,7 @@ use roadstead_spec::{
     pbft::Position,
     wire::{
         ENTRY_BYTES_MAX, Lane,
-        body::{Entries, Fetch, PbftBody},
+        body::{Entries, FEATURE_PBFT_CONTROL, Fetch, PbftBody},
     },
 };
 use roadstead_store::entry::Entry;
@@ -142,7 +142,14 @@ impl Job {
             };
             core.send(ctx, self.to, Lane::Control, &PbftBody::Entries(notice));
         }
-        core.send(ctx, self.to, lane, &PbftBody::Entries(reply));
+        if lane == Lane::Control || !ctx.peers.features.has(self.to, FEATURE_PBFT_CONTROL) {
+            return core.send(ctx, self.to, lane, &PbftBody::Entries(reply));
+        }
+        for (number, entries) in packed.chunks(PART_BYTES).enumerate() {
+            let (reply, offset) = (Entries { entries, ..reply }, number * PART_BYTES);
+            let done = offset + entries.len() == packed.len();
+            core.send(ctx, self.to, lane, &PbftBody::Part { reply, offset: offset as u64, done });
+        }
     }
 }
 

@@ -3,11 +3,12 @@
 
 use super::{
     Replica,
-    batch::unpack,
+    batch::{is_without_commands, unpack},
     chain::Chain,
     check::{Check, Checked},
     checkpoints::Proof,
     core::Core,
+    read_index,
     send::forward,
     state_transfer::Snapshot,
     step::{NO_PAYLOAD, Payload},
@@ -23,8 +24,8 @@ use roadstead_spec::{
         Certificate, Event, Message, Paper, Phase, Rules, Stage, View, Vote, epoch, time::Duty,
     },
     wire::{
-        BodyError,
-        body::{PbftBody, Proposal, Signed, Standing, StateTransfer},
+        BodyError, Lane,
+        body::{FEATURE_PBFT_CONTROL, PbftBody, Proposal, Signed, Standing, StateTransfer},
     },
 };
 use roadstead_store::{Backlog, entry::Entry, space::Room};
@@ -50,7 +51,9 @@ impl Replica {
         let core = &self.core;
         let asks = matches!(
             body,
-            PbftBody::Fetch(_) | PbftBody::State(StateTransfer::Wanted | StateTransfer::Ask { .. })
+            PbftBody::Fetch(_)
+                | PbftBody::Ping(_)
+                | PbftBody::State(StateTransfer::Wanted | StateTransfer::Ask { .. })
         );
         let is_learner = asks && core.learners.contains(&from);
         if !core.params.members().contains(from) && !is_learner {
@@ -103,6 +106,7 @@ impl Replica {
             PbftBody::State(StateTransfer::Ask { number, sequence }) => {
                 self.epoch.state_sender.on_ask(ctx, core, (from, Snapshot(number)), sequence);
             }
+            PbftBody::State(StateTransfer::Offer { .. }) if self.epoch.catch_up.is_receiving() => {}
             PbftBody::State(StateTransfer::Offer { number, at, view, state, votes }) => {
                 let transfer = TransferId { sender: from, number };
                 self.state_receiver.accept(ctx, core, transfer, Proof { at, view, state, votes });
@@ -129,6 +133,23 @@ impl Replica {
             PbftBody::Entries(reply) => {
                 let entries = unpack(&frame.slice_ref(reply.entries))?;
                 self.epoch.catch_up.on_reply(ctx, core, &self.peers, (from, &reply), entries);
+            }
+            PbftBody::Part { reply, offset, done } => {
+                let catch_up = &mut self.epoch.catch_up;
+                if let Some(packed) = catch_up.on_part(ctx, (from, &reply), offset, done) {
+                    catch_up.on_reply(ctx, core, &self.peers, (from, &reply), unpack(&packed)?);
+                }
+            }
+            // The sender has been downgraded since.
+            PbftBody::Ping(_) | PbftBody::ReadIndex { .. }
+                if !ctx.peers.features.has(from, FEATURE_PBFT_CONTROL) => {}
+            PbftBody::Ping(number) => core.send(ctx, from, Lane::Control, &PbftBody::Pong(number)),
+            PbftBody::Pong(number) => self.epoch.catch_up.on_pong(&self.peers, from, number),
+            PbftBody::ReadIndex { nonce } => read_index::respond(ctx, core, from, nonce),
+            PbftBody::ReadIndexResponse { nonce, index, signature } => {
+                if let Some(round) = &mut self.epoch.read_round {
+                    round.on_response(core, (from, nonce), index, &signature);
+                }
             }
         }
         Ok(())
@@ -163,7 +184,10 @@ impl Replica {
     }
 
     fn is_relevant(&self, ctx: &Context, signed: &Signed) -> bool {
-        let is_full = ctx.quotas.backlog == Backlog::Full || ctx.space.room() == Room::Full;
+        let has_commands = matches!(signed.message, Message::PrePrepare { prev, end, .. }
+            if !is_without_commands(prev.index, end.index));
+        let is_full =
+            ctx.quotas.backlog == Backlog::Full || (has_commands && ctx.space.room() == Room::Full);
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
         is_relevant(&self.core, &self.epoch.votes, signed, has_room)
     }

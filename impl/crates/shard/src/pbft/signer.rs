@@ -13,7 +13,7 @@ use roadstead_base::{
     keys::{Keyring, PublicKey, SecretKey},
 };
 use roadstead_spec::{
-    NodeId,
+    Index, NodeId,
     pbft::{
         Certificate, Change, Message, Position, View,
         epoch::{BadRoster, Seat},
@@ -39,6 +39,7 @@ enum Kind {
     Bundle = 8,
     Checkpoint = 9,
     Address = 10,
+    ReadIndex = 11,
 }
 
 /// What a member signs, apart from its id and its group.
@@ -103,6 +104,13 @@ impl Statement {
     pub(crate) fn address(Located { node, version, host_port, .. }: &Located) -> Self {
         let none = Self::new(Kind::Address, *version, Position::default());
         Self { index: node.0.into(), digest: Sha256::digest(host_port).into(), ..none }
+    }
+
+    /// The read index for the request of `reader` with this nonce.
+    pub(super) fn read_index(reader: NodeId, nonce: [u64; 2], index: Index) -> Self {
+        let (at, mut other) = (Position { index, ..Position::default() }, [0; 32]);
+        other[..16].copy_from_slice(nonce.map(u64::to_le_bytes).as_flattened());
+        Self { other, ..Self::new(Kind::ReadIndex, reader.0.into(), at) }
     }
 
     /// Commands of a node's clients: their digest, with the bundle's boot and number.

@@ -4,12 +4,12 @@ use super::{
     checkpoints::{Point, Proof},
     core::{Core, timeout_ms},
     laggards::id,
-    state_transfer::{REFUSAL, SILENT_TIMEOUTS, Snapshot},
+    state_transfer::{REFUSAL, Snapshot},
 };
 use crate::{
     context::Context,
     timers::Millis,
-    transfers::{Margin, stream::Stream},
+    transfers::{Margin, SILENT_TIMEOUTS, STALLED_TIMEOUTS, stream::Stream},
 };
 use roadstead_applier::Chunk;
 use roadstead_spec::{
@@ -60,8 +60,10 @@ impl Outgoing {
             Some(stream) => stream.is_stalled(ctx) || has_lasted(self.heard, SILENT_TIMEOUTS),
             // If too few have signed for a snapshot, another checkpoint may fare better.
             None => {
+                // An offer may wait behind the data of other groups.
+                let limit = if self.offered.is_some() { STALLED_TIMEOUTS } else { SILENT_TIMEOUTS };
                 has_lasted(self.heard, UNWANTED_TIMEOUTS)
-                    || self.admitted.is_some_and(|since| has_lasted(since, SILENT_TIMEOUTS))
+                    || self.admitted.is_some_and(|since| has_lasted(since, limit))
             }
         }
     }

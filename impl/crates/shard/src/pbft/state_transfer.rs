@@ -28,9 +28,7 @@ use sha2::{Digest, Sha256};
 /// Bytes of the chunks in which a state is read. Part of the protocol: all members must cut in the
 /// same places.
 const CHUNK_BYTES: usize = 128 << 10;
-/// Election timeouts of silence after which a transfer is abandoned. For the receiver they double
-/// each time, so that they come to suffice for any link.
-pub(super) const SILENT_TIMEOUTS: u64 = 10;
+/// The wait for a chunk doubles with each abandoned transfer, at most this often.
 const DOUBLINGS_MAX: u32 = 3;
 /// Set in the sequence number of the `Ask` that refuses a probe. Others are only acknowledgements.
 pub(super) const REFUSAL: u64 = 1 << 63;
@@ -135,7 +133,7 @@ impl StateReceiver {
             it.announce(ctx, core);
         }
         match pulling {
-            Some(it) if now.since(it.heard) >= (SILENT_TIMEOUTS * timeout) << self.timeouts => {
+            Some(it) if ctx.is_overdue(it.heard, 0, self.timeouts) => {
                 self.timeouts = (self.timeouts + 1).min(DOUBLINGS_MAX);
                 self.abort(ctx, core);
             }
@@ -216,6 +214,7 @@ impl StateReceiver {
         }
         it.heard = ctx.now;
         if it.verify(&chunk) {
+            ctx.transfers.received = ctx.now;
             if chunk.done {
                 self.timeouts = 0;
                 it.ask(ctx, core, it.next);

@@ -56,11 +56,12 @@ impl Replica {
             } else if self.is_removed() {
                 return;
             } else {
-                let Self { core, peers, laggards, epoch, .. } = self;
+                self.confirm_reads(ctx);
+                let Self { core, peers, laggards, epoch, state_receiver, .. } = self;
                 return epoch.catch_up.fetch(
                     ctx,
                     core,
-                    (peers, laggards),
+                    (peers, laggards, state_receiver),
                     epoch.timer.is_stalled(),
                 );
             }

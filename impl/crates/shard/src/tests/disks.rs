@@ -125,3 +125,35 @@ fn a_leader_without_room_gives_way_to_a_quorum_that_has_some() {
     group.pass(300);
     assert_eq!(group.status(leader).applied, 2, "it takes the new leader's first entry");
 }
+
+#[test]
+fn pbft_reads_on_full_disks_write_nothing() {
+    let mut group = Group::new(Kind::Pbft).upgraded();
+    group.fill(1, 10);
+    group.nodes().into_iter().for_each(|node| group.set_room(node, Room::Full));
+    group.pass(3_000);
+    for node in group.nodes() {
+        let before = group.status(node);
+        assert_eq!(before.snapshot, before.last, "a checkpoint covers the log");
+        let read = group.read(node, Consistency::Linearizable);
+        assert_eq!((group.count(read, 100), group.status(node).last), (1, before.last));
+    }
+}
+
+/// Only the primary learns of the commit, and its report is lost.
+#[test]
+fn a_pbft_read_without_the_log_waits_for_locked_entries() {
+    let mut group = Group::new(Kind::Pbft).upgraded();
+    let (primary, reader) = (group.leader, group.third);
+    group.lose(move |it| {
+        (it.name == "Commit" && it.to != primary)
+            || (it.name == "ReadIndexResponse" && it.from == primary)
+    });
+    group.fill(1, 10);
+    group.set_room(reader, Room::Full);
+    let read = group.read(reader, Consistency::Linearizable);
+    group.pass(300);
+    assert_eq!((group.sent("ReadIndexResponse").len(), &group.answers[read]), (3, &None));
+    group.lose(|_| false);
+    assert_eq!(group.count(read, 2_000), 1);
+}

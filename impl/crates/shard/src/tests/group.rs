@@ -22,7 +22,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     wire::{
         Header, Lane, MessageType, Version,
-        body::{Consistency, PbftBody, Route},
+        body::{Consistency, FEATURE_PBFT_CONTROL, PbftBody, Route},
     },
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -125,6 +125,16 @@ impl Group {
         (group.follower, group.third) = (others[0], others[1]);
         group.sent.clear();
         group
+    }
+
+    /// All nodes know PBFT's newer messages, until they reconnect.
+    pub(super) fn upgraded(mut self) -> Self {
+        self.step();
+        for host in self.hosts.values_mut() {
+            let announced = host.shard.ctx.peers.features.announced.values_mut();
+            announced.for_each(|it| *it |= FEATURE_PBFT_CONTROL);
+        }
+        self
     }
 
     /// Connects a node that does not have the group.

@@ -41,6 +41,7 @@ pub(super) fn name(frame: &Frame) -> String {
             PbftBody::Signed { signed, .. } => variant(signed.message),
             // To print megabytes takes long.
             PbftBody::Requests(_) => "Requests".into(),
+            PbftBody::Part { .. } => "Part".into(),
             PbftBody::Entries(_) => "Entries".into(),
             PbftBody::State(StateTransfer::Piece { sequence: PROBE, .. }) => "Probe".into(),
             PbftBody::State(StateTransfer::Piece { .. }) => "Piece".into(),

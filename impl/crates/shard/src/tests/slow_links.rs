@@ -87,6 +87,25 @@ fn a_follower_that_falls_behind_needs_no_snapshot_and_fills_no_queue() {
 }
 
 #[test]
+fn a_segment_that_takes_many_timeouts_is_fetched_once() {
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 50).upgraded();
+    group.level(25_000);
+    let bytes: usize = group.sent("Part").iter().map(|it| it.bytes).sum();
+    assert_eq!(bytes / WRITE_BYTES, 10);
+}
+
+/// A part arrives every eight seconds, so the source is never silent for ten.
+#[test]
+fn a_source_that_trickles_is_replaced() {
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 2).upgraded();
+    group.pass(55_000);
+    let source = group.sent("Part")[0].from;
+    assert!(group.sent("Part").iter().all(|it| it.from == source));
+    group.pass(20_000);
+    assert!(group.sent("Part").iter().any(|it| it.from != source));
+}
+
+#[test]
 fn a_pbft_member_that_hears_only_one_other_catches_up() {
     let mut group = left_behind(Kind::Pbft, Limits::default(), 2, 100_000);
     let (third, heard) = (group.third, group.follower);

@@ -23,8 +23,9 @@ use window::Window;
 const PARALLEL: usize = 4;
 /// Election timeouts without progress after which a transfer is abandoned.
 pub(crate) const STALLED_TIMEOUTS: u64 = 60;
-/// Election timeouts after which unacknowledged entries no longer count against the window.
-const SILENT_TIMEOUTS: u64 = 10;
+/// Election timeouts after which unacknowledged entries no longer count against the window, and a
+/// PBFT member gives up on a silent peer.
+pub(crate) const SILENT_TIMEOUTS: u64 = 10;
 /// With more transfers, the heartbeats of waiting groups would take much of a slow link.
 const MANY: usize = 32;
 
@@ -155,6 +156,8 @@ impl Peer {
 pub(crate) struct Transfers {
     peers: BTreeMap<NodeId, Peer>,
     tickets: u64,
+    /// When a PBFT group of this node last received a large response or chunk that it had asked for.
+    pub(crate) received: Millis,
 }
 
 impl Transfers {
@@ -256,6 +259,15 @@ impl Shard {
 }
 
 impl Context {
+    /// Whether a PBFT member has waited too long for data. While any group receives some, the link
+    /// may be the cause. A faulty source could hide behind that, so the wait is bounded: by
+    /// [`STALLED_TIMEOUTS`], plus the timeouts that the source has `earned`.
+    pub(crate) fn is_overdue(&self, since: Millis, earned: u64, doublings: u32) -> bool {
+        let timeout = self.election_ms() << doublings;
+        self.now.since(since.max(self.transfers.received)) >= SILENT_TIMEOUTS * timeout
+            || self.now.since(since) >= (STALLED_TIMEOUTS + earned) * timeout
+    }
+
     /// Whether a transfer may send a frame now. If not, [`Self::next_transfer`] names it later.
     pub(crate) fn may_transfer(&mut self, id: Id) -> bool {
         let queue_room = self.bulk_room_left(id.peer);

@@ -4,8 +4,8 @@ use super::Handover;
 use crate::{
     context::Context,
     pbft::{
-        batcher::Batcher, catch_up::CatchUp, core::Core, evidence::Evidence, send::Sender,
-        state_sender::StateSender, view_change_timer::ViewChangeTimer, votes::Votes,
+        batcher::Batcher, catch_up::CatchUp, core::Core, evidence::Evidence, read_index::Round,
+        send::Sender, state_sender::StateSender, view_change_timer::ViewChangeTimer, votes::Votes,
     },
     timers::Millis,
 };
@@ -23,6 +23,7 @@ pub(in crate::pbft) struct EpochState {
     pub(in crate::pbft) state_sender: StateSender,
     pub(in crate::pbft) evidence: Evidence,
     pub(in crate::pbft) handover: Handover,
+    pub(in crate::pbft) read_round: Option<Round>,
     /// Messages whose signatures other threads check.
     pub(in crate::pbft) lent_checks: usize,
 }

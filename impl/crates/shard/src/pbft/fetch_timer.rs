@@ -1,0 +1,72 @@
+//! Decides when a fetch has failed. Its response may be lost or withheld, but it may also cross a
+//! slow link, or wait behind those of other groups. Fetching it again would then add to the delay.
+
+use super::{
+    catch_up::{PART_BYTES, SEGMENT_BYTES},
+    core::{Core, timeout_ms},
+};
+use crate::{context::Context, timers::Millis};
+use roadstead_spec::{NodeId, wire::body::PbftBody};
+
+/// So many bytes of a response extend the timeout by a millisecond.
+const BYTES_PER_MS: usize = 2 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct FetchTimer {
+    pub(super) since: Millis,
+    /// The source has announced a large response.
+    pub(super) is_announced: bool,
+    /// Parts that have arrived.
+    parts: usize,
+    /// The number of the ping, and when it was last sent.
+    ping: Option<(u64, Millis)>,
+    /// A pong has shown that no small response is still on its way.
+    has_pong: bool,
+}
+
+impl FetchTimer {
+    pub(super) fn new(since: Millis) -> Self {
+        Self { since, ..Self::default() }
+    }
+
+    pub(super) fn on_bytes(&mut self, now: Millis, bytes: usize) {
+        self.since = self.since.plus((bytes / BYTES_PER_MS) as u64).min(now);
+    }
+
+    pub(super) const fn on_part(&mut self) {
+        self.parts += 1;
+    }
+
+    pub(super) fn on_pong(&mut self, number: u64) {
+        self.has_pong |= self.ping.is_some_and(|(own, _)| own == number);
+    }
+
+    /// Whether the time for a small response has passed.
+    pub(super) fn is_late(&self, ctx: &Context, doublings: u32) -> bool {
+        ctx.now.since(self.since) >= (timeout_ms(ctx) / 2) << doublings
+    }
+
+    /// Whether a late response may still arrive. Each part earns the source an election timeout, but
+    /// only those of one segment count, so a source that trickles has a bounded time.
+    pub(super) fn is_delayed(
+        &self,
+        ctx: &Context,
+        core: &Core,
+        source: NodeId,
+        doublings: u32,
+    ) -> bool {
+        let earned = self.parts.min(SEGMENT_BYTES / PART_BYTES) as u64;
+        let awaits_pong = !self.has_pong && core.upgraded(ctx).any(|it| it == source);
+        (self.is_announced || awaits_pong) && !ctx.is_overdue(self.since, earned, doublings)
+    }
+
+    /// Finds out whether a small response is lost or delayed.
+    pub(super) fn ping_if_due(&mut self, ctx: &mut Context, core: &Core) {
+        let is_due = self.ping.is_none_or(|(_, at)| ctx.now.since(at) >= timeout_ms(ctx) / 2);
+        if is_due && !self.is_announced && !self.has_pong {
+            let number = self.ping.map_or_else(|| ctx.number(), |(number, _)| number);
+            self.ping = Some((number, ctx.now));
+            core.multicast_to_upgraded(ctx, &PbftBody::Ping(number));
+        }
+    }
+}
