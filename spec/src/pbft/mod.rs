@@ -33,6 +33,7 @@ mod step;
 #[cfg(test)]
 mod tests;
 pub mod time;
+pub mod transfer;
 mod view_change;
 mod votes;
 

@@ -549,6 +549,7 @@ fn pbft_frames() -> Vec<(&'static str, Vec<u8>)> {
             "pbft, read index response",
             PbftBody::ReadIndexResponse { nonce: [3, 5], index: Index(9), signature },
         ),
+        ("pbft, transfer", PbftBody::Transfer { view: Term(3), target: Term(5), signature }),
     ];
     let frame = |(name, body): (&'static str, PbftBody<'_>)| {
         let frame = encoded(|out| body.encode(&route(), out).unwrap());

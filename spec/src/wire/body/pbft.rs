@@ -242,6 +242,15 @@ pub enum PbftBody<'a> {
         /// Covers both, and the id of the member that asked.
         signature: Signature,
     },
+    /// The primary of `view` asks for a [leadership transfer](crate::pbft::transfer).
+    Transfer {
+        /// The view that it gives up.
+        view: View,
+        /// The view of the next primary.
+        target: View,
+        /// Its signature for both. Any member may forward it.
+        signature: Signature,
+    },
 }
 
 impl<'a> PbftBody<'a> {

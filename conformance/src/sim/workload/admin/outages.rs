@@ -18,8 +18,9 @@ use roadstead::{
     api::types::{AlarmKind, NamedAlarm, Role},
     shard::Response,
 };
-use roadstead_base::overview::Health;
-use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
+use roadstead_base::{overview::Health, settings::Timers};
+use roadstead_rt::time::sleep;
+use roadstead_spec::{GroupId, NodeId, pbft::transfer::INTERVAL_TIMEOUTS, wire::body::Consistency};
 
 impl Admin {
     /// Mostly the leader. The others must go on, and the fault must be reported.
@@ -83,13 +84,15 @@ impl Admin {
     /// No request may fail.
     pub(super) async fn transfer_leadership(&self, group: GroupId) {
         let to = any_node();
-        if !self.plan.pbft_groups.contains(&group) {
-            let transfer = within(Check::Service, 6 * SECOND, "a transfer", async || {
-                let leader = started(leader_of(group).await).await;
-                leader.lead(group, to).await.map_err(|it| it.to_string())
-            });
-            join(self.serve(group, &self.plan.members()), transfer).await;
+        if self.plan.pbft_groups.contains(&group) {
+            // The faults may have used up the rate limit.
+            sleep(Timers::fast().election_timeout * INTERVAL_TIMEOUTS as u32).await;
         }
+        let transfer = within(Check::Service, 6 * SECOND, "a transfer", async || {
+            let leader = started(leader_of(group).await).await;
+            leader.lead(group, to).await.map_err(|it| it.to_string())
+        });
+        join(self.serve(group, &self.plan.members()), transfer).await;
     }
 
     /// Writes must be rejected, and reads served.

@@ -43,6 +43,10 @@ pub(super) struct Laggards {
 }
 
 impl Laggards {
+    pub(super) fn contains(&self, node: NodeId) -> bool {
+        self.all.contains_key(&node)
+    }
+
     pub(super) fn on_committed(&mut self, now: Millis, by: NodeId, committed: Index) {
         if committed < self.settled {
             let laggard =

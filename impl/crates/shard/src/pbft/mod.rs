@@ -24,6 +24,7 @@ mod evidence;
 mod fetch_server;
 mod fetch_timer;
 mod laggards;
+mod leadership;
 mod log;
 mod member;
 mod peers;
@@ -88,6 +89,7 @@ pub(crate) struct Replica {
     peers: peers::Peers,
     laggards: laggards::Laggards,
     slow_primary: slow_primary::SlowPrimary,
+    leadership: pbft::transfer::Transfers,
     lag: Lag,
     checkpoints: checkpoints::Checkpoints,
     fetch_server: fetch_server::FetchServer,
@@ -142,6 +144,7 @@ impl Replica {
         let mut replica = Self {
             epoch: EpochState::new(ctx.now, &core, &recovered.kept.entries),
             slow_primary: Default::default(),
+            leadership: Default::default(),
             lag: Lag::default(),
             core,
             outbox: Outbox::new(applied.index),

@@ -125,6 +125,9 @@ impl Replica {
                     other.as_deref(),
                 );
             }
+            PbftBody::Transfer { view, target, signature } => {
+                self.on_transfer(ctx, view, target, signature);
+            }
             PbftBody::Standing(standing) => self.on_standing(ctx, from, standing),
             PbftBody::Fetch(fetch) => {
                 self.laggards.on_fetch(ctx.now, from, fetch);

@@ -40,6 +40,7 @@ enum Kind {
     Checkpoint = 9,
     Address = 10,
     ReadIndex = 11,
+    Transfer = 12,
 }
 
 /// What a member signs, apart from its id and its group.
@@ -111,6 +112,11 @@ impl Statement {
         let (at, mut other) = (Position { index, ..Position::default() }, [0; 32]);
         other[..16].copy_from_slice(nonce.map(u64::to_le_bytes).as_flattened());
         Self { other, ..Self::new(Kind::ReadIndex, reader.0.into(), at) }
+    }
+
+    /// The primary of `view` asks the members to move on to `target`.
+    pub(crate) fn transfer(view: View, target: View) -> Self {
+        Self { index: target.0, ..Self::new(Kind::Transfer, view.0, Position::default()) }
     }
 
     /// Commands of a node's clients: their digest, with the bundle's boot and number.

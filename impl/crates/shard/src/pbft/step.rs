@@ -49,6 +49,8 @@ impl Replica {
                 }
                 let event = Event::Receive { from: signed.by, message: signed.message };
                 self.step(ctx, event, &NO_PAYLOAD);
+            } else if self.core.votes() && self.leadership.poll(self.core.view()) {
+                self.step(ctx, Event::Impatient, &NO_PAYLOAD);
             } else if let Some((event, entries)) =
                 self.propose(ctx).or_else(|| self.epoch.catch_up.poll(&self.core, &self.log.chain))
             {
@@ -130,8 +132,10 @@ impl Replica {
         if (view, entered) != (before.view, before.entered) {
             self.epoch.votes.on_view_change(view);
             self.epoch.batcher.on_view_change(core, self.outbox.issued());
-            // A view that ends with its epoch has not failed.
-            let has_failed = view != before.view && core.counts(before.view);
+            // A view that ends with its epoch, or for a transfer, has not failed.
+            let has_failed = view != before.view
+                && core.counts(before.view)
+                && !self.leadership.skips(before.view);
             self.epoch.timer.on_view_change(ctx.now, has_failed);
             (self.slow_primary, self.expiries) = Default::default();
             ctx.reports.counters.elections += u64::from(view != before.view);

@@ -84,6 +84,11 @@ impl ViewChangeTimer {
         self.idle = now;
     }
 
+    /// How often the timeout has doubled.
+    pub(super) fn doublings(&self) -> u64 {
+        self.failed_views.saturating_sub(1).min(DOUBLINGS_MAX)
+    }
+
     /// Whether nothing was committed for a whole tick.
     pub(super) fn is_stalled(&self) -> bool {
         self.ticks_since_commit > 1
@@ -141,8 +146,7 @@ impl ViewChangeTimer {
     ) -> bool {
         let (timeout, view_changed) = (timeout_ms(ctx), self.view_changed);
         let is_there = core.primary() == core.state.id || ctx.peers.links.contains(&core.primary());
-        let doublings =
-            if is_there { self.failed_views.saturating_sub(1).min(DOUBLINGS_MAX) } else { 0 };
+        let doublings = if is_there { self.doublings() } else { 0 };
         // The start of a wait, if it has lasted `ms` in this view.
         let lasted = |since: Option<Millis>, ms: u64| {
             since.map(|since| since.max(view_changed)).filter(|since| ctx.now.since(*since) >= ms)

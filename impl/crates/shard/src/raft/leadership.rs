@@ -8,10 +8,11 @@
 //!
 //! This module decides only *when* the core steps [`Event::Transfer`]; it cannot harm safety.
 
-use super::core::Core;
+use super::{Replica, core::Core};
 use crate::{
     LOOKS_MAX, Shard,
     context::{Context, encoded},
+    slot::Running,
     timers::Millis,
 };
 use roadstead_spec::{
@@ -98,8 +99,8 @@ pub enum NotPassedOn {
         /// Who leads, if this node knows.
         leader: Option<NodeId>,
     },
-    /// The protocol says who leads.
-    #[error("members of a pbft group take turns; nobody chooses who leads")]
+    /// Only Raft groups have priorities.
+    #[error("a pbft group has no priorities; move its primary with `roadstead group lead`")]
     TakeTurns,
     /// The node has no vote in the group, or has priority 0.
     #[error("node {0} is no member of the group, or has no vote, or has priority 0")]
@@ -110,12 +111,15 @@ pub enum NotPassedOn {
     /// The node runs a release without transfers.
     #[error("node {0} runs a release that cannot be told to lead; upgrade it")]
     TooOld(NodeId),
-    /// The node stops, or its disk is slow.
-    #[error("node {0} is stopping, or its disk is slow; name another member")]
+    /// The node stops, or its disk is slow or full.
+    #[error("node {0} is stopping, or its disk is slow or full; name another member")]
     Stops(NodeId),
-    /// Only one at a time, and none before the leader's first entry is committed.
+    /// Only one at a time, and none before the leader's first entry is committed. PBFT also
+    /// limits the rate of transfers, and requires that the target has caught up.
     #[error(
-        "the leader was elected just now, or passes the group on already; try again in a second"
+        "the leader was elected just now, or passes the group on already; try again in a second \
+         (a pbft group also needs a target that has caught up, and after 5 transfers in a row \
+         allows one per 60 election timeouts)"
     )]
     TooEarly,
     /// The transfer target did not take over in time.
@@ -165,13 +169,26 @@ impl Shard {
     /// # Errors
     /// When it cannot begin.
     pub fn pass_on(&mut self, now: Millis, group: GroupId, to: NodeId) -> Result<(), NotPassedOn> {
-        let absent = NotPassedOn::NotLeader { leader: None };
-        self.ask_raft(now, group, (absent, NotPassedOn::TakeTurns), |replica, ctx| {
-            let Some(event) = transfer_to(ctx, &replica.core, to)? else { return Ok(()) };
-            replica.step(ctx, event);
-            let target = replica.core.state.as_leader().and_then(|leader| leader.heir);
-            if target == Some(to) { Ok(()) } else { Err(NotPassedOn::TooEarly) }
-        })
+        self.ctx.now = now;
+        let mut result = Err(NotPassedOn::NotLeader { leader: None });
+        if let Ok(&local) = self.registry.route_any(group, now.0) {
+            self.with_running(local, |running, ctx| {
+                result = match running {
+                    Running::Raft(replica) => replica.pass_on(ctx, to),
+                    Running::Pbft(replica) => replica.pass_on(ctx, to),
+                };
+            });
+        }
+        result
+    }
+}
+
+impl Replica {
+    fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
+        let Some(event) = transfer_to(ctx, &self.core, to)? else { return Ok(()) };
+        self.step(ctx, event);
+        let target = self.core.state.as_leader().and_then(|leader| leader.heir);
+        if target == Some(to) { Ok(()) } else { Err(NotPassedOn::TooEarly) }
     }
 }
 

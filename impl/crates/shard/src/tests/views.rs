@@ -1,11 +1,16 @@
 //! Tests of PBFT's retransmissions and view changes.
 
-use super::group::{Group, Kind::Pbft, between};
+use super::group::{GROUP, Group, Kind::Pbft, between};
+use crate::{Input, NotPassedOn, pbft::signer::Statement};
 use roadstead_base::{
     response::{Rejection, Response},
     settings::Limits,
 };
-use roadstead_spec::{NodeId, wire::body::Consistency};
+use roadstead_spec::{
+    NodeId, Term,
+    pbft::transfer::BURST,
+    wire::body::{Consistency, PbftBody},
+};
 
 fn view(group: &Group) -> u64 {
     group.status(group.third).epoch
@@ -275,4 +280,56 @@ fn a_request_from_before_the_connection_to_the_primary_changes_no_view() {
     group.connect(group.follower);
     assert_eq!((group.count(write, 100), group.sent("Complaint").len()), (1, 0));
     group.rests_with(1);
+}
+
+fn transfer(group: &mut Group, to: u32) -> Result<(), NotPassedOn> {
+    let (now, primary) = (group.now, group.leads().unwrap());
+    group.host(primary).shard.pass_on(now, GROUP, NodeId(to))?;
+    // The harness runs a turn only for an input.
+    group.host(primary).inbox.push(Input::Done(Vec::new()));
+    group.within(90, |it| it.nodes().iter().all(|node| it.status(*node).leader == Some(to)));
+    Ok(())
+}
+
+#[test]
+fn a_sleeping_group_moves_to_any_member_within_the_rate_limit() {
+    let mut group = Group::new(Pbft).upgraded();
+    group.pass(3_000);
+    assert!(group.host(group.leader).shard.ctx.sleepers.awake.is_empty());
+    for to in [4, 2, 3, 2, 1] {
+        assert_eq!(transfer(&mut group, to), Ok(()));
+    }
+    assert_eq!(transfer(&mut group, 3), Err(NotPassedOn::TooEarly));
+    group.pass(60_000);
+    assert_eq!(transfer(&mut group, 3), Ok(()));
+    assert_eq!(transfer(&mut group, 1), Err(NotPassedOn::TooEarly));
+    group.fill(1, 10);
+}
+
+#[test]
+fn a_transfer_needs_upgraded_members_and_skips_one_that_is_down() {
+    let mut group = Group::new(Pbft);
+    assert_eq!(transfer(&mut group, 3), Err(NotPassedOn::TooOld(NodeId(2))));
+    group.disconnect(NodeId(2));
+    let mut group = group.upgraded();
+    assert_eq!(transfer(&mut group, 9), Err(NotPassedOn::NoMember(NodeId(9))));
+    assert_eq!(transfer(&mut group, 2), Err(NotPassedOn::Away(NodeId(2))));
+    assert_eq!(transfer(&mut group, 4), Ok(()));
+}
+
+#[test]
+fn backups_follow_only_valid_transfers_within_the_rate_limit() {
+    let mut group = Group::new(Pbft).upgraded();
+    let mut is_followed = |by: u32, turns: u64| {
+        let (by, from) = (NodeId(by), Term(view(&group)));
+        let target = Term(from.0 + turns);
+        let signature = group.hosts[&by].seal.sign(&Statement::transfer(from, target));
+        group.say(by, &[NodeId(2)], &PbftBody::Transfer { view: from, target, signature });
+        group.pass(100);
+        view(&group) != from.0
+    };
+    assert!(!is_followed(3, 2), "it is not the primary");
+    assert!(!is_followed(1, 4), "it would succeed itself");
+    let followed = [1, 3].repeat(4).into_iter().take_while(|by| is_followed(*by, 2)).count();
+    assert_eq!(followed as u64, BURST);
 }
