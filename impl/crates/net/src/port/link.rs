@@ -431,7 +431,9 @@ impl Task {
                 inner.note_client_traffic(&connection);
                 Some(PortEvent::ClientGone { conn })
             }
-            State::Negotiating(Origin::Dialled(peer)) => {
+            // After a change of address, a newer connection may have reported later watermarks than
+            // this offer shows. If data is really lost, that connection is refused too.
+            State::Negotiating(Origin::Dialled(peer)) if !peer.removed.get() => {
                 evidence::of_refusal(peer.node, session.boot(), &reason)
             }
             State::Negotiating(_) | State::Over => None,

@@ -48,3 +48,19 @@ fn a_roll_call_ends_without_dead_and_silent_peers() {
         }
     });
 }
+
+#[test]
+fn a_refusal_from_a_former_address_does_not_fence() {
+    run(async {
+        let (mut node, _third, former) = accepted_by_one(NEVER).await;
+        let current = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        node.port.add_peer(peer(2, current.local_addr().unwrap()));
+        let knows = Pair { received: Watermark::start_of(7), ..Pair::default() };
+        Hand::accept(&former, Greeting::new(local(2), Some(knows), None)).await;
+        while node.port.status().closed.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        let _second = Hand::accept(&current, local(2)).await;
+        assert!(matches!(node.next().await, PortEvent::PeerUp { .. }));
+    });
+}
