@@ -25,6 +25,7 @@ mod log;
 mod message;
 mod params;
 mod position;
+pub mod read;
 mod recover;
 mod rules;
 mod state;
@@ -32,6 +33,7 @@ mod step;
 #[cfg(test)]
 mod tests;
 pub mod time;
+pub mod transfer;
 mod view_change;
 mod votes;
 

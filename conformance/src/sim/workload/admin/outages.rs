@@ -18,8 +18,9 @@ use roadstead::{
     api::types::{AlarmKind, NamedAlarm, Role},
     shard::Response,
 };
-use roadstead_base::overview::Health;
-use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
+use roadstead_base::{overview::Health, settings::Timers};
+use roadstead_rt::time::sleep;
+use roadstead_spec::{GroupId, NodeId, pbft::transfer::INTERVAL_TIMEOUTS, wire::body::Consistency};
 
 impl Admin {
     /// Mostly the leader. The others must go on, and the fault must be reported.
@@ -83,25 +84,30 @@ impl Admin {
     /// No request may fail.
     pub(super) async fn transfer_leadership(&self, group: GroupId) {
         let to = any_node();
-        if !self.plan.pbft_groups.contains(&group) {
-            let transfer = within(Check::Service, 6 * SECOND, "a transfer", async || {
-                let leader = started(leader_of(group).await).await;
-                leader.lead(group, to).await.map_err(|it| it.to_string())
-            });
-            join(self.serve(group, &self.plan.members()), transfer).await;
+        if self.plan.pbft_groups.contains(&group) {
+            // The faults may have used up the rate limit.
+            sleep(Timers::fast().election_timeout * INTERVAL_TIMEOUTS as u32).await;
         }
+        let transfer = within(Check::Service, 6 * SECOND, "a transfer", async || {
+            let leader = started(leader_of(group).await).await;
+            leader.lead(group, to).await.map_err(|it| it.to_string())
+        });
+        join(self.serve(group, &self.plan.members()), transfer).await;
     }
 
     /// Writes must be rejected, and reads served.
     pub(super) async fn fill_all_disks(&self, group: GroupId) {
-        // PBFT orders a linearizable read through the log, like a write.
-        let is_pbft = self.plan.pbft_groups.contains(&group);
-        let consistency = if is_pbft { Consistency::Stale } else { Consistency::Linearizable };
         let is_read_only = async || {
+            // A PBFT member trusts no other to read for it, so it must not miss a write.
+            if self.plan.pbft_groups.contains(&group) {
+                for node in self.plan.members() {
+                    has_alarm(node, AlarmKind::NoSpace.name()).await?;
+                }
+            }
             for node in self.plan.members() {
                 let response = self.put(node, group).await;
                 ensure(matches!(response, Response::Rejected(_)), response)?;
-                self.read(node, group, consistency).await?;
+                self.read(node, group, Consistency::Linearizable).await?;
             }
             Ok(())
         };
