@@ -20,7 +20,9 @@ const MOVES: u16 = 8;
 const CREATIONS: usize = 64;
 /// Each transfer stops its group's writes for some milliseconds.
 const TRANSFERS: usize = 16;
-const RETRY_MIN_MS: u64 = 250;
+/// A transfer that begins and fails can cost its group an election.
+const TRANSFER_ATTEMPTS: u8 = 2;
+const RETRY_MIN_MS: u64 = 1_000;
 const RETRY_MAX_MS: u64 = 4_000;
 /// How long a node may take to create its replica, or to take over as the leader.
 const GIVE_UP_MS: u64 = 15_000;
@@ -64,6 +66,8 @@ pub struct Controller {
     seen: BTreeSet<NodeId>,
     back_since: BTreeMap<NodeId, u64>,
     refused_since: BTreeMap<(GroupId, NodeId), u64>,
+    /// Transfers that each group has begun. Unlike its task, this outlasts an election.
+    transfers: BTreeMap<GroupId, u8>,
     /// When to balance next.
     balance_ms: Option<u64>,
     /// Raft leaders are balanced only after moves. Otherwise the controller would undo what an
@@ -119,6 +123,7 @@ impl Controller {
             match record {
                 Record::Group(id, group) => {
                     self.due.insert(*id);
+                    self.transfers.remove(id);
                     let before = intent.groups().get(id).filter(|it| it.is_listed());
                     if before
                         .is_some_and(|it| !group.is_pinned && (it.is_pinned || it.target.is_some()))
@@ -139,6 +144,7 @@ impl Controller {
             self.tasks.get_mut(&action.group).filter(|it| it.actions.contains(action))
         {
             task.error = Some(error);
+            self.transfers.entry(action.group).and_modify(|it| *it = it.saturating_sub(1));
         }
     }
 
@@ -216,7 +222,10 @@ impl Controller {
             {
                 records.push(Record::Group(id, Group { target: None, ..group.clone() }));
             }
-            let is_late = task.started_ms.is_some_and(|it| now - it >= GIVE_UP_MS);
+            let is_exhausted = task.wait == Wait::Transferring
+                && task.retry_ms <= now
+                && self.transfers.get(&id) == Some(&TRANSFER_ATTEMPTS);
+            let is_late = is_exhausted || task.started_ms.is_some_and(|it| now - it >= GIVE_UP_MS);
             let Some(group) = is_late.then(|| intent.groups().get(&id)).flatten() else { continue };
             if task.wait == Wait::Transferring && group.next_leader.is_some() {
                 records.push(Record::Group(id, Group { next_leader: None, ..group.clone() }));
@@ -291,9 +300,14 @@ impl Controller {
                 (*running, task.started_ms) = (*running + 1, Some(now));
             }
             if let Some(started) = task.started_ms {
-                let is_quick = matches!(task.actions[0].operation, Operation::Lead(_));
-                let least = if is_quick { RETRY_MIN_MS } else { 4 * RETRY_MIN_MS };
-                task.retry_ms = now + (now - started).clamp(least, RETRY_MAX_MS);
+                if let Action { group, operation: Operation::Lead(_), .. } = task.actions[0] {
+                    let attempts = self.transfers.entry(group).or_default();
+                    if *attempts >= TRANSFER_ATTEMPTS {
+                        continue;
+                    }
+                    *attempts += 1;
+                }
+                task.retry_ms = now + (now - started).clamp(RETRY_MIN_MS, RETRY_MAX_MS);
                 actions.extend_from_slice(&task.actions);
             }
         }

@@ -323,3 +323,16 @@ fn a_raised_count_cancels_a_shrink_even_if_no_node_can_take_a_replica() {
     fake.run(SOON_MS);
     assert_eq!((fake.voters(1), fake.waits()), (set(1..=3), Vec::new()));
 }
+
+#[test]
+fn a_transfer_that_keeps_causing_elections_is_given_up() {
+    let mut fake = Fake::new(3, 1);
+    let node = fake.groups[&id(1)].leader.unwrap();
+    fake.request(&Request::DrainLeaders { node });
+    for leader in [None, Some(node)].repeat(40) {
+        fake.now += 500;
+        fake.groups.get_mut(&id(1)).unwrap().leader = leader;
+        fake.plan();
+    }
+    assert_eq!((fake.sent.len(), fake.waits().len()), (2, 0));
+}
