@@ -7,7 +7,7 @@ use super::{
     poller::fetch,
     store,
 };
-use crate::{GroupOptions, Handle};
+use crate::{GroupOptions, Handle, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Head, Lineage},
@@ -15,7 +15,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
-    cluster::{CATALOG, Observed, Presence, Request, catalog_founders, decide},
+    cluster::{CATALOG, Observed, Presence, Record, Request, catalog_founders, decide},
 };
 use std::{collections::BTreeSet, time::Duration};
 
@@ -123,6 +123,21 @@ pub(super) async fn found(
     let (records, lineage) =
         (Vec::from_iter(intent.records()), next_lineage(known, group, incarnation));
     let mut applied = Applied::of(&records);
-    applied.head = store::write(handle, Head::default(), lineage, &records).await?;
+    applied.head = fill(handle, lineage, &records).await?;
     Ok(applied)
+}
+
+/// Writes a new catalog's records. An election can leave the outcome of any attempt unknown.
+async fn fill(handle: &Handle, lineage: Lineage, records: &[Record]) -> Result<Head, ErrorBody> {
+    let mut retry = Retry::within(TIMEOUT / 2);
+    loop {
+        let written = match store::read(handle, lineage.group, Head::default()).await {
+            Ok((head, _)) if head.lineage != Lineage::default() => Ok(head),
+            Ok((head, _)) => store::write(handle, head, lineage, records).await,
+            Err(why) => Err(why),
+        };
+        if written.is_ok() || !retry.pause().await {
+            return written;
+        }
+    }
 }
