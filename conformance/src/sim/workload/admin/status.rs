@@ -68,7 +68,9 @@ impl Admin {
                     let taken = node.snapshot(group).await;
                     check(
                         Check::Inspection,
-                        taken.iter().all(|it| it.0 >= status.snapshot.min(status.first - 1)),
+                        taken
+                            .iter()
+                            .all(|it| it.0 >= status.snapshot.min(status.first.saturating_sub(1))),
                         || format!("a snapshot reaches {taken:?} after {status:?}"),
                     );
                 }

@@ -80,7 +80,9 @@ pub(in crate::sim) async fn run(plan: Plan) {
     }
     let write = async {
         while think(100).await {
-            admin.put(any_node(), group_id(draw(IDS))).await;
+            // A paused process never responds.
+            let _ =
+                timeout(Duration::from_secs(3), admin.put(any_node(), group_id(draw(IDS)))).await;
         }
     };
     let ask = async {
