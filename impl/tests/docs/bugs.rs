@@ -42,7 +42,7 @@ fn every_bug_has_its_place_in_the_code() {
 
 #[test]
 fn every_bug_names_tests_that_exist() {
-    let sources = sources(&root().join("impl"));
+    let sources = sources(&root().join("impl")) + &sources(&root().join("spec"));
     let words = sources.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
     let words: HashSet<_> = words.collect();
     for (name, bug) in &bugs() {
