@@ -155,7 +155,11 @@ impl Job<'_> {
             change = MembersChange { on: on.0, voters, learners };
         }
         let is_trusted = self.catalog.is_none() && seen.is_raft();
-        if !is_trusted && !approval::follows(&self.request, id, now, &change.voters) {
+        let is_expected = self.own_plan.as_ref().is_none_or(|plan| {
+            plan.groups().get(&id).is_some_and(|it| numbers(&it.planned().voters) == change.voters)
+        });
+        let follows = is_expected && approval::follows(&self.request, id, now, &change.voters);
+        if !is_trusted && !follows {
             return Err(Failure::refused(format!(
                 "the change to {} does not follow from this command, so it is not approved; \
                  `roadstead group members {id}` changes members directly",

@@ -25,6 +25,8 @@ pub(crate) struct Job<'a> {
     /// It has the nodes' reports, and no replicas.
     controller: Controller,
     catalog: Option<Catalog>,
+    /// What this process would decide, if the request leaves the catalog free to choose all members.
+    own_plan: Option<Intent>,
     /// The intent, including the request.
     pub(crate) intent: Intent,
     /// The groups whose records the request changes, ascending.
@@ -40,6 +42,10 @@ impl<'a> Job<'a> {
         request: Request,
     ) -> Result<Self, Failure> {
         let Some(catalog) = catalog else { return Self::plan(nodes, None, request).await };
+        let mut own_plan = None;
+        if matches!(request, Request::Balance { .. }) && nodes.all().any(|it| !it.is_raft()) {
+            own_plan = Some(Self::plan(nodes, None, request.clone()).await?.intent);
+        }
         let groups = catalog.submit(&request).await?.groups;
         if std::io::stderr().is_terminal() && !groups.is_empty() {
             terminal::report("recorded in the catalog; interrupting this command cancels nothing");
@@ -47,7 +53,7 @@ impl<'a> Job<'a> {
         let lost = || Failure::unavailable("no node answers any more", follow::RECORDED);
         let catalog = nodes.catalog(ids).await.ok_or_else(lost)?;
         let (intent, controller) = (catalog.intent.clone(), Controller::of_command());
-        Ok(Self { nodes, request, controller, catalog: Some(catalog), intent, groups })
+        Ok(Self { nodes, request, controller, catalog: Some(catalog), own_plan, intent, groups })
     }
 
     /// Decides a request on what the admin API has shown, and changes nothing.
@@ -82,7 +88,7 @@ impl<'a> Job<'a> {
         })?;
         let groups = roadstead_base::catalog::Applied::of(&records).groups;
         intent.extend(records.into_iter().filter(|it| matches!(it, Record::Group(..))));
-        Ok(Self { nodes, request, controller, catalog: None, intent, groups })
+        Ok(Self { nodes, request, controller, catalog: None, own_plan: None, intent, groups })
     }
 }
 

@@ -17,7 +17,7 @@ fn an_invalid_group_is_refused_with_advice() {
     let legacy = |group| NodeOptions { header: HeaderPolicy::Legacy, ..options(&[group]) };
     let mut full = options(&[second(1), second(2)]);
     full.limits.max_groups = 1;
-    let planned = |options| plan::plan_groups(&options, &mut Registry::default());
+    let planned = |options| plan::plan_groups(&options, None, &mut Registry::default());
     for (options, advice) in [
         (options(&[raft(1, "text", &[2])]), "not among the members"),
         (NodeOptions { peers: [].into(), ..options(&[pbft(1)]) }, "member 2 has no address"),
@@ -47,9 +47,9 @@ fn an_invalid_group_is_refused_with_advice() {
 fn a_configured_group_must_match_its_record() {
     let (group, mut registry) = (raft(1, "text", &[2, 1]), Registry::default());
     let options = options(std::slice::from_ref(&group));
-    let (record, _) = plan::plan_groups(&options, &mut registry).unwrap().remove(0);
+    let (record, _) = plan::plan_groups(&options, None, &mut registry).unwrap().remove(0);
     assert_eq!(record.members, [NodeId(1), NodeId(2)]);
-    assert!(plan::plan_groups(&options, &mut registry).unwrap().is_empty());
+    assert!(plan::plan_groups(&options, None, &mut registry).unwrap().is_empty());
     assert_says(plan::plan_group(&options, &mut registry, &group).unwrap_err(), "exists already");
     let other = GroupOptions { genesis: "other".to_owned(), ..group };
     assert_says(plan::plan_group(&options, &mut registry, &other).unwrap_err(), "genesis_sha256");
@@ -172,9 +172,12 @@ fn a_duplicate_account_is_refused_only_in_a_group_that_is_certainly_new() {
     let group = GroupOptions { genesis, ..raft(1, "contract", &[1]) };
     let (options, mut registry) =
         (NodeOptions { services: Services::none(), ..options(&[group]) }, Registry::default());
-    assert_says(plan::plan_groups(&options, &mut registry).unwrap_err(), "give it one balance");
+    assert_says(
+        plan::plan_groups(&options, None, &mut registry).unwrap_err(),
+        "give it one balance",
+    );
     registry.plan_fence();
-    assert_eq!(plan::plan_groups(&options, &mut registry).unwrap().len(), 1);
+    assert_eq!(plan::plan_groups(&options, None, &mut registry).unwrap().len(), 1);
 }
 
 #[test]
