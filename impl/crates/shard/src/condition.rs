@@ -168,6 +168,17 @@ impl Lag {
         self.trouble().map(|trouble| if is_copy(trouble) { Trouble::Recovering } else { trouble })
     }
 
+    /// For a member that is still receiving its first copy. That is paced, so the time that it takes
+    /// must not raise an alarm once it is complete.
+    pub(crate) const fn allow_for_copy(&mut self) {
+        if let Level::Behind(_) = self.level {
+            self.level = Level::Slow;
+        }
+        if let Level::Slow = self.level {
+            self.ticks = 0;
+        }
+    }
+
     /// `last`: the end of the log. `committed`: how far the group is, as others report it. Returns
     /// whether the level has risen.
     pub(crate) fn tick(

@@ -106,6 +106,11 @@ impl Context {
 }
 
 impl Shard {
+    /// Whether the disk is slow or stalled.
+    pub const fn has_slow_disk(&self) -> bool {
+        self.ctx.disk.is_slow
+    }
+
     /// Once per tick.
     pub(super) fn tick_disk(&mut self) {
         // The store drops the writes of a group that is gone.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use roadstead_config::Protocol;
 use roadstead_net::port::LinkState;
 use roadstead_rt::worker::Executor;
-use roadstead_shard::{ReplyTo, Trouble};
+use roadstead_shard::ReplyTo;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
@@ -186,10 +186,7 @@ impl StatusView<'_> {
         node.zone.clone_from(&self.surveyed.zone);
         node.peers.clone_from(&options.peers);
         node.connected = connected.map(|it| it.node).collect();
-        let lagging = self.not_applying.alarm(options.node).and_then(|it| GroupId::new(it.group?));
-        let trouble = lagging.and_then(|it| self.shard.summary(it)?.trouble);
-        node.has_bad_disk =
-            !self.data_dir.alarms().is_empty() || trouble == Some(Trouble::DiskStalled);
+        node.has_bad_disk = !self.data_dir.alarms().is_empty() || self.shard.has_slow_disk();
         node.is_full = self.registry.groups().len() >= options.limits.max_groups;
         node.awaits_census = self.registry.boots().has_lost_data() && !self.registry.has_census();
         node.signers = options.keys.iter().flat_map(|it| it.nodes.keys().copied()).collect();

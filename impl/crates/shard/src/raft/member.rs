@@ -380,6 +380,9 @@ impl Replica {
         let committed = core.state.commit.max(self.leader_commit);
         let has_risen =
             self.lag.tick(ctx, &self.apply, core.state.log.last(), committed, waits_for_disk);
+        if self.apply.applied < core.state.hard.held {
+            self.lag.allow_for_copy();
+        }
         let lags = self.lag.level() != Level::KeepsUp;
         let leader = lags.then(|| reader(ctx, core, &self.histories)).flatten();
         let before = std::mem::replace(&mut self.reader, leader);

@@ -24,7 +24,7 @@ const repairsView = (() => {
       };
     });
     const tasks = waiting.map(({ blocked, groups, text }) => ({
-      state: blocked ? dom.badge("degraded", "Blocked") : dom.badge("ok", "In progress"),
+      state: blocked ? dom.badge("degraded", "Blocked") : dom.badge("ok", "Running or queued"),
       groups: format.count(groups),
       text,
     }));
