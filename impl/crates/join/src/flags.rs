@@ -59,7 +59,11 @@ impl Flags {
         let variable = |name| std::env::var(name).ok().filter(|it| is_bare && !it.is_empty());
         let token = variable("ROADSTEAD_TOKEN");
         let token_file = variable("ROADSTEAD_TOKEN_FILE").filter(|_| token.is_none());
+        // Whoever has set it expects that no credential travels in plain text.
+        let ca = std::env::var("ROADSTEAD_CACERT").ok();
+        let ca = ca.filter(|it| file.is_none() && self.cacert.is_none() && !it.is_empty());
         for (name, key, value) in [
+            ("ROADSTEAD_CACERT", "tls.ca", &ca),
             ("ROADSTEAD_TOKEN", "admin.token", &token),
             ("ROADSTEAD_TOKEN_FILE", "admin.token_file", &token_file),
             ("--join", "join", &self.join),
