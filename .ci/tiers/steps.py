@@ -350,7 +350,7 @@ PARTS = {
     "installs": [
         light("move", "Kubernetes moves from etcd by the manual", f"{AS_BUILT} conformance/kubernetes/move", BUILT),
         light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
-        light("scale", "the chart grows, shrinks and loses volumes", f"{AS_BUILT} conformance/kubernetes/scale", BUILT),
+        light("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", BUILT),
         Step("packages", "each way to install gives a program that serves", "packaging/check deb image git crates", 75),
         Step(
             "instructions",

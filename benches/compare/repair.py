@@ -59,7 +59,7 @@ def write(writer: int, stop: threading.Event) -> list[tuple[int, str]]:
 
 def p99() -> float:
     """Of two seconds of puts to the groups that have no replica on the victim."""
-    result = json.loads(run(PORTS[0], "bench --json --group 11 --groups 8 --rate 500 --seconds 2 --warmup 0.2"))
+    result = json.loads(run(PORTS[0], "bench --json --group 11 --groups 8 --rate 500 --seconds 2 --warmup 0"))
     return float(result["result"]["latency"]["p99_seconds"])
 
 
@@ -72,7 +72,7 @@ def is_whole() -> bool:
 
 
 def repair(pids: list[str]) -> None:
-    run(PORTS[0], f"cluster set --replace-after {REPLACE_AFTER_SECONDS}s")
+    run(PORTS[0], f"cluster set --replace-after {REPLACE_AFTER_SECONDS}s --moves {os.environ.get('MOVES', '8')}")
     run(PORTS[0], "group add 11..18 --members 1,2,3 --consensus-protocol raft")
     run(PORTS[0], f"group add {GROUPS[0]}..{GROUPS[-1]} --replicas {REPLICAS}")
     stop, rounds = threading.Event(), range(int(os.environ["ROUNDS"]))
@@ -91,8 +91,8 @@ def repair(pids: list[str]) -> None:
             calm += [p99() for _ in rounds]
         finally:
             stop.set()
-    ratio = statistics.median(during) / statistics.median(calm)
-    print(f"p99 of unaffected groups: {ratio:.2f} times; during the repair {during}, before and after {calm}")
+    ratio = max(during) / statistics.median(calm)
+    print(f"p99 of unaffected groups: up to {ratio:.2f} times; during the repair {during}, before and after {calm}")
     written = [it for writer in writers for it in writer.result()]
     lost = [it for it in written if not request(PORTS[0], "/v3/kv/range", it[0], key=it[1]).get("kvs")]
     print(f"{len(lost)} of {len(written)} acknowledged writes are lost")

@@ -244,7 +244,9 @@ def check_faults(cluster: Cluster, has_etcd_rules: bool) -> None:
     cluster.kill("node-3")
     down = alerts({"RoadsteadNodeDown", "RoadsteadPeerUnreachable"}, {"etcdMembersDown"})
     cluster.await_alerts("a lost node", down)
-    leaderless = alerts({"RoadsteadNoLeader", "RoadsteadGroupsUnavailable"}, {"etcdNoLeader", "etcdInsufficientMembers"})
+    leaderless = alerts(
+        {"RoadsteadNoLeader", "RoadsteadGroupsUnavailable"}, {"etcdNoLeader", "etcdInsufficientMembers"}
+    )
     early = [it for it in cluster.query('ALERTS{alertstate="firing"}') if it["alertname"] in leaderless]
     require(not early, f"two nodes are a quorum, and yet these fire: {early}")
 
