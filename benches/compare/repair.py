@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -105,20 +106,26 @@ def cpu_seconds(pids: list[str], thread: str = "") -> float:
     return sum(int((it / "schedstat").read_text().split()[0]) for it in named) / 1e9
 
 
+def wakes() -> int:
+    with closing(http.client.HTTPConnection("127.0.0.1", PORTS[1])) as connection:
+        connection.request("GET", "/metrics")
+        lines = connection.getresponse().read().decode().splitlines()
+    return next(int(float(it.split()[1])) for it in lines if it.startswith("roadstead_wakes_total"))
+
+
 def idle(pids: list[str]) -> None:
     for port, count in zip(PORTS, (100, 10_000), strict=True):
         run(port, f"group add 1001..{1000 + count} --replicas {REPLICAS}")
     time.sleep(IDLE_SECONDS)
-    large = pids[len(pids) // 2 :]
+    large, woken = pids[len(pids) // 2 :], wakes()
     before = {thread: cpu_seconds(large, thread) for thread in ("controller", "")}
     time.sleep(IDLE_SECONDS)
     for thread, seconds in before.items():
         print(f"{thread or 'all five nodes'}: {(cpu_seconds(large, thread) - seconds) / IDLE_SECONDS:.2%} of a core")
-    groups = request(PORTS[1], "/v1/groups")["groups"]
-    print(f"{sum(it['idle_seconds'] < IDLE_SECONDS for it in groups)} of node 1's {len(groups)} groups had a message")
+    print(f"{wakes() - woken} groups have woken on node 1")
 
     times: dict[int, list[float]] = {port: [] for port in PORTS}
-    for group, port in itertools.product(range(101, 131), PORTS):
+    for group, port in itertools.product(range(101, 110), PORTS):
         begun = time.monotonic()
         run(port, f"group add {group} --replicas {REPLICAS}")
         times[port].append(time.monotonic() - begun)
