@@ -127,17 +127,24 @@ fn is_faulty(node: NodeId) -> bool {
     with_cluster(|it| it.is_faulty(node))
 }
 
-/// One attempt through a node that is not faulty for good.
+/// Gives up early, so that many outcomes are unknown.
 async fn ask(request: Request) -> Result<(), String> {
+    ask_within(2 * SECOND, request).await
+}
+
+/// One attempt through a node that is not faulty for good.
+async fn ask_within(time: Micros, request: Request) -> Result<(), String> {
     let node = retry(async || handle(Some(any_node()).filter(|it| !is_faulty(*it))?)).await;
     tracing::warn!("the operator asks for {request:?}");
-    let answer = timeout(Duration::from_secs(2), node.change_cluster(NAME, request)).await;
+    let answer = timeout(Duration::from_micros(time), node.change_cluster(NAME, request)).await;
     ensure(matches!(answer, Ok(Ok(_))), answer)
 }
 
 async fn insist(request: Request) {
     let what = format!("the catalog to accept {request:?}");
-    within(Check::Service, 20 * SECOND, &what, async || ask(request.clone()).await).await;
+    // A request takes three round trips, which a slow link can stretch to seconds.
+    let attempt = async || ask_within(5 * SECOND, request.clone()).await;
+    within(Check::Service, 20 * SECOND, &what, attempt).await;
 }
 
 impl Operator {
