@@ -145,8 +145,12 @@ impl History {
     /// their leaders must have had the entry (Leader Completeness).
     fn excludes(&self, commit: EntryId, other: &Self, (term, theirs): (Term, EntryId)) -> bool {
         let counts = |it: &&Opening| it.after.index < commit.index || it.term >= term;
-        let known = other.committed(theirs).flat_map(|it| [it.after, it.entry()]);
-        known.chain([theirs]).any(|entry| self.0.iter().filter(counts).any(|it| it.excludes(entry)))
+        self.0.iter().filter(counts).any(|own| {
+            own.excludes(theirs)
+                || other
+                    .committed(theirs)
+                    .any(|it| own.excludes(it.after) || own.excludes(it.entry()))
+        })
     }
 
     fn committed(&self, commit: EntryId) -> impl Iterator<Item = &Opening> {

@@ -36,11 +36,11 @@ pub use correlator::{AnswerQueue, CorrelationError, Correlator, Place};
 pub use error::{BodyError, WireError};
 pub use frame::{FrameSpan, announced_frame, bytes_wanted, next_frame};
 pub use header::{
-    BODY_OVERHEAD_BYTES_MAX, Direction, ENTRY_BYTES_MAX, ExtendedHeader, FLAG_EXTENDED_HEADER,
-    FRAME_BYTES_MAX, Header, LegacyRequest, LegacyResponse, Limits, MARKER_EXTENDED_REQUEST,
-    MARKER_EXTENDED_RESPONSE, MARKER_LEGACY_REQUEST, MARKER_LEGACY_RESPONSE,
-    RPC_REQ_HEADER_EXT_SIZE, RPC_REQ_HEADER_SIZE, RPC_RESP_HEADER_EXT_SIZE, RPC_RESP_HEADER_SIZE,
-    Version,
+    BODY_OVERHEAD_BYTES_MAX, BUFFER_BYTES_MIN, Direction, ENTRY_BYTES_MAX, ExtendedHeader,
+    FLAG_EXTENDED_HEADER, FRAME_BYTES_MAX, Header, LegacyRequest, LegacyResponse, Limits,
+    MARKER_EXTENDED_REQUEST, MARKER_EXTENDED_RESPONSE, MARKER_LEGACY_REQUEST,
+    MARKER_LEGACY_RESPONSE, RPC_REQ_HEADER_EXT_SIZE, RPC_REQ_HEADER_SIZE, RPC_RESP_HEADER_EXT_SIZE,
+    RPC_RESP_HEADER_SIZE, Version,
 };
 pub use hello::{
     ClusterId, HELLO_BYTES, HELLO_BYTES_MAX, HELLO_BYTES_NODE, HELLO_MAGIC, Hello, HelloError,

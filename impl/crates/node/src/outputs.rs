@@ -5,7 +5,7 @@ use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
 use roadstead_shard::{ClientAnswers, LegacyFrames, Lifecycle, Outputs};
-use roadstead_spec::wire::Lane;
+use roadstead_spec::wire::{BUFFER_BYTES_MIN, Lane};
 use std::sync::Arc;
 
 impl EventLoop {
@@ -35,7 +35,9 @@ impl EventLoop {
         }
         self.send_jobs(outputs.jobs);
         self.workers.read_logs(outputs.log_reads);
-        self.workers.check_signatures(outputs.checks);
+        if !outputs.checks.is_empty() {
+            self.workers.check_signatures(outputs.checks);
+        }
         let routed = self.shard.take_router_outputs();
         for (token, response) in outputs.local {
             let reason = routed.reasons.get(&token).copied();
@@ -55,7 +57,7 @@ impl EventLoop {
     /// Unread answers of all native clients share a quota. Beyond it the slowest client is closed.
     fn answer_client(&self, conn: ConnId, answers: ClientAnswers) {
         let mut permit = self.client_answers.account().permit();
-        let fits = permit.add(answers.frames.len()).is_ok();
+        let fits = permit.add(answers.frames.len().max(BUFFER_BYTES_MIN)).is_ok();
         let frames = Arc::new(permit).attach(answers.frames);
         let _ = self.port.send_client(conn, frames, answers.count);
         if !fits {

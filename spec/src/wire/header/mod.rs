@@ -122,6 +122,10 @@ pub enum Header {
     Extended(ExtendedHeader),
 }
 
+/// The least capacity of a buffer of frames. It holds what a small request sends in one turn, so
+/// that the buffer is not reallocated for each part of the frame.
+pub const BUFFER_BYTES_MIN: usize = 512;
+
 /// Appends `head` (of which size and CRC are still zero), then the body, then calls `seal` with the
 /// frame to fill the two in. Whatever fails, `out` is as it was.
 fn write_frame<E: From<WireError>>(
@@ -132,6 +136,7 @@ fn write_frame<E: From<WireError>>(
     seal: impl FnOnce(&mut [u8], u32),
 ) -> Result<(), E> {
     let start = out.len();
+    out.reserve(BUFFER_BYTES_MIN.saturating_sub(start));
     out.extend_from_slice(head);
     if let Err(error) = body(out) {
         out.truncate(start);

@@ -16,6 +16,7 @@ use super::{
     dump::{DUMPS_MAX, Dump},
     recorder::{Step, What},
 };
+use postcard::ser_flavors::{Flavor, Slice};
 use roadstead_spec::{
     GroupId, Incarnation,
     raft::Event,
@@ -134,7 +135,8 @@ impl Half {
         else {
             return false;
         };
-        let Ok(written) = postcard::to_slice(payload, room) else { return false };
+        let flavor = Varints(Slice::new(room));
+        let Ok(written) = postcard::serialize_with_flavor(payload, flavor) else { return false };
         let length = written.len();
         write_length(length, head);
         self.filled += FRAME_HEAD_BYTES + length;
@@ -149,6 +151,31 @@ impl Half {
             let Some(length) = out.get_mut(at..).and_then(seal_frame) else { return };
             at += length;
         }
+    }
+}
+
+/// Events consist of varints, which are too short to be worth a call of `memcpy` each.
+struct Varints<'a>(Slice<'a>);
+
+impl<'a> Flavor for Varints<'a> {
+    type Output = &'a mut [u8];
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.try_push(byte)
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match *bytes {
+            [byte] => self.0.try_push(byte),
+            [low, high] => self.0.try_extend(&[low, high]),
+            _ => self.0.try_extend(bytes),
+        }
+    }
+
+    fn finalize(self) -> postcard::Result<Self::Output> {
+        self.0.finalize()
     }
 }
 
