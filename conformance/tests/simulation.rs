@@ -73,6 +73,20 @@ fn a_follower_that_is_permanently_cut_off_from_its_leader_catches_up() {
     }
 }
 
+#[test]
+#[ignore = "step sim-tests"]
+fn a_node_that_is_cut_off_from_the_controller_follows_the_catalog() {
+    let mut plan = Mix { controller: true, liveness: true, ..Mix::default() }.plan(1722);
+    plan.faults.retain(|it| it.lasts > plan.faults_until);
+    // One of them runs the controller.
+    for node in 1..=5 {
+        let kind = FaultKind::Partition { other: NodeId((node + 3) % 5 + 1) };
+        plan.faults = vec![Fault { node: NodeId(node), kind, ..plan.faults[0] }];
+        let report = sim::run(&plan, None);
+        assert!(report.violation.is_none(), "{report:#?}");
+    }
+}
+
 /// Goal: a founder that has forgotten that its groups grew serves no history of its own, once a
 /// peer has refused it. Method: seeds in which it did.
 #[test]

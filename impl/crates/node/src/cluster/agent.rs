@@ -5,7 +5,7 @@ use super::{
     controller::Event,
     local::ClusterCommand,
     lock,
-    message::{Call, Controller, Message, Reply, unavailable},
+    message::{Call, Controller, Message, Reply, send_directly, unavailable},
 };
 use crate::{GroupOptions, Handle, handle::Command};
 use futures_util::future::{BoxFuture, join_all};
@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 
 /// How long a poll waits for a change.
 pub(super) const HOLD: Duration = Duration::from_secs(1);
+const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// Begins to serve a peer's message. False if it is malformed.
 pub(crate) fn serve(handle: &Handle, to: ReplyTo, message: &[u8]) -> bool {
@@ -61,6 +62,13 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
             }
             Message::Gossip(it) => Ok(Reply::Gossip(handle.hear(it).await)),
             Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
+            Message::Forward { to, message, timeout } => {
+                let is_first_hop = !matches!(*message, Message::Forward { .. });
+                if !is_first_hop || !handle.is_connected_to(to) {
+                    return Reply::NotConnected;
+                }
+                Ok(send_directly(handle, to, *message, timeout.min(FORWARD_TIMEOUT_MAX)).await)
+            }
         };
         reply.unwrap_or_else(Reply::Failed)
     })

@@ -4,7 +4,7 @@ use super::{
     adopt,
     local::ClusterCommand,
     lock,
-    message::{Call, Message, Reply, failure, send, unavailable},
+    message::{Call, Message, Reply, failure, send, send_directly, unavailable},
 };
 use crate::{GroupOptions, Handle, gates::Gossip, handle::Command, router::Retry};
 use roadstead_base::{
@@ -150,7 +150,7 @@ impl Handle {
         gossip: Gossip,
         timeout: Duration,
     ) -> Option<Gossip> {
-        match send(self, to, Message::Gossip(gossip), timeout).await {
+        match send_directly(self, to, Message::Gossip(gossip), timeout).await {
             Reply::Gossip(response) => Some(response),
             _ => None,
         }

@@ -2,7 +2,7 @@
 //! later releases can add fields.
 
 use super::{agent, journal::Cursor};
-use crate::{Handle, gates::Gossip, survey::Question};
+use crate::{Handle, gates::Gossip, router::Retry, survey::Question};
 use bytes::Bytes;
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
@@ -33,6 +33,8 @@ pub(super) enum Message {
     Call(Call),
     /// For the peer's gates.
     Gossip(Gossip),
+    /// For a node that the sender has no connection with.
+    Forward { to: NodeId, message: Box<Self>, timeout: Duration },
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -67,11 +69,11 @@ pub(super) enum Reply {
     Gossip(Gossip),
     NoController,
     Failed(ErrorBody),
-    /// Not sent: the peer's release does not know these messages.
+    /// The peer's release does not know these messages.
     TooOld,
-    /// Not sent: neither was the message.
+    /// The message was not sent.
     NotConnected,
-    /// Not sent: no reply has come.
+    /// No reply has come.
     Silence,
 }
 
@@ -94,8 +96,26 @@ pub(super) fn unavailable(error: impl ToString) -> ErrorBody {
     failure(ErrorCode::Unavailable, error, None)
 }
 
-/// Sends a message to a peer or to this node.
+/// Sends a message to a peer or to this node, through another peer if the direct link is down.
 pub(super) async fn send(
+    handle: &Handle,
+    to: NodeId,
+    message: Message,
+    timeout: Duration,
+) -> Reply {
+    let retry = Retry::within(timeout);
+    for relay in handle.relays_to(to) {
+        let timeout = retry.left();
+        let forward = Message::Forward { to, message: Box::new(message.clone()), timeout };
+        match send_directly(handle, relay, forward, timeout).await {
+            Reply::NotConnected | Reply::TooOld => {}
+            reply => return reply,
+        }
+    }
+    send_directly(handle, to, message, retry.left()).await
+}
+
+pub(super) async fn send_directly(
     handle: &Handle,
     to: NodeId,
     message: Message,
@@ -108,7 +128,7 @@ pub(super) async fn send(
     let mut bytes = postcard::to_allocvec(&Question::Cluster).unwrap_or_default();
     let _ = serde_json::to_writer(&mut bytes, &message);
     let query = Operation::Query { bytes: Bytes::from(bytes), consistency: Consistency::Stale };
-    let (hop, mut retry) = (Hop::new(to, RelayKind::Survey), crate::router::Retry::within(timeout));
+    let (hop, mut retry) = (Hop::new(to, RelayKind::Survey), Retry::within(timeout));
     loop {
         return match handle
             .request_as_node(Some(hop), Relay::USERS, query.clone(), retry.left())

@@ -1,7 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
 use crate::Handle;
-use roadstead_base::tags::TagIndex;
+use roadstead_base::{env::random, tags::TagIndex};
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
 use roadstead_spec::{
@@ -119,6 +119,25 @@ impl State {
 }
 
 impl Handle {
+    /// Whether a request can reach the peer, and its response come back.
+    pub(crate) fn is_connected_to(&self, peer: NodeId) -> bool {
+        matches!(self.directory.lock().link(peer), Link::Up { .. })
+    }
+
+    /// The peers through which to reach a node; none if it can be reached directly. The first one
+    /// is random, so that a slow peer does not hold up every attempt.
+    pub(crate) fn relays_to(&self, to: NodeId) -> Vec<NodeId> {
+        let state = self.directory.lock();
+        if state.links.get(&to).is_none_or(|it| matches!(it, Link::Up { .. } | Link::Legacy)) {
+            return Vec::new();
+        }
+        let mut relays =
+            Vec::from_iter(state.links.iter().filter(|it| *it.1 == ROUTING).map(|it| *it.0));
+        let first = random::seed() as usize % relays.len().max(1);
+        relays.rotate_left(first);
+        relays
+    }
+
     /// Whether the node has started so recently that it may not have reached its peers.
     #[doc(hidden)]
     pub fn is_dialling(&self) -> bool {
