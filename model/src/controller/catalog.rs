@@ -85,6 +85,10 @@ pub fn register(catalog: &mut Catalog) {
     let mut it = three(&[add(G2, 1, &[]), remove(G2)], Budget { delays: 1, ..NONE });
     it.setup.pop();
     search("controller-create", Tier::Quick, bounds, it, (943, 13));
+    let mut it = three(&[add(G2, 1, &[1, 2, 3])], Budget { crashes: 1, ..NONE });
+    it.setup.pop();
+    let found =
+        search("controller-found", Tier::Quick, "a group is added; 1 crash", it, (8_674, 24));
     let it = three(&[drain(1)], Budget { stalls: 1, ..NONE });
     search("controller-drain", Tier::Quick, "a node is removed; stale reports", it, (339, 11));
 
@@ -138,6 +142,11 @@ pub fn register(catalog: &mut Catalog) {
     mutant!("B-CT.again", "I-P4", "a restarted controller creates what it cannot see", restore, {
         fn creates(record: &Group, _: Option<&Replica>) -> bool {
             record.genesis.is_some()
+        }
+    });
+    mutant!("B-CT.late", "I-P8", "a late founder waits for a leader", found, {
+        fn creates(record: &Group, newest: Option<&Replica>) -> bool {
+            Production::creates(record, newest.filter(|it| it.leads))
         }
     });
     mutant!("B-CT.zone", "I-P7", "a silent node has no zone", zones, {

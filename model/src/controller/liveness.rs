@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{Seen, pbft::check::holds};
 use roadstead_spec::{
-    NodeId,
+    Index, NodeId,
     cluster::{GroupState, NodeState, Wait},
     invariants::Broken,
 };
@@ -69,7 +69,12 @@ impl State {
         }
         let record = record.filter(|it| it.incarnation == group.incarnation);
         if group.leader.is_none() || group.is_removed {
-            let is_new = record.is_some_and(|it| it.state == GroupState::Creating);
+            let lacks_founders = group.index == Index(0)
+                && group.hosts.iter().any(|it| !down.contains(it))
+                && record.is_some_and(|it| it.genesis.is_some())
+                && self.catalog.lineage == 0;
+            let is_new =
+                record.is_some_and(|it| it.state == GroupState::Creating || lacks_founders);
             require(!is_new || !group.config.is_quorum(|it| !down.contains(it)), "is not created")?;
             return Ok(false);
         }

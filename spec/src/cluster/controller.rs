@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 
 /// As many snapshots as one leader sends at once.
 const MOVES: u16 = 8;
+/// A catalog starts at most `moves` moves in this time. Small groups move within milliseconds, so
+/// the limit on concurrent moves alone would let a repair take all CPU time.
+const PACE_MS: u64 = 320;
 /// Groups that are created or deleted at once. They share the nodes' fsyncs.
 const CREATIONS: usize = 64;
 /// Each transfer stops its group's writes for some milliseconds.
@@ -68,6 +71,8 @@ pub struct Controller {
     refused_since: BTreeMap<(GroupId, NodeId), u64>,
     /// Transfers that each group has begun. Unlike its task, this outlasts an election.
     transfers: BTreeMap<GroupId, u8>,
+    /// A token bucket for [`PACE_MS`]: the time at which it is full again.
+    paced_until_ms: u64,
     /// When to balance next.
     balance_ms: Option<u64>,
     /// Raft leaders are balanced only after moves. Otherwise the controller would undo what an
@@ -95,6 +100,11 @@ impl Controller {
     /// What remains to be done, as of the last step.
     pub const fn tasks(&self) -> &BTreeMap<GroupId, Task> {
         &self.tasks
+    }
+
+    /// Whether moves wait for their turn. Frequent steps then start them evenly.
+    pub fn has_queued_moves(&self) -> bool {
+        self.tasks.values().any(|it| it.wait == Wait::Moving && it.started_ms.is_none())
     }
 
     /// See [`Observed::set_node`].
@@ -297,6 +307,13 @@ impl Controller {
         for (_, task) in ready {
             let running = running.entry(task.wait).or_default();
             if task.started_ms.is_none() && *running < limit(task.wait) {
+                if task.wait == Wait::Moving && self.replace_after_ms.is_some() {
+                    let until = self.paced_until_ms.max(now) + PACE_MS / moves as u64;
+                    if until > now + PACE_MS {
+                        continue;
+                    }
+                    self.paced_until_ms = until;
+                }
                 (*running, task.started_ms) = (*running + 1, Some(now));
             }
             if let Some(started) = task.started_ms {

@@ -111,7 +111,8 @@ impl<R: Rules> Pass<'_, R> {
 
     fn group(&mut self, id: GroupId) -> Option<Wait> {
         let (before, observed) = (self.intent.groups().get(&id), self.observed);
-        let leader = observed.newest(id, before).filter(|it| it.1.leads);
+        let newest = observed.newest(id, before);
+        let leader = newest.filter(|it| it.1.leads);
         let is_same = |record: &&Group| {
             record.state != GroupState::Deleted
                 && leader.is_none_or(|it| it.1.generation == record.generation)
@@ -133,7 +134,7 @@ impl<R: Rules> Pass<'_, R> {
             }
         }
         let mut creation = None;
-        if R::creates(record, leader.map(|it| it.1)) {
+        if R::creates(record, newest.map(|it| it.1)) {
             for node in record.members.voters.iter() {
                 if observed.presence(node) == Presence::Up && observed.replica(id, node).is_none() {
                     self.act(node, (id, record.incarnation), Operation::Create);

@@ -1,6 +1,8 @@
 //! The decisions that the controller's safety rests on. The model's mutants override one each.
 
-use super::{Action, Group, GroupState, Intent, Observed, Operation, Presence, Replica};
+use super::{
+    Action, Group, GroupState, Intent, Observed, Operation, Presence, Replica, ReplicaState,
+};
 use crate::{
     GroupId, Index, NodeId,
     raft::{Goal, NodeSet},
@@ -20,13 +22,16 @@ pub trait Rules {
         record.is_some_and(|it| it.tombstones.contains(&replica.incarnation))
     }
 
-    /// Whether founders that lack the group may create it. Once it has served, only a leader can
-    /// show that they would join the existing group, rather than start an empty one.
-    fn creates(record: &Group, leader: Option<&Replica>) -> bool {
-        let has_founders =
-            |it: &Replica| it.incarnation == record.incarnation && it.index == Index(0);
-        record.genesis.is_some()
-            && leader.map_or(record.state == GroupState::Creating, has_founders)
+    /// Whether founders that lack the group may create it. Once it has served, only a replica can
+    /// show that they would join the existing group, rather than start an empty one. That replica
+    /// need not lead, since the group may lack a quorum without them.
+    fn creates(record: &Group, newest: Option<&Replica>) -> bool {
+        let has_founders = |it: &Replica| {
+            (it.incarnation, it.index) == (record.incarnation, Index(0))
+                && it.state != ReplicaState::Failed
+        };
+        let is_new = record.state == GroupState::Creating && !newest.is_some_and(|it| it.leads);
+        record.genesis.is_some() && (is_new || newest.is_some_and(has_founders))
     }
 
     /// The goal of the change that leads to `target`. It is one change, so that the new voters have

@@ -182,6 +182,18 @@ fn a_pause_stops_repairs_until_it_ends() {
 }
 
 #[test]
+fn a_founder_that_missed_the_creation_restores_the_quorum() {
+    let mut fake = Fake::new(3, 1);
+    fake.request(&Request::AddGroups(new_groups(2, 2)));
+    fake.down = set([3]);
+    fake.run(SOON_MS);
+    assert_eq!(fake.groups[&id(2)].leader, Some(NodeId(1)));
+    fake.down = set([1]);
+    fake.run(SOON_MS);
+    assert_eq!(fake.groups[&id(2)].leader, Some(NodeId(2)));
+}
+
+#[test]
 fn groups_are_created_and_deleted_during_a_pause() {
     let mut fake = Fake::new(3, 1);
     fake.request(&pause(true));
@@ -239,6 +251,14 @@ fn concurrent_moves_are_limited() {
     let mut fake = draining_two_at_a_time();
     assert_eq!(most_moves_at_once(&mut fake), Some(2));
     assert_eq!(fake.loads(), [12, 12, 12, 0]);
+}
+
+#[test]
+fn moves_that_finish_at_once_are_paced() {
+    let mut fake = draining_two_at_a_time();
+    let before = fake.loads()[3];
+    (0..50).for_each(|_| fake.tick_after(4));
+    assert_eq!(before - fake.loads()[3], 3, "two at first, and one after 160 ms");
 }
 
 #[test]

@@ -203,7 +203,11 @@ impl Fake {
     }
 
     pub(super) fn tick(&mut self) {
-        self.now += TICK_MS;
+        self.tick_after(TICK_MS);
+    }
+
+    pub(super) fn tick_after(&mut self, ms: u64) {
+        self.now += ms;
         self.groups.values_mut().for_each(|it| it.tick(&self.down, &self.declining));
         for action in self.plan() {
             self.deliver(&self.intent.clone(), &action);

@@ -32,6 +32,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 const EVENTS_MAX: usize = 256;
 const TICK: Duration = Duration::from_millis(250);
+const TICK_WHILE_MOVING: Duration = Duration::from_millis(40);
 const RESTART_MIN: Duration = Duration::from_millis(50);
 const RESTART_MAX: Duration = Duration::from_secs(3);
 const ACT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -167,7 +168,8 @@ impl<'a> Driver<'a> {
         let mut batch = Vec::new();
         loop {
             driver.step().await?;
-            let _ = timeout(TICK, inbox.recv_many(&mut batch, EVENTS_MAX)).await;
+            let tick = if driver.controller.has_queued_moves() { TICK_WHILE_MOVING } else { TICK };
+            let _ = timeout(tick, inbox.recv_many(&mut batch, EVENTS_MAX)).await;
             for event in batch.drain(..) {
                 driver.take(event).await?;
             }
