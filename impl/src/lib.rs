@@ -64,7 +64,7 @@
 //!
 //! `default-features = false` is the library alone. `http` adds the admin API and metrics to the
 //! port, `etcd` etcd's gRPC interface, `graphql` GraphQL, `evm` the service `contract`, `tls` TLS,
-//! and `cli` the command `roadstead`.
+//! `s3` backups in S3, and `cli` the command `roadstead`.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

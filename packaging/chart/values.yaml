@@ -27,6 +27,7 @@ peerKeys: {}
 # Further keys of group 1's [[group]].
 groupConfig: ""
 # Further variables. ROADSTEAD_CONFIG_* override the file, and $(ROADSTEAD_CONFIG_NODE) is the node's id.
+# For backups in S3, set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY from a secret.
 extraEnv: []
 # For backups, and for the key files that the configuration names.
 extraVolumes: []

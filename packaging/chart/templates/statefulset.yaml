@@ -68,10 +68,12 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/roadstead }
+            - { name: s3-staging, mountPath: /var/tmp }
             - { name: config, mountPath: /etc/roadstead/config, readOnly: true }
             {{- include "roadstead.secretMounts" . | nindent 12 }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
+        - { name: s3-staging, emptyDir: {} }
         - { name: config, configMap: { name: {{ .Release.Name }}{{ if not (include "roadstead.isImage03" .) }}-nodes{{ end }} } }
         {{- include "roadstead.secretVolumes" . | nindent 8 }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}

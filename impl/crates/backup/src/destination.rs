@@ -1,10 +1,11 @@
-//! Where a backup is written: a file that appears whole or not at all, and that only its owner may
-//! read; or a pipe.
+//! Where a backup is written: a pipe, or a file or object that appears whole or not at all. Only
+//! its owner may read a file.
 
+use crate::{Location, spool::Spool};
 use roadstead_base::env::fs::{self, File, Kind, Mode};
 use std::{
     ffi::OsString,
-    io::{self, Write},
+    io::{self, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
@@ -15,18 +16,35 @@ const LINKS_MAX: usize = 40;
 #[derive(Debug)]
 pub struct Destination {
     file: File,
-    /// The name that it is to get; `None` for a pipe or a device.
-    name: Option<PathBuf>,
+    /// `None` for a pipe or a device.
+    pending: Option<Pending>,
+}
+
+/// What publishes the finished backup.
+#[derive(Debug)]
+enum Pending {
+    /// Renaming `NAME.part` to this name.
+    Rename(PathBuf),
+    /// S3 cannot rename, and the name depends on whether the backup turns out complete, so the
+    /// upload comes last. That also keeps a slow store from pinning a snapshot of the database.
+    Upload(Spool, Location),
 }
 
 impl Destination {
     /// `-` is standard output. A link stays, and what it leads to is written.
-    pub fn create(path: &Path) -> io::Result<Self> {
+    pub fn create(location: impl Into<Location>) -> io::Result<Self> {
+        let location = location.into();
+        if location.object()?.is_some() {
+            let spool = location.spool()?;
+            let file = Box::new(spool.clone());
+            return Ok(Self { file, pending: Some(Pending::Upload(spool, location)) });
+        }
+        let path = location.name();
         if path == Path::new("-") {
-            return Ok(Self { file: fs::stdout()?, name: None });
+            return Ok(Self { file: fs::stdout()?, pending: None });
         }
         if matches!(fs::kind(path), Ok(Kind::Directory | Kind::Other)) {
-            return Ok(Self { file: fs::open(path, Mode::Write)?, name: None });
+            return Ok(Self { file: fs::open(path, Mode::Write)?, pending: None });
         }
         let name = followed(path)?;
         let part = with_suffix(&name, ".part");
@@ -39,12 +57,12 @@ impl Destination {
         let file = fs::open(&part, Mode::CreateNew(0o600))?;
         // Not every file system has locks.
         let _ = file.try_lock();
-        Ok(Self { file, name: Some(name) })
+        Ok(Self { file, pending: Some(Pending::Rename(name)) })
     }
 
     /// Whether it is a pipe or a device, and so perhaps standard output.
     pub const fn is_stream(&self) -> bool {
-        self.name.is_none()
+        self.pending.is_none()
     }
 
     /// Whether somebody would see the bytes.
@@ -52,7 +70,7 @@ impl Destination {
         self.file.is_terminal()
     }
 
-    /// Gives the file its name, durably.
+    /// Gives the file its name, durably, or uploads it.
     pub fn keep(self) -> io::Result<()> {
         self.keep_with("").map(drop)
     }
@@ -64,11 +82,19 @@ impl Destination {
     }
 
     fn keep_with(mut self, suffix: &str) -> io::Result<Option<PathBuf>> {
-        let Some(name) = &self.name else { return Ok(None) };
+        let name = match &self.pending {
+            None => return Ok(None),
+            Some(Pending::Rename(name)) => name,
+            Some(Pending::Upload(spool, location)) => {
+                let kept = location.with_suffix(suffix);
+                kept.object()?.ok_or(io::ErrorKind::InvalidInput)?.upload(spool.clone())?;
+                return Ok(Some(kept.name().to_owned()));
+            }
+        };
         let kept = with_suffix(name, suffix);
         self.file.sync_all()?;
         fs::rename(with_suffix(name, ".part"), &kept)?;
-        self.name = None;
+        self.pending = None;
         let folder = kept.parent().filter(|it| !it.as_os_str().is_empty());
         fs::sync_dir(folder.unwrap_or(Path::new(".")))?;
         Ok(Some(kept))
@@ -101,9 +127,15 @@ impl Write for Destination {
     }
 }
 
+impl Seek for Destination {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.file.seek(to)
+    }
+}
+
 impl Drop for Destination {
     fn drop(&mut self) {
-        if let Some(name) = &self.name {
+        if let Some(Pending::Rename(name)) = &self.pending {
             // The next backup to this name deletes it otherwise.
             let _ = fs::remove_file(with_suffix(name, ".part"));
         }

@@ -1,7 +1,7 @@
 //! `[backup]`: a node saves its groups on a schedule.
 
 use super::keys_of;
-use roadstead_base::settings::{ConfigError, section::Section};
+use roadstead_base::settings::{ConfigError, Problem, S3Credentials, S3Options, section::Section};
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 
 const INTERVAL_SECONDS: u64 = 3600;
@@ -9,23 +9,27 @@ const INTERVAL_SECONDS: u64 = 3600;
 const INTERVAL_SECONDS_MAX: u64 = 366 * 24 * 3600;
 const KEEP: u64 = 24;
 const KEEP_MAX: u64 = 10_000;
+const S3_TIMEOUT_SECONDS_MAX: u64 = 3600;
 
 /// Where and how often a node saves all its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupSchedule {
-    /// Where the files go. It is made if it is not there, and nodes may share it.
+    /// A directory, which is created if necessary, or `s3://BUCKET/PREFIX`. Nodes may share it.
     pub folder: PathBuf,
     /// Time from one good backup to the next.
     pub interval: Duration,
     /// How many good backups of this node stay.
     pub keep: NonZeroUsize,
+    /// How to reach the object store, if `folder` is a URL.
+    pub s3: S3Options,
 }
 
 impl BackupSchedule {
     /// A schedule with these fields. The interval is a second at least.
     pub fn new(folder: impl Into<PathBuf>, interval: Duration, keep: NonZeroUsize) -> Self {
-        Self { folder: folder.into(), interval: interval.max(Duration::from_secs(1)), keep }
+        let interval = interval.max(Duration::from_secs(1));
+        Self { folder: folder.into(), interval, keep, s3: S3Options::default() }
     }
 }
 
@@ -35,14 +39,58 @@ pub(super) fn read(top: &Section<'_>) -> Result<Option<BackupSchedule>, ConfigEr
     if !backup.is_there() {
         return Ok(None);
     }
-    let folder = backup.path("folder", "the path of a folder")?;
+    let folder = read_folder(&backup)?;
     let folder = backup.required("folder", "\"/var/backups/roadstead\"", folder)?;
     let seconds = backup.integer("interval_seconds", 1, INTERVAL_SECONDS_MAX)?;
     let keep = backup.integer("keep", 1, KEEP_MAX)?.unwrap_or(KEEP);
     let keep = NonZeroUsize::new(keep as usize).unwrap_or(NonZeroUsize::MIN);
-    Ok(Some(BackupSchedule::new(
-        folder,
-        Duration::from_secs(seconds.unwrap_or(INTERVAL_SECONDS)),
-        keep,
-    )))
+    let interval = Duration::from_secs(seconds.unwrap_or(INTERVAL_SECONDS));
+    Ok(Some(BackupSchedule { folder, interval, keep, s3: read_s3(&backup)? }))
+}
+
+fn read_folder(backup: &Section<'_>) -> Result<Option<PathBuf>, ConfigError> {
+    const ALLOWED: &str = "the path of a directory, or s3://BUCKET/PREFIX";
+    let text = backup.string("folder", ALLOWED)?.unwrap_or_default().trim();
+    match text.split_once("://") {
+        Some((scheme, _)) if scheme.eq_ignore_ascii_case("s3") && !text.contains('@') => {
+            Ok(Some(text.into()))
+        }
+        None if !text.starts_with("s3:") => backup.path("folder", ALLOWED),
+        // Taken as a relative path, it would silently keep the backups on this machine.
+        _ => Err(refuse_url(backup, "folder", ALLOWED)),
+    }
+}
+
+fn read_s3(backup: &Section<'_>) -> Result<S3Options, ConfigError> {
+    const ENDPOINT: &str = "https://HOST[:PORT] or http://HOST[:PORT]";
+    let text = |key, allowed| {
+        let text = backup.string(key, allowed)?.map(str::trim);
+        Ok::<_, ConfigError>(text.filter(|it| !it.is_empty()).map(str::to_owned))
+    };
+    let mut s3 = S3Options::default();
+    s3.endpoint = text("s3_endpoint", ENDPOINT)?;
+    if s3.endpoint.as_ref().is_some_and(|it| it.contains('@') || !it.contains("://")) {
+        return Err(refuse_url(backup, "s3_endpoint", ENDPOINT));
+    }
+    s3.region = text("s3_region", "a region such as \"eu-west-1\"")?;
+    s3.ca = backup.path("s3_ca", "the path of a PEM file")?;
+    s3.temp_dir = backup.path("s3_temp_dir", "the path of a directory")?;
+    let seconds = backup.integer("s3_timeout_seconds", 1, S3_TIMEOUT_SECONDS_MAX)?;
+    s3.timeout = seconds.map(Duration::from_secs);
+    let file = backup.path("s3_credentials_file", "the path of an AWS credentials file")?;
+    s3.credentials = match (text("s3_credentials", "\"role\"")?.as_deref(), file) {
+        (None, file) => file.map(S3Credentials::File),
+        (Some("role"), None) => Some(S3Credentials::Role),
+        (Some(_), _) => {
+            let why = "set either `s3_credentials = \"role\"` or `s3_credentials_file`".to_owned();
+            return Err(backup.refuse("s3_credentials", Problem::Key { why }));
+        }
+    };
+    Ok(s3)
+}
+
+/// The error does not quote the URL, which may contain a password.
+fn refuse_url(backup: &Section<'_>, key: &str, allowed: &str) -> ConfigError {
+    let (value, allowed) = ("this URL".to_owned(), format!("{allowed}, without credentials"));
+    backup.refuse(key, Problem::OutOfRange { value, allowed })
 }

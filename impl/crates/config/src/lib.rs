@@ -51,7 +51,7 @@ pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis, sour
 use roadstead_base::settings::section::Section;
 pub use roadstead_base::settings::{
     ClusterId, ConfigError, HEARTBEATS_PER_ELECTION_TIMEOUT, HostPort, Invalid, Limits,
-    NotHostPort, PBFT_MEMBERS_MIN, Parameter, Problem, Timers, Token,
+    NotHostPort, PBFT_MEMBERS_MIN, Parameter, Problem, S3Credentials, S3Options, Timers, Token,
 };
 
 /// A checked configuration: everything in it can be used as it stands.
@@ -268,10 +268,24 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("timers", &["profile"]),
     ("limits", &[]),
     ("storage", &["id", "reserve_bytes"]),
-    ("tls", &["cert", "key", "ca", "domain", "clients", "peers", "admin"]),
+    ("tls", &["cert", "key", "ca", "crl", "domain", "clients", "peers", "admin"]),
     ("admin", &["token", "token_file"]),
     ("log", &["format", "level"]),
-    ("backup", &["folder", "interval_seconds", "keep"]),
+    (
+        "backup",
+        &[
+            "folder",
+            "interval_seconds",
+            "keep",
+            "s3_endpoint",
+            "s3_region",
+            "s3_ca",
+            "s3_credentials",
+            "s3_credentials_file",
+            "s3_timeout_seconds",
+            "s3_temp_dir",
+        ],
+    ),
     ("catalog", &["founders", "replace_after"]),
 ];
 
@@ -303,7 +317,7 @@ fn note_misplaced_key(mut error: ConfigError) -> ConfigError {
 impl NodeConfig {
     /// Reads and checks a file.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
-        Ok(Self::load_all(file, [])?.0)
+        Sources::read(Some(file), [])?.load_without_extras()
     }
 
     /// The same, with the settings that this struct has no field for. Variables go before the keys
@@ -319,7 +333,7 @@ impl NodeConfig {
     /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
-        Ok(Sources::of_text(file, text.to_owned()).load_alone()?.0)
+        Sources::of_text(file, text.to_owned()).load_without_extras()
     }
 
     fn read(
@@ -387,7 +401,7 @@ impl NodeConfig {
             log,
         };
         let (browsers, backup) = (browsers::read(top)?, backup::read(top)?);
-        let etcd = EtcdExtras::read(top)?;
+        let (etcd, listeners) = (EtcdExtras::read(top)?, tls::read_extras(top)?);
         let mut catalog = CatalogOptions::read(top, &config)?;
         if let Some(admission) = admission {
             // Only the cluster knows whether it was founded with a catalog.
@@ -398,7 +412,17 @@ impl NodeConfig {
         }
         Ok((
             config,
-            Extras { catalog, etcd, browsers, advertised, store, backup, priorities, ..resources },
+            Extras {
+                catalog,
+                etcd,
+                browsers,
+                advertised,
+                store,
+                backup,
+                priorities,
+                listeners,
+                ..resources
+            },
         ))
     }
 }

@@ -5,6 +5,7 @@
 pub mod error;
 mod identity;
 mod parameters;
+mod s3;
 pub mod section;
 
 pub(crate) use self::parameters::FRAME_OVERHEAD;
@@ -12,6 +13,7 @@ pub use self::{
     error::{ConfigError, Invalid, Problem},
     identity::{ClusterId, HostPort, NotHostPort, Token},
     parameters::{HEARTBEATS_PER_ELECTION_TIMEOUT, Limits, Parameter, Timers},
+    s3::{S3Credentials, S3Options},
 };
 
 /// Largest `chunk_bytes` of a transfer: a chunk travels in one frame and is read in one go between
