@@ -12,18 +12,27 @@ from fixture import ROOT_USER, b64, lasting
 
 # An import sends four pieces of up to 1 MiB at once, and two of these values do not fit into one.
 LARGE_VALUES, LARGE_BYTES = 16, 540_000
+RAISED = ("--max-txn-ops=200", "--max-request-bytes=10485760")
+LARGE_TXN = {"success": [{"request_put": {"key": b64(f"many/{number}")}} for number in range(200)]}
+
+
+def flags(cluster: Cluster, node: int, client: str) -> list[str]:
+    initial = ",".join(f"n{it}=http://{peer}" for it, peer in cluster.addresses.items())
+    return [
+        f"--name=n{node}",
+        "--data-dir=data",
+        f"--initial-cluster={initial}",
+        *(f"--{flag}-peer-urls=http://{cluster.addresses[node]}" for flag in ("listen", "initial-advertise")),
+        *(f"--{flag}-client-urls=http://{client}" for flag in ("listen", "advertise")),
+    ]
 
 
 def start(cluster: Cluster, *command: object) -> str:
     """Starts all members with etcd's flags, and returns the client address of the first."""
     peers = cluster.addresses
     clients = [it for it in free_addresses(2 * len(peers)) if it not in peers.values()]
-    initial = ",".join(f"n{node}=http://{peer}" for node, peer in peers.items())
-    for (node, peer), client in zip(peers.items(), clients, strict=False):
-        flags = [f"--name=n{node}", "--data-dir=data", f"--initial-cluster={initial}"]
-        flags += [f"--{flag}-peer-urls=http://{peer}" for flag in ("listen", "initial-advertise")]
-        flags += [f"--{flag}-client-urls=http://{client}" for flag in ("listen", "advertise")]
-        cluster.launch(node, *command, *flags)
+    for node, client in zip(peers, clients, strict=False):
+        cluster.launch(node, *command, *flags(cluster, node, client))
     return clients[0]
 
 
@@ -62,6 +71,23 @@ def members(cluster: Cluster, _release: str) -> Any:
     """Three members that were founded with etcd's flags."""
     answers = fill(start(cluster, cluster.program, "etcd"))
     cluster.settle()
+    return answers
+
+
+def limits(cluster: Cluster, _release: str) -> Any:
+    """Since 0.4: requests above the default limits, and a learner with two peer URLs. Node 3 misses all of it."""
+    client = start(cluster, cluster.program, "etcd", *RAISED)
+    cluster.settle()
+    cluster.kill(3)
+    cluster.settle()
+    request(client, "/v3/kv/txn", LARGE_TXN)
+    request(client, "/v3/kv/put", {"key": b64("large"), "value": b64("x" * (9 << 20))})
+    # Nothing listens on the port of the discard service.
+    learner = {"peerURLs": ["http://127.0.0.1:9", "http://127.0.0.2:9"], "isLearner": True}
+    request(client, "/v3/cluster/member/add", learner)
+    answers = fill(client)
+    listed = {"members": [{}, {}, {}, learner]}
+    answers["questions"].append({"post": "/v3/cluster/member/list", "body": {}, "user": ROOT_USER, "answer": listed})
     return answers
 
 

@@ -216,6 +216,32 @@ def trace(cluster: Cluster, _release: str) -> Any:
     return {"groups": fixture.groups}
 
 
+def catalog(cluster: Cluster, _release: str) -> Any:
+    """Since 0.4: node 1 has a catalog, users, and a group that was restored in place. Node 2 has joined."""
+    # These stay in the catalog, and are dialled by whoever opens the fixture. No test listens there.
+    cluster.addresses = {node: f"127.0.4.{node}:31000" for node in cluster.addresses}
+    heads = {1: 'cluster = "released"', 2: f'join = "{cluster.addresses[1]}"'}
+    for node, address in cluster.addresses.items():
+        tables = f'[listen]\naddr = "{address}"\n[etcd]\ndefault_group = 1\n'
+        (cluster.home(node) / "node.toml").write_text(f'node = {node}\ndata = "data"\n{heads[node]}\n{tables}')
+    cluster.start(1)
+    fixture, first = Fixture(cluster), ("--endpoints", cluster.addresses[1])
+    for group in (1, 2):
+        fixture.add(group, "1", "raft", *first)
+    until("the catalog", partial(cluster.run, "cluster", "adopt", "--yes", *first))
+    cluster.start(2)
+    put(cluster, "restored", 2)
+    until("a backup", partial(cluster.run, "backup", "save", "2.backup", "--group", 2))
+    put(cluster, "replaced", 2)
+    cluster.run("backup", "restore", "2.backup", "--group", 2, "--in-place", "--yes")
+    answers = etcd_scenarios.fill(cluster.addresses[1])
+    fixture.ask("kv", "get", "key", "--group", 2, *AS_ROOT)
+    files = [cluster.home(2) / "data" / name for name in ("catalog", "users.json", "joined.json")]
+    until("the files of node 2", lambda: all(file.exists() for file in files))
+    stored = cluster.http(2, "/v1/catalog")
+    return {"questions": answers["questions"] + fixture.questions, "catalog": stored}
+
+
 # Each with its number of nodes.
 SCENARIOS: dict[str, tuple[int, Callable[[Cluster, str], Any]]] = {
     "pbft": (5, pbft),
@@ -226,6 +252,8 @@ SCENARIOS: dict[str, tuple[int, Callable[[Cluster, str], Any]]] = {
     "trace": (4, trace),
     "epoch-trace": (5, epoch_trace),
     "etcd": (3, etcd_scenarios.members),
+    "catalog": (2, catalog),
+    "limits": (3, etcd_scenarios.limits),
     "snapshot": (1, etcd_scenarios.snapshot),
     "import": (1, etcd_scenarios.interrupted_import),
 }
@@ -246,5 +274,6 @@ if __name__ == "__main__":
     is_valid = version not in RELEASES if path else version in supported
     if not is_valid or not set(sys.argv[2:]) <= set(SCENARIOS):
         sys.exit(f"name one release of {', '.join(supported)}, and optionally some of {', '.join(SCENARIOS)}")
-    for chosen in sys.argv[2:] or SCENARIOS:
+    too_new = ("catalog", "limits") if version == "0.3.0" else ()
+    for chosen in sys.argv[2:] or [it for it in SCENARIOS if it not in too_new]:
         make(version, Path(path).resolve() if path else program(version), chosen)

@@ -9,18 +9,21 @@ With a release that a node can go back to, snapshots also travel in both directi
 
 import json
 import random
+import shutil
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import tomllib
 from collections.abc import Callable
 from functools import partial
 from itertools import permutations, product
 from pathlib import Path
 
+import etcd_scenarios
 from build import RELEASES, ROOT, program
-from cluster import Cluster, RefusedError, until
+from cluster import Cluster, RefusedError, free_addresses, request, until
 
 GROUPS = (1, 2, 3)
 # Short logs, so that a node that was away gets a snapshot from the other release.
@@ -35,7 +38,7 @@ group = 2
 """
 RAFT = ("--consensus-protocol", "raft")
 WRITES_PER_MIX = 60
-# Releases that a node can go back to after the whole cluster is upgraded.
+# Releases that a node can go back to while another member still runs them.
 REVERSIBLE = {"0.3.0"}
 FIXTURE, BACKUP = ROOT / "impl/tests/released/data/0.2.0.tar.gz", "./plain.backup"
 
@@ -82,7 +85,77 @@ def expect_refusal(what: str, attempt: Callable[[], object]) -> None:
         if "upgrade" not in str(error):
             raise
     else:
-        sys.exit(f"{what} was taken, though a member runs release 0.1")
+        sys.exit(f"{what} was taken, though a member runs an earlier release")
+
+
+def roll_back(cluster: Cluster, node: int, old: Path) -> None:
+    """The old release refuses the migrated directory, and gets its groups back on an empty one."""
+    cluster.stop(node)
+    cluster.spawn(node, old)
+    until("the refusal", lambda: cluster.processes[node].poll() and "this program reads formats" in cluster.log(node))
+    cluster.kill(node)
+    data = cluster.home(node) / "data"
+    store = tomllib.loads((data / "identity").read_text())["store"]
+    shutil.rmtree(data)
+    cluster.launch(node, old, "node", "--exit-with-stdin", "--config", "node.toml", "--replaces", store)
+    cluster.wait_until_up(node)
+    for group in GROUPS:
+        until("the group", partial(cluster.run, "group", "add", group, "--members", "1,2,3", *RAFT))
+
+
+def downgrade(old: Path, new: Path, folder: Path) -> None:
+    """Two of three nodes are upgraded and rolled back while clients write."""
+    with Cluster(old, folder, 3) as cluster:
+        cluster.configure(TABLES)
+        cluster.start_all()
+        for group in GROUPS:
+            cluster.run("group", "add", group, "--members", "1,2,3", *RAFT)
+        for node in (1, 2):
+            cluster.stop(node)
+            cluster.start(node, new)
+        load = Load(cluster, [old])
+        for node in (2, 1):
+            load.goes_on()
+            roll_back(cluster, node, old)
+            for group in GROUPS:
+                until("equal replicas", partial(cluster.run, "group", "digest", group))
+        load.stop()
+        cluster.settle()
+        load.verify(cluster)
+
+
+def raise_limits(old: Path, new: Path, folder: Path) -> None:
+    """A command of format 3 needs every member to be upgraded, but not to be running."""
+    with Cluster(new, folder, 3) as cluster:
+        clients = dict(enumerate(free_addresses(6)[3:], start=1))
+        write = partial(request, clients[1], "/v3/kv/txn", etcd_scenarios.LARGE_TXN)
+
+        def start(node: int, *command: object) -> None:
+            if node in cluster.processes:
+                cluster.stop(node)
+            cluster.launch(node, *command, *etcd_scenarios.flags(cluster, node, clients[node]))
+            cluster.wait_until_up(node)
+
+        def restart_without_3() -> None:
+            until("a read", partial(request, clients[3], "/v3/kv/range", {"key": "AAAA"}))
+            cluster.stop(3)
+            for node in (1, 2):
+                start(node, new, "etcd", *etcd_scenarios.RAISED)
+            cluster.settle()
+
+        for node in clients:
+            start(node, old, "etcd")
+        cluster.settle()
+        start(1, new, "etcd", *etcd_scenarios.RAISED)
+        cluster.settle()
+        expect_refusal("a large transaction", write)
+        restart_without_3()
+        expect_refusal("a large transaction", write)
+        start(3, new, "etcd")
+        until("a large transaction", write)
+        until("all links", lambda: all(it["state"] == "connected" for it in cluster.http(2, "/v1/status")["peers"]))
+        restart_without_3()
+        until("a large transaction", write)
 
 
 def upgrade(release: str, new: Path, folder: Path) -> None:
@@ -125,10 +198,6 @@ def upgrade(release: str, new: Path, folder: Path) -> None:
             if node < 3:
                 cluster.start(3, old)
                 load.goes_on()
-        if release in REVERSIBLE:
-            cluster.stop(1)
-            cluster.start(1, old)
-            load.goes_on()
         load.stop()
         cluster.program = new
         cluster.settle()
@@ -189,7 +258,8 @@ if __name__ == "__main__":
         with tempfile.TemporaryDirectory() as scratch:
             upgrade(name, Path(sys.argv[1]).resolve(), Path(scratch))
             if name in REVERSIBLE:
-                adopt(program(name), Path(sys.argv[1]).resolve(), Path(scratch, "adopt"))
+                for scenario in (downgrade, raise_limits, adopt):
+                    scenario(program(name), Path(sys.argv[1]).resolve(), Path(scratch, scenario.__name__))
                 pairs = permutations((program(name), Path(sys.argv[1]).resolve()))
                 for run, ((one, other), kind) in enumerate(product(pairs, ("raft", "pbft"))):
                     exchange_snapshots(one, other, kind, Path(scratch, str(run)))

@@ -74,7 +74,7 @@ pub trait StateRead {
 /// Longest key, in bytes. The stores below take 64 KiB, and the host puts a prefix before it.
 pub const KEY_BYTES_MAX: usize = 32 << 10;
 /// Longest value, in bytes. One item must fit a frame of a snapshot.
-pub const VALUE_BYTES_MAX: usize = 8 << 20;
+pub const VALUE_BYTES_MAX: usize = 33 << 20;
 
 /// Changes a group's data; commits together with the applied index. Reads see the transaction's own
 /// writes.
@@ -208,6 +208,32 @@ pub trait StateMachine: Send + 'static {
     fn outlasts_restore(&self, key: &[u8]) -> bool {
         let _ = key;
         false
+    }
+
+    /// For the built-in services: answers a query about users from the keys that outlast a restore.
+    #[doc(hidden)]
+    fn query_users(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        let _ = (query, state);
+        Ok(Bytes::new())
+    }
+
+    /// For the built-in services: the data is about to be replaced in place. Returns a few bytes for
+    /// [`StateMachine::resume_after_restore`].
+    #[doc(hidden)]
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
+        let _ = state;
+        Bytes::new()
+    }
+
+    /// For the built-in services: the machine has opened the data that replaces the sealed data.
+    #[doc(hidden)]
+    fn resume_after_restore(
+        &mut self,
+        seal: &[u8],
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        let _ = (seal, state);
+        Ok(())
     }
 
     /// Returns a predicate for commands that free disk space: they delete more than they write.

@@ -39,6 +39,12 @@ pub struct EtcdExtras {
     pub member: Option<roadstead_kv::Published>,
     /// Bytes of keys and values, history included, above which the alarm `NOSPACE` is raised.
     pub quota_bytes: Option<u64>,
+    /// How large the requests of etcd's clients may be on this node.
+    pub request_limits: roadstead_kv::RequestLimits,
+    /// The names and peer URLs in `--initial-cluster`, for the member list.
+    pub initial_cluster: Vec<(String, String)>,
+    /// Whether peer URLs are `unix://` or `unixs://`.
+    pub has_unix_peers: bool,
     /// The cost of new password hashes.
     pub bcrypt_cost: Option<u32>,
     /// So many of the newest revisions stay readable, and older ones are compacted.
@@ -79,6 +85,9 @@ impl EtcdConfig {
 }
 
 impl EtcdExtras {
+    /// The etcd release that a node reports to clients and installers.
+    pub const VERSION: &str = "3.5.16";
+
     pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
         let etcd = top.table("etcd", &keys_of("etcd"))?;
         let allowed = "a list of \"GROUP:PREFIX\", such as [\"1:/orders/\"]";

@@ -1,7 +1,9 @@
 //! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
 //! all groups that keys are routed to, or to the one that the metadata names.
 
-use super::{Etcd, asked::Asked, error, replicas::Standing, routed::SHORT_WAIT};
+use super::{
+    Etcd, asked::Asked, error, initial_cluster::has_address, replicas::Standing, routed::SHORT_WAIT,
+};
 use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
@@ -9,7 +11,7 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_config::Protocol;
-use roadstead_kv::Published;
+use roadstead_kv::{NodeRequest, Published};
 use roadstead_node::{GroupError, Remembered};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
 use roadstead_rt::time::{sleep, timeout};
@@ -27,7 +29,7 @@ const NO_LEARNER: &str = "etcdserver: can only promote a learner member";
 const NOT_IN_SYNC: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
 
-/// How long the answer to a removal waits for the steps that follow its commit.
+/// How long the answer to a removal or promotion waits for the steps that follow its commit.
 const LEAVING_TIME: Duration = Duration::from_millis(500);
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
@@ -61,9 +63,11 @@ impl cluster_server::Cluster for Etcd {
         request: Request<pb::MemberAddRequest>,
     ) -> Answer<pb::MemberAddResponse> {
         let (asked, seen) = self.look_to_change(&request).await?;
-        let address = address_of(&request.get_ref().peer_ur_ls)?;
+        let address = address_of(&request.get_ref().peer_ur_ls, self.0.has_unix_peers)?;
         let known = seen.node_at(&address);
-        if known.is_some_and(|id| seen.ids().contains(&id)) {
+        if known.is_some_and(|id| seen.ids().contains(&id))
+            || seen.lists_any(&request.get_ref().peer_ur_ls, None)
+        {
             return Err(Status::failed_precondition(URLS_EXIST));
         }
         let named = known.map_or("NODE".to_owned(), |id| id.to_string());
@@ -80,6 +84,7 @@ impl cluster_server::Cluster for Etcd {
                 id
             }
         };
+        self.list_peer_urls(&request, id, &request.get_ref().peer_ur_ls).await?;
         let is_learner = request.get_ref().is_learner;
         self.change_members(&asked, |it| {
             if is_learner { it.with_learner(id) } else { it.with_voter(id) }
@@ -116,11 +121,14 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberUpdateResponse> {
         let (_, seen) = self.look_to_change(&request).await?;
         let id = seen.find(request.get_ref().id)?;
-        let address = address_of(&request.get_ref().peer_ur_ls)?;
-        if seen.node_at(&address).is_some_and(|other| other != id) {
+        let address = address_of(&request.get_ref().peer_ur_ls, self.0.has_unix_peers)?;
+        if seen.node_at(&address).is_some_and(|other| other != id)
+            || seen.lists_any(&request.get_ref().peer_ur_ls, Some(id))
+        {
             return Err(Status::failed_precondition(URLS_EXIST));
         }
         self.set_address(id, Some(address)).await?;
+        self.list_peer_urls(&request, id, &request.get_ref().peer_ur_ls).await?;
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberUpdateResponse { members: seen.members(), header: seen.header }))
     }
@@ -139,6 +147,8 @@ impl cluster_server::Cluster for Etcd {
             return Err(Status::failed_precondition(NOT_IN_SYNC));
         }
         self.change_members(&asked, |it| it.with_voter(id)).await?;
+        // Callers check next that its status no longer says that it is a learner.
+        let _ = timeout(LEAVING_TIME, self.has_vote(&asked, id)).await;
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberPromoteResponse {
             members: seen.members(),
@@ -154,7 +164,7 @@ impl Etcd {
             Err(_) => None,
         };
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
-        let scheme = if self.0.has_tls { "https://" } else { "http://" };
+        let scheme = schemes(self.0.has_unix_peers)[usize::from(self.0.has_tls)];
         let takes_urls = !agent.is_some_and(is_old_go);
         let from = group.as_ref().map(|it| self.0.answerer(it.id, it.term));
         let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
@@ -168,7 +178,51 @@ impl Etcd {
             all.insert(node.node, own.clone());
             published = Some(all);
         }
-        Ok(Seen { node, group, remembered, own_address, scheme, takes_urls, published, header })
+        let peer_urls = self.stored_peer_urls().await.unwrap_or_default();
+        let etcd = self.clone();
+        Ok(Seen {
+            etcd,
+            node,
+            group,
+            remembered,
+            own_address,
+            scheme,
+            takes_urls,
+            published,
+            peer_urls,
+            header,
+        })
+    }
+
+    async fn stored_peer_urls(&self) -> Result<BTreeMap<u32, Vec<String>>, Status> {
+        let asked = &Asked::by_this_node().within(SHORT_WAIT);
+        self.0.node_query(asked, self.0.first_group()?, &NodeRequest::PeerUrls, true).await
+    }
+
+    /// Peers dial one address, but the member list returns all URLs that an operator has given.
+    async fn list_peer_urls<T: Sync>(
+        &self,
+        request: &Request<T>,
+        node: u32,
+        urls: &[String],
+    ) -> Result<(), Status> {
+        if urls.len() == 1 && self.look(request).await?.member(node).peer_ur_ls.len() <= 1 {
+            return Ok(());
+        }
+        let mut urls = urls.to_vec();
+        urls.sort_unstable();
+        let set = NodeRequest::SetPeerUrls { node, urls };
+        self.0.node_write(&Asked::by_this_node(), self.0.first_group()?, &set).await
+    }
+
+    /// Waits until a node votes in every group.
+    async fn has_vote(&self, asked: &Asked, id: u32) {
+        let is_pending = |it: GroupStatus| !it.members.contains(&id) || !it.is_settled();
+        for group in self.0.groups_of(asked).unwrap_or_default() {
+            while self.0.handle.group(group).await.is_some_and(is_pending) {
+                sleep(LOOK_AGAIN).await;
+            }
+        }
     }
 
     /// Lets this node learn of the changes that other members have acknowledged. Members must be
@@ -275,11 +329,17 @@ impl Etcd {
     }
 }
 
-/// A node has one port, so it has one URL.
-fn address_of(urls: &[String]) -> Result<HostPort, Status> {
-    let [url] = urls else { return Err(Status::invalid_argument(BAD_URLS)) };
-    let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-    address.and_then(|it| it.parse().ok()).ok_or_else(|| Status::invalid_argument(BAD_URLS))
+/// The schemes of peer URLs, without and with TLS.
+const fn schemes(is_unix: bool) -> [&'static str; 2] {
+    if is_unix { ["unix://", "unixs://"] } else { ["http://", "https://"] }
+}
+
+/// Peers dial the smallest of a member's URLs, as with `--initial-cluster`.
+fn address_of(urls: &[String], is_unix: bool) -> Result<HostPort, Status> {
+    let parse =
+        |url: &String| schemes(is_unix).iter().find_map(|it| url.strip_prefix(it))?.parse().ok();
+    let smallest = urls.iter().min().filter(|_| urls.iter().all(|url| parse(url).is_some()));
+    smallest.and_then(parse).ok_or_else(|| Status::invalid_argument(BAD_URLS))
 }
 
 /// Whether this is the user agent of a client that sends a member's URL, as it got it, as the
@@ -292,6 +352,7 @@ fn is_old_go(agent: &str) -> bool {
 
 /// The cluster as this node sees it.
 struct Seen {
+    etcd: Etcd,
     node: NodeStatus,
     /// Without a default group every node counts as a member.
     group: Option<Standing>,
@@ -302,6 +363,8 @@ struct Seen {
     takes_urls: bool,
     /// Where nodes were started with etcd's flags, and clients have addresses of their own.
     published: Option<BTreeMap<u32, Published>>,
+    /// Of members that were added or updated with several.
+    peer_urls: BTreeMap<u32, Vec<String>>,
     header: Option<pb::ResponseHeader>,
 }
 
@@ -347,6 +410,19 @@ impl Seen {
         self.runs(id) || self.group.as_ref().is_none_or(|it| it.voters.contains(&id))
     }
 
+    /// Whether a member other than `except` has one of these peer URLs.
+    fn lists_any(&self, urls: &[String], except: Option<u32>) -> bool {
+        let others = self.ids().into_iter().filter(|id| Some(*id) != except);
+        others.flat_map(|id| self.member(id).peer_ur_ls).any(|url| urls.contains(&url))
+    }
+
+    /// The peer URLs of a member, if it has several. A list without its address is out of date.
+    fn several_urls(&self, id: u32, address: &str) -> Option<Vec<String>> {
+        let initial = || self.etcd.0.initial_cluster.peer_urls(address);
+        let urls = self.peer_urls.get(&id).cloned().unwrap_or_else(initial);
+        (urls.len() > 1 && urls.iter().any(|url| has_address(url, address))).then_some(urls)
+    }
+
     fn members(&self) -> Vec<pb::Member> {
         self.ids().into_iter().map(|id| self.member(id)).collect()
     }
@@ -359,7 +435,10 @@ impl Seen {
         let address = self.addresses().remove(&id).filter(|address| !is_any(address));
         let urls = |scheme| address.iter().map(|address| format!("{scheme}{address}")).collect();
         let Published { name, mut client_urls } = match &self.published {
-            Some(all) => all.get(&id).cloned().unwrap_or_default(),
+            Some(all) => all.get(&id).cloned().unwrap_or_else(|| {
+                let name = address.and_then(|it| self.etcd.0.initial_cluster.founder_name(id, it));
+                Published { name: name.cloned().unwrap_or_default(), client_urls: Vec::new() }
+            }),
             None if self.has_started(id) => {
                 Published { name: format!("node-{id}"), client_urls: urls(self.scheme) }
             }
@@ -371,7 +450,9 @@ impl Seen {
         pb::Member {
             id: id.into(),
             name,
-            peer_ur_ls: urls(self.scheme),
+            peer_ur_ls: address
+                .and_then(|it| self.several_urls(id, it))
+                .unwrap_or_else(|| urls(self.scheme)),
             client_ur_ls: client_urls,
             is_learner: self.group.as_ref().is_some_and(|group| group.learners.contains(&id)),
         }

@@ -20,10 +20,11 @@ use roadstead_spec::GroupId;
 use std::{error::Error, sync::Arc};
 use tonic::{Code, Status};
 
-/// Bytes of a request's message at most: etcd's `--max-request-bytes` and what it adds for the
-/// protocol. A request that fits and whose command is larger than
-/// [`roadstead_kv::COMMAND_BYTES_MAX`] is refused in etcd's own words.
-pub(super) const MESSAGE_BYTES_MAX: usize = (1536 + 512) << 10;
+/// What etcd adds to `--max-request-bytes` for the protocol. A request that only fits with it is
+/// refused in etcd's own words.
+pub(super) const GRPC_OVERHEAD_BYTES: usize = 512 << 10;
+/// The default limit on a request's message, and the size at which watch responses are split.
+pub(super) const MESSAGE_BYTES_MAX: usize = roadstead_kv::COMMAND_BYTES_MAX + GRPC_OVERHEAD_BYTES;
 
 pub(super) const NO_LEADER: &str = "etcdserver: no leader";
 const TIMEOUT: &str = "etcdserver: request timed out";
@@ -47,6 +48,7 @@ pub(super) enum Cause {
     NoLeader,
     TimedOut,
     Overloaded,
+    Restoring,
     Service(KvError),
 }
 
@@ -130,7 +132,9 @@ pub(super) fn of_reason(group: GroupId, reason: Reason) -> Status {
         Reason::AwaitsUsers | Reason::FollowsNuRaft => {
             rejected(group, &outcome::public_rejection(reason))
         }
-        Reason::Restoring => Status::unavailable(format!("roadstead: group {group}: {why}")),
+        Reason::Restoring => {
+            Cause::Restoring.status(Code::Unavailable, format!("roadstead: group {group}: {why}"))
+        }
         _ => Status::unavailable(format!("roadstead: group {group}: {why}; ask another member")),
     }
 }
@@ -301,9 +305,9 @@ pub(super) fn not_served(path: &str) -> Status {
 
 /// A message that is larger than the service takes, in the words of gRPC's Go implementation, which
 /// is etcd's.
-pub(super) fn message_too_large(found: usize) -> Status {
+pub(super) fn message_too_large(found: usize, bytes_max: usize) -> Status {
     Status::resource_exhausted(format!(
-        "grpc: received message larger than max ({found} vs. {MESSAGE_BYTES_MAX})"
+        "grpc: received message larger than max ({found} vs. {bytes_max})"
     ))
 }
 

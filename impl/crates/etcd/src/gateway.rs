@@ -26,7 +26,7 @@ use prost_reflect::{
     prost::Message,
 };
 use roadstead_base::flow::Account;
-use roadstead_kv::KvError;
+use roadstead_kv::{KvError, RequestLimits};
 use roadstead_net::tls::ClientName;
 use serde_json::{Value, json};
 use std::{
@@ -36,12 +36,16 @@ use std::{
 use tokio::sync::mpsc;
 use tonic::{Code, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
-/// Bytes of a request: those of a call, in base64 and with names.
+/// Bytes of a request: those of a call, in base64 and with names. Raised limits raise it.
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bytes of an answer: a larger one is to be read in parts.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Values in one message of a request. Parsed, each takes up to 700 bytes.
+/// Values in one message of a request, unless its limits are raised.
 const JSON_VALUES_MAX: usize = 100_000;
+/// The most memory that a parsed value takes.
+const PARSED_VALUE_BYTES: usize = 700;
+/// Values of a compare and two operations, with all their fields.
+const VALUES_PER_OPERATION: usize = 40;
 /// So many times its size is charged while a message becomes text: names outweigh short keys.
 const ANSWER_COPIES: usize = 5;
 
@@ -113,7 +117,7 @@ pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
 
 /// The paths below `/v3/`.
 pub(super) fn router(etcd: &Etcd) -> Router {
-    let services = Services::new(etcd);
+    let (services, limits) = (Services::new(etcd), etcd.0.limits);
     let call = move |Extension(share): Extension<Share>,
                      client: Option<Extension<ClientName>>,
                      Path(path): Path<String>,
@@ -125,7 +129,7 @@ pub(super) fn router(etcd: &Etcd) -> Router {
                 return refused(&Status::not_found("Not Found"));
             };
             let client = client.map(|Extension(name)| name);
-            let body = match receive(body, &share.calls).await {
+            let body = match receive(body, &share.calls, limits).await {
                 Ok(Some(body)) => body,
                 Ok(None) => {
                     let why = Status::invalid_argument(error::REQUEST_TOO_LARGE);
@@ -143,16 +147,27 @@ pub(super) fn router(etcd: &Etcd) -> Router {
 
 /// Reads a request's body, which is charged from its arrival until it is dropped. `None` if it is
 /// too large.
-async fn receive(mut body: Body, account: &Account) -> Result<Option<Bytes>, Status> {
+async fn receive(
+    mut body: Body,
+    account: &Account,
+    limits: RequestLimits,
+) -> Result<Option<Bytes>, Status> {
+    let bytes_max = BODY_BYTES_MAX.max(2 * limits.request_bytes());
     let (mut bytes, mut permit) = (Vec::new(), account.permit());
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|why| Status::invalid_argument(why.to_string()))?;
         let (data, charged) = (frame.into_data().unwrap_or_default(), bytes.capacity());
-        if bytes.len() + data.len() > BODY_BYTES_MAX {
+        if bytes.len() + data.len() > bytes_max {
             return Ok(None);
         }
         bytes.extend_from_slice(&data);
         permit.add_fairly(bytes.capacity() - charged).map_err(error::exceeded)?;
+    }
+    let values = json::most_values(&bytes);
+    if values > JSON_VALUES_MAX.max(VALUES_PER_OPERATION * limits.txn_ops()) {
+        return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
+    } else if values > JSON_VALUES_MAX {
+        permit.add_fairly(values * PARSED_VALUE_BYTES).map_err(error::exceeded)?;
     }
     Ok(Some(Arc::new(permit).attach(bytes)))
 }
@@ -229,9 +244,6 @@ fn method(path: &str) -> Option<MethodDescriptor> {
 /// The messages of a body, framed as gRPC frames them: one, or several if the method takes a
 /// stream.
 fn messages(method: &MethodDescriptor, body: &[u8]) -> Result<Bytes, Status> {
-    if json::most_values(body) > JSON_VALUES_MAX {
-        return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
-    }
     let invalid =
         |error: serde_json::Error| Status::invalid_argument(format!("invalid JSON: {error}"));
     let mut texts = serde_json::Deserializer::from_slice(body).into_iter::<Value>();

@@ -30,6 +30,7 @@ mod front;
 mod gateway;
 mod health;
 mod history;
+mod initial_cluster;
 mod keyspace;
 mod known_users;
 mod kv;
@@ -47,6 +48,7 @@ mod route;
 mod routed;
 mod services;
 mod shared;
+mod snapshot;
 mod translate;
 mod unrouted;
 mod upkeep;
@@ -73,7 +75,7 @@ pub use self::{
 
 /// The version that clients are reported, who choose by it what they ask for: that of the etcd
 /// whose answers the tests compare with ours.
-const ETCD_VERSION: &str = "3.5.16";
+const ETCD_VERSION: &str = EtcdExtras::VERSION;
 /// The same for the cluster, which has no patch level.
 const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 
@@ -167,8 +169,12 @@ impl Etcd {
             member_id: options.node.0.into(),
             advertised: advertised.as_ref().map(HostPort::to_string),
             has_tls: options.tls.is_some(),
+            has_unix_peers: extras.has_unix_peers,
             published: extras.member.clone(),
             progress_interval: options.etcd.progress_interval(),
+            limits: extras.request_limits,
+            quota_bytes: extras.quota_bytes,
+            initial_cluster: initial_cluster::InitialCluster::new(options, &extras),
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
                 jwt: options.etcd.jwt.clone(),

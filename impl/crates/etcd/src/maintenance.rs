@@ -1,17 +1,12 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error, monitor::Monitor, replicas::Standing};
-use bytes::Bytes;
+use super::{ETCD_VERSION, Etcd, asked::Asked, error, replicas::Standing};
 use roadstead_kv as kv;
-use roadstead_kv::{BackupWriter, ExportRequest, HashKvRequest, Request};
+use roadstead_kv::{HashKvRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
-use roadstead_spec::{GroupId, NodeId};
-use tokio::sync::mpsc;
-use tonic::{
-    Response, Status, async_trait,
-    codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
-};
+use roadstead_spec::NodeId;
+use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -31,19 +26,28 @@ impl maintenance_server::Maintenance for Etcd {
             self.0.handle.data_bytes().await.ok_or_else(|| {
                 Status::unavailable("too much waits for the node's disk; try again")
             })?;
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        // Compression can make the directory smaller than its data, and tools subtract the two.
+        let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
+        let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+        let (node, has_replica) = (self.0.member_id as u32, self.0.is_here(group).await);
+        let is_member = has_replica || status.everybody().contains(&node);
+        // A member that still waits for its replica must not report the progress of a peer.
+        let own = |index| if is_member && !has_replica { 0 } else { index };
         Ok(Response::new(pb::StatusResponse {
             header: self.0.answerer(group, status.term).header(revision),
             version: ETCD_VERSION.to_owned(),
-            db_size: bytes,
-            db_size_in_use: bytes,
+            db_size: signed(bytes),
+            db_size_in_use: signed(in_use),
+            db_size_quota: self.0.quota_bytes.map_or(0, signed),
+            is_learner: is_member && !status.voters.contains(&node),
             leader: status.leader.map_or(0, u64::from),
-            raft_index: status.commit,
+            raft_index: own(status.commit),
             raft_term: status.term,
-            raft_applied_index: status.applied,
+            raft_applied_index: own(status.applied),
             errors: self.errors(asked, &status).await,
+            // The version that is reported has neither of these.
             storage_version: String::new(),
-            ..pb::StatusResponse::default()
+            downgrade_info: None,
         }))
     }
 
@@ -91,30 +95,12 @@ impl maintenance_server::Maintenance for Etcd {
         Ok(Response::new(pb::HashResponse { header, hash }))
     }
 
-    /// A file that `roadstead kv restore` reads: the data of the group that the metadata names, or
-    /// of all groups that keys are routed to.
     async fn snapshot(
         &self,
         request: tonic::Request<pb::SnapshotRequest>,
     ) -> Answer<BoxStream<pb::SnapshotResponse>> {
         let asked = Asked::of(&request, &self.0.policy)?;
-        let groups = self.0.remaining_groups_of(&asked).await?;
-        let (out, responses) = mpsc::channel(1);
-        let etcd = self.clone();
-        let first = *groups.first().ok_or_else(error::stopped)?;
-        roadstead_rt::spawn(async move {
-            let copy = etcd.copy_groups(&asked, groups, &out);
-            tokio::select! {
-                biased;
-                () = out.closed() => {}
-                result = Monitor::new(&etcd.0, &asked).guard(&etcd.0, first, copy) => {
-                    if let Err(why) = result {
-                        let _ = out.send(Err(why)).await;
-                    }
-                }
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
+        self.stream_snapshot(&asked).await.map(Response::new)
     }
 
     /// Of this member as it is, so that members can be compared at a revision that all of them
@@ -141,42 +127,11 @@ impl maintenance_server::Maintenance for Etcd {
     }
 }
 
-type Pieces = mpsc::Sender<Result<pb::SnapshotResponse, Status>>;
-
 impl Etcd {
-    /// Sends the bytes of a [`BackupWriter`], each page when the client has taken the one before.
-    async fn copy_groups(
-        &self,
-        asked: &Asked,
-        groups: Vec<GroupId>,
-        out: &Pieces,
-    ) -> Result<(), Status> {
-        let send = async |blob: Bytes| {
-            let piece = pb::SnapshotResponse { blob, ..pb::SnapshotResponse::default() };
-            out.send(Ok(piece)).await.map_err(|_| Status::cancelled("the client has gone"))
-        };
-        let mut writer = BackupWriter::default();
-        send(writer.begin()).await?;
-        for group in groups {
-            let asked = &self.0.without_detour(asked, group);
-            let mut next = ExportRequest::default();
-            loop {
-                // Every page is linearizable. The leader serves such reads for a member that lags,
-                // so one of them does not bring this member up to date for the next.
-                let answered = self.0.query(asked, group, &Request::Export(next), false).await?;
-                let kv::Response::Export(page) = answered.response()? else {
-                    return Err(answered.foreign());
-                };
-                let (after, revision) = (Bytes::copy_from_slice(page.through), page.revision);
-                next = ExportRequest { after, revision };
-                send(writer.page(group, &answered.bytes)).await?;
-                send(answered.bytes.clone()).await?;
-                if next.after.is_empty() {
-                    break;
-                }
-            }
-        }
-        send(writer.end()).await
+    /// The size of the keys, values and history of all groups on this node.
+    async fn stored_bytes(&self) -> Option<u64> {
+        let summaries = self.0.handle.summaries(None).await.ok()?;
+        Some(summaries.iter().filter_map(|it| it.size).map(|size| size.bytes).sum())
     }
 
     /// What keeps the member from serving, in etcd's words.

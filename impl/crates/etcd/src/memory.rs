@@ -85,6 +85,7 @@ pub(super) fn admit_answer(
 pub(super) fn counted(
     body: impl HttpBody<Data = Bytes, Error: Into<StdError>>,
     call: Call,
+    bytes_max: usize,
 ) -> impl HttpBody<Data = Bytes, Error = StdError> {
     let (mut head, mut filled) = ([0; HEAD_BYTES], 0);
     StreamBody::new(BodyStream::new(body).map(move |frame| {
@@ -96,8 +97,8 @@ pub(super) fn counted(
             filled += taken;
             let [_, length @ ..] = head;
             let length = u32::from_be_bytes(length) as usize;
-            if filled == HEAD_BYTES && length > error::MESSAGE_BYTES_MAX {
-                return Err(error::message_too_large(length).into());
+            if filled == HEAD_BYTES && length > bytes_max {
+                return Err(error::message_too_large(length, bytes_max).into());
             }
             // The allocator rounds the buffer of a large message up by as much as a quarter.
             call.add(data.len() + data.len() / 1024 * 256)?;
@@ -184,7 +185,8 @@ mod tests {
         const ONE_BYTE: &str = "\0\0\0\0\x01a";
         let quota = AtomicQuota::new(12);
         let call = || Call(Arc::new(Mutex::new(quota.account().permit())));
-        let request = |text| counted(axum::body::Body::from(text), call());
+        let request =
+            |text| counted(axum::body::Body::from(text), call(), error::MESSAGE_BYTES_MAX);
         let mut first = Box::pin(request(EMPTY));
         assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), EMPTY);
         let refused = request(ONE_BYTE).collect().await.unwrap_err();

@@ -15,6 +15,8 @@ use tonic::Status;
 
 /// How long a request waits for a group that it can do without.
 pub(super) const SHORT_WAIT: Duration = Duration::from_millis(500);
+/// How long an operator's call waits for a quorum before it falls back to the local replica.
+pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(1);
 
 impl Shared {
     /// Replicates a request in a group, wherever it is.
@@ -35,7 +37,8 @@ impl Shared {
         request: &Request,
         serializable: bool,
     ) -> Result<Answered, Status> {
-        self.ask_anywhere(asked, group, query(encode(asked, request), serializable)).await
+        self.ask_anywhere(asked, group, query(self.encode_query(asked, request)?, serializable))
+            .await
     }
 
     /// A command that only nodes may give, to a group anywhere.

@@ -83,20 +83,17 @@ struct Inner {
 impl Services {
     /// All services of gRPC that a node serves.
     pub fn new(etcd: &Etcd) -> Self {
+        let bytes_max = etcd.0.message_bytes_max();
         Self(Arc::new(Inner {
-            kv: KvServer::new(etcd.clone()).max_decoding_message_size(error::MESSAGE_BYTES_MAX),
-            maintenance: MaintenanceServer::new(etcd.clone())
-                .max_decoding_message_size(error::MESSAGE_BYTES_MAX),
-            cluster: ClusterServer::new(etcd.clone())
-                .max_decoding_message_size(error::MESSAGE_BYTES_MAX),
-            health: HealthServer::new(etcd.clone())
-                .max_decoding_message_size(error::MESSAGE_BYTES_MAX),
+            kv: KvServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            maintenance: MaintenanceServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            cluster: ClusterServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            health: HealthServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
             etcd: etcd.clone(),
             lease: LeaseServer::new(etcd.clone()).max_decoding_message_size(STREAMED_BYTES_MAX),
-            auth: AuthServer::new(etcd.clone()).max_decoding_message_size(error::MESSAGE_BYTES_MAX),
-            lock: LockServer::new(etcd.clone()).max_decoding_message_size(error::MESSAGE_BYTES_MAX),
-            election: ElectionServer::new(etcd.clone())
-                .max_decoding_message_size(error::MESSAGE_BYTES_MAX),
+            auth: AuthServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            lock: LockServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            election: ElectionServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
         }))
     }
 
@@ -159,10 +156,12 @@ impl Services {
         let answers = share.calls.clone();
         // Messages of a stream are small, and come for as long as it lives.
         let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
-        let bytes_max = if is_stream { STREAMED_BYTES_MAX } else { error::MESSAGE_BYTES_MAX };
+        let bytes_max =
+            if is_stream { STREAMED_BYTES_MAX } else { self.0.etcd.0.message_bytes_max() };
         let mut request = gzip::inflated(request, &share.calls, bytes_max, method == "Txn")?;
         if method == "Txn" {
-            request = request.map(|body| txn::admitted(body, call.clone()));
+            let ops_max = self.0.etcd.0.limits.txn_ops();
+            request = request.map(|body| txn::admitted(body, call.clone(), ops_max));
         }
         request.extensions_mut().insert(share);
         let mut response = match service {
@@ -177,8 +176,8 @@ impl Services {
                     meter.received(frame.data_ref().map_or(0, Bytes::len));
                     frame
                 };
-                let request =
-                    request.map(|body| memory::counted(body.map_frame(count), call.clone()));
+                let request = request
+                    .map(|body| memory::counted(body.map_frame(count), call.clone(), bytes_max));
                 if audit::may_change(service, method) {
                     Box::pin(self.call_audited((service, method), request.map(Body::new))).await?
                 } else {

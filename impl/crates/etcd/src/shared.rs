@@ -6,6 +6,7 @@ use super::{
     asked::{Asked, Policy},
     counters::Terms,
     error,
+    initial_cluster::InitialCluster,
     keyspace::Keyspace,
     memory::{self, Share},
     passwords::Passwords,
@@ -20,7 +21,7 @@ use roadstead_base::{
 };
 use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
-use roadstead_kv::{COMMAND_BYTES_MAX, KvError, RangeRequest, Request};
+use roadstead_kv::{KvError, RangeRequest, Request, RequestLimits};
 use roadstead_node::{Handle, router::Scope};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
@@ -61,11 +62,16 @@ pub(super) struct Shared {
     /// Where others reach this node, if its configuration says so.
     pub(super) advertised: Option<String>,
     pub(super) has_tls: bool,
+    pub(super) has_unix_peers: bool,
     /// Of a node that was started with etcd's flags.
     pub(super) published: Option<kv::Published>,
     /// Time between progress notifications of a watch.
     pub(super) progress_interval: Duration,
     pub(super) policy: Policy,
+    pub(super) limits: RequestLimits,
+    /// `--quota-backend-bytes`.
+    pub(super) quota_bytes: Option<u64>,
+    pub(super) initial_cluster: InitialCluster,
 }
 
 /// What a group answered.
@@ -215,13 +221,11 @@ impl Shared {
         group: GroupId,
         request: &Request,
     ) -> Result<Answered, Status> {
-        request.check().map_err(error::of_service)?;
-        let command = encode(asked, request);
-        if command.len() > COMMAND_BYTES_MAX {
-            return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
-        }
+        let command =
+            self.limits.command(request, asked.asker.as_deref()).map_err(error::of_service)?;
+        let is_exact = RequestLimits::is_raised(&command);
         let answered = self.ask(asked, group, Operation::Write(command)).await?;
-        if answered.refusal() != Some(KvError::TooManyKeys) {
+        if is_exact || answered.refusal() != Some(KvError::TooManyKeys) {
             return Ok(answered);
         }
         let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
@@ -240,7 +244,17 @@ impl Shared {
         request: &Request,
         serializable: bool,
     ) -> Result<Answered, Status> {
-        self.ask(asked, group, query(encode(asked, request), serializable)).await
+        self.ask(asked, group, query(self.encode_query(asked, request)?, serializable)).await
+    }
+
+    /// The bytes of a query, if it is within this node's limits.
+    pub(super) fn encode_query(&self, asked: &Asked, request: &Request) -> Result<Bytes, Status> {
+        self.limits.query(request, asked.asker.as_deref()).map_err(error::of_service)
+    }
+
+    /// The maximum size of a request's gRPC message.
+    pub(super) const fn message_bytes_max(&self) -> usize {
+        self.limits.request_bytes() + error::GRPC_OVERHEAD_BYTES
     }
 
     /// A stale read about this member itself, which the leader must not answer in its place.

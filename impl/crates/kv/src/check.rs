@@ -15,11 +15,16 @@ impl<B: AsRef<[u8]>> Request<B> {
     /// Whether the request is well-formed. Whoever passes it on may ask before it takes a
     /// place in the log; the state machine asks in any case.
     pub fn check(&self) -> Result<(), KvError> {
+        self.check_within(TXN_OPS_MAX)
+    }
+
+    /// The same with another limit on the operations of a transaction.
+    pub(super) fn check_within(&self, ops_max: usize) -> Result<(), KvError> {
         match self {
             Self::Range(request) => range(request),
             Self::Put(request) => put(request),
             Self::DeleteRange(request) => delete_range(request),
-            Self::Txn(request) => txn(request),
+            Self::Txn(request) => txn(request, ops_max),
             Self::Changes(request) => key(&request.key),
             Self::Lease(_)
             | Self::Auth(_)
@@ -52,8 +57,8 @@ fn delete_range<B: AsRef<[u8]>>(request: &DeleteRangeRequest<B>) -> Result<(), K
     key(&request.key)
 }
 
-fn txn<B: AsRef<[u8]>>(request: &TxnRequest<B>) -> Result<(), KvError> {
-    operations(request, TXN_OPS_MAX)?;
+fn txn<B: AsRef<[u8]>>(request: &TxnRequest<B>, ops_max: usize) -> Result<(), KvError> {
+    operations(request, ops_max)?;
     Touched::by(&request.success)?;
     Touched::by(&request.failure)?;
     Ok(())

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use roadstead_spec::wire::{
     FEATURE_NUMBERS,
-    body::{FEATURE_EXACT_LIMITS, FEATURE_USERS},
+    body::{FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
 };
 use serde::{
     Deserialize, Deserializer, Serialize,
@@ -15,6 +15,7 @@ use super::{
     auth::Asker,
     command::{Request, TXN_DEPTH_MAX, TXN_OPS_MAX},
     cost::Counting,
+    limits::RequestLimits,
 };
 
 /// First byte of every command, query and answer. A later format gets the next number and this one
@@ -27,6 +28,9 @@ pub(super) const FORMAT_NODE: u8 = 3;
 /// Stands right before a request that is counted [exactly](Counting::Exact). No request has this
 /// number.
 const EXACT: u8 = 0x7f;
+/// Precedes an encoded request that a node has admitted under [raised limits](RequestLimits). It
+/// begins like a node's request, so that release 0.3 does not accept it from clients either.
+pub(super) const RAISED: [u8; 2] = [FORMAT_NODE, 0x7f];
 
 /// Bytes that are no request or answer of a known format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,6 +67,11 @@ pub(super) fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {
 pub(super) fn encode_exact<T: Serialize>(asker: Option<&Asker>, request: &T) -> Bytes {
     let marked = (EXACT, request);
     asker.map_or_else(|| encode(&marked), |asker| encode_asked(asker, &marked))
+}
+
+/// Marks an encoded request as [`RAISED`].
+pub(super) fn raise(request: &[u8]) -> Bytes {
+    [&RAISED, request].concat().into()
 }
 
 /// Encodes by way of a buffer, which a caller with many small messages keeps: growing one for each
@@ -104,6 +113,13 @@ pub(super) fn decode_request(bytes: &[u8]) -> Result<Asked<'_>, Malformed> {
 
 /// The same, and how it is counted as a command.
 pub(super) fn decode_command(bytes: &[u8]) -> Result<(Asked<'_>, Counting), Malformed> {
+    if let Some(request) = bytes.strip_prefix(&RAISED) {
+        let (asker, body) = split_asker(request)?;
+        OPS_MAX.set(RequestLimits::TXN_OPS_MAX);
+        let request = whole(body);
+        OPS_MAX.set(TXN_OPS_MAX);
+        return Ok(((asker, request?), Counting::Exact));
+    }
     let (asker, body) = split_asker(bytes)?;
     let (counting, body) = match body {
         [EXACT, body @ ..] => (Counting::Exact, body),
@@ -140,10 +156,13 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
 pub fn required_features(bytes: &[u8]) -> u64 {
     /// The number of [`Request::HashKv`], the last request of release 0.1.
     const LAST_OF_0_1: u8 = 6;
+    /// The number of `NodeRequest::ReturnLeases`, the last one of release 0.3.
+    const LAST_OF_0_3: u8 = 11;
     match bytes {
         _ if matches!(split_asker(bytes), Ok((_, [EXACT, ..]))) => FEATURE_EXACT_LIMITS,
         [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
         [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
+        [FORMAT_NODE, request, ..] if *request > LAST_OF_0_3 => FEATURE_FORMAT_3,
         [FORMAT_NODE, ..] => FEATURE_USERS,
         _ => 0,
     }
@@ -159,6 +178,8 @@ pub(super) fn whole<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Malform
 thread_local! {
     /// How many transactions the decoder of this thread is inside of.
     static DEPTH: Cell<u8> = const { Cell::new(0) };
+    /// The limit on the lists of the transaction that this thread decodes.
+    static OPS_MAX: Cell<usize> = const { Cell::new(TXN_OPS_MAX) };
 }
 
 /// Restores the depth on every way out.
@@ -200,7 +221,7 @@ pub(super) fn operations<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
         fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Vec<T>, A::Error> {
             let mut kept = Vec::with_capacity(items.size_hint().unwrap_or(0).min(TXN_OPS_MAX + 1));
             while let Some(item) = items.next_element()? {
-                if kept.len() <= TXN_OPS_MAX {
+                if kept.len() <= OPS_MAX.get() {
                     kept.push(item);
                 }
             }

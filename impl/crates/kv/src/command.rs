@@ -16,7 +16,7 @@ use super::{
     alarms::AlarmRequest,
     auth::{Asker, AuthRequest},
     codec,
-    copy::{ExportRequest, IMPORT_BYTES_MAX, ImportRequest},
+    copy::{ExportRequest, ImportRequest},
     leases::LeaseRequest,
     response::{KvError, Response},
 };
@@ -30,7 +30,7 @@ pub const TXN_OPS_MAX: usize = 128;
 /// bytes come from clients, decoding recurses, and the stack is finite); etcd has no such limit.
 pub const TXN_DEPTH_MAX: u8 = 16;
 
-/// Largest command in bytes, so that the item of any put fits a store. Source: etcd
+/// Largest command in bytes, unless its node has raised the limit. Source: etcd
 /// `--max-request-bytes`, default 1.5 MiB.
 pub const COMMAND_BYTES_MAX: usize = 1536 * 1024;
 
@@ -104,11 +104,6 @@ impl<B> Request<B> {
             | Self::Export(_)
             | Self::Import(_) => false,
         }
-    }
-
-    /// Most bytes as a command.
-    pub(super) const fn bytes_max(&self) -> usize {
-        if matches!(self, Self::Import(_)) { IMPORT_BYTES_MAX } else { COMMAND_BYTES_MAX }
     }
 }
 

@@ -48,6 +48,10 @@ pub enum NodeRequest<B = Bytes> {
     /// Command: ends borrowed leases, each with the index that borrowed it. Unlike an expiry it
     /// rests on no timer of this group. Answers `()`.
     ReturnLeases(Vec<(i64, u64)>),
+    /// Command: sets the peer URLs of a node in the member list. Answers `()`.
+    SetPeerUrls { node: u32, urls: Vec<String> },
+    /// Query: the peer URLs that were set, by node id.
+    PeerUrls,
 }
 
 /// A lease in one group.
@@ -77,7 +81,8 @@ impl NodeRequest {
 impl<'a> NodeRequest<&'a [u8]> {
     /// `None` if the bytes are of another format.
     pub(super) fn decode(bytes: &'a [u8]) -> Option<Result<Self, Malformed>> {
-        bytes.strip_prefix(&[codec::FORMAT_NODE]).map(codec::whole)
+        let body = bytes.strip_prefix(&[codec::FORMAT_NODE])?;
+        (!bytes.starts_with(&codec::RAISED)).then(|| codec::whole(body))
     }
 }
 
@@ -86,6 +91,7 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
     Some(match NodeRequest::decode(command)? {
         Ok(NodeRequest::BorrowLease { .. } | NodeRequest::ReturnLeases(_)) => "leases".to_owned(),
         Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
+        Ok(NodeRequest::SetPeerUrls { node, .. }) => format!("peer URLs of node {node}"),
         _ => "users and roles".to_owned(),
     })
 }

@@ -30,12 +30,15 @@ mod compaction;
 mod copy;
 mod cost;
 mod describe;
+#[doc(hidden)]
+pub mod export;
 mod index;
 mod internal;
 mod item;
 pub mod jwt;
 mod key;
 mod leases;
+mod limits;
 mod machine;
 mod members;
 mod response;
@@ -71,6 +74,8 @@ pub use describe::holds_secrets;
 #[doc(hidden)]
 pub use internal::{HeldLease, NodeRequest};
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
+#[doc(hidden)]
+pub use limits::RequestLimits;
 pub use machine::Kv;
 #[doc(hidden)]
 pub use members::Published;

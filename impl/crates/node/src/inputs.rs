@@ -112,7 +112,11 @@ impl EventLoop {
                     return; // the port sends on it from now on
                 }
                 if let Some(identity) = identity {
-                    let met = Met { store: identity.store.0, start: identity.start };
+                    let met = Met {
+                        store: identity.store.0,
+                        start: identity.start,
+                        features: identity.features,
+                    };
                     if !self.peer_handler().remember(peer, met) {
                         return self.port.close(conn, CloseReason::Replaced);
                     }

@@ -206,6 +206,7 @@ pub async fn open_probed(
     store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
+    shard.set_met_before_format_3(store.registry.met_without(wire::body::FEATURE_FORMAT_3));
     let Store { registry, state, reader, lock, .. } = store;
     let mut node = EventLoop {
         started: Instant::now(),
@@ -241,6 +242,8 @@ pub async fn open_probed(
     node.peer_handler().use_addresses();
     let follow = |it| Link::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
+    let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
+    handle.gates.reservations.load(&node.options.data, generations).await;
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);
@@ -254,6 +257,7 @@ pub async fn open_probed(
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
     roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
+    roadstead_rt::spawn_local(handle.clone().expire_reservations());
     roadstead_rt::spawn_local(crate::cluster::keep_saved(Arc::clone(&handle.cluster)));
     Ok((node, handle))
 }
@@ -450,6 +454,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_USERS
                 | wire::body::FEATURE_ROUTING
                 | wire::body::FEATURE_RESTORE
+                | wire::body::FEATURE_FORMAT_3
                 | wire::body::FEATURE_REJOIN
                 | wire::body::FEATURE_REACH
                 | wire::body::FEATURE_CONTRACTS

@@ -8,9 +8,10 @@ use crate::{
 };
 use roadstead_base::response::Rejection;
 use roadstead_spec::{
-    NodeId,
+    GroupId, NodeId,
     wire::body::{
-        FEATURE_CONTRACTS, FEATURE_EPOCHS, FEATURE_EXACT_LIMITS, FEATURE_RESTORE, Numbered,
+        FEATURE_CONTRACTS, FEATURE_EPOCHS, FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_RESTORE,
+        FEATURE_USERS, Numbered,
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,10 @@ pub(crate) struct Features {
     pub(crate) announced: BTreeMap<NodeId, u64>,
     /// Peers that ran release 0.1 when an earlier start of this node met them last.
     pub(crate) met_as_0_1: BTreeSet<NodeId>,
+    /// Peers that lacked [`FEATURE_FORMAT_3`] when an earlier start of this node met them last.
+    pub(crate) met_before_format_3: BTreeSet<NodeId>,
+    /// Peers that were reported as too old to replicate to.
+    reported: BTreeSet<NodeId>,
 }
 
 impl Features {
@@ -38,7 +43,27 @@ impl Features {
     pub(crate) fn may_lack(&self, peer: NodeId, features: u64) -> bool {
         let announced = self.announced.get(&peer).copied();
         let announced = announced.or_else(|| self.met_as_0_1.contains(&peer).then_some(0));
+        let announced = announced
+            .or_else(|| self.met_before_format_3.contains(&peer).then_some(!FEATURE_FORMAT_3));
         announced.is_some_and(|announced| features & !announced != 0)
+    }
+
+    /// Whether a peer is too old to join these members. Once none of them lacks a feature, the log
+    /// may hold commands that need it.
+    pub(crate) fn bars(&self, peer: NodeId, members: &[NodeId]) -> bool {
+        [FEATURE_USERS, FEATURE_FORMAT_3].into_iter().any(|feature| {
+            self.may_lack(peer, feature) && !members.iter().any(|it| self.may_lack(*it, feature))
+        })
+    }
+
+    /// Logs, once per peer, that a group is not replicated to it because of its release.
+    pub(crate) fn report_too_old(&mut self, group: GroupId, peer: NodeId) {
+        if self.reported.insert(peer) {
+            tracing::error!(
+                %group, %peer,
+                "not replicating to a member whose release cannot apply this group's log; upgrade it"
+            );
+        }
     }
 
     /// The peers whose features are known.
@@ -80,9 +105,14 @@ impl Intake {
                  members to run"
             )));
         }
-        Some(Rejection::Malformed(format!(
-            "node {old} runs a release that does not know this command; upgrade it and start it, \
-             then try again (docs/operate/upgrade.md)"
-        )))
+        Some(too_old(old))
     }
+}
+
+/// The rejection of a command that a node's release does not know.
+pub(crate) fn too_old(node: NodeId) -> Rejection {
+    Rejection::Malformed(format!(
+        "node {node} runs a release that does not know this command; upgrade it and start it, \
+         then try again (docs/operate/upgrade.md)"
+    ))
 }

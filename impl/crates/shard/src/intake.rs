@@ -27,7 +27,10 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     GroupId, Index,
-    wire::{ENTRY_BYTES_MAX, body::Consistency},
+    wire::{
+        ENTRY_BYTES_MAX,
+        body::{Consistency, FEATURE_FORMAT_3},
+    },
 };
 use std::collections::VecDeque;
 
@@ -105,8 +108,13 @@ impl Intake {
             return Some(Rejection::Malformed("only nodes may ask this".to_owned()));
         }
         let is_write = !matches!(request.operation, Operation::Query { .. });
-        let is_too_large =
-            bytes.len() > limits.max_entry_bytes || request.bytes() > ENTRY_BYTES_MAX as usize;
+        // The node that built such a command has checked it against its own request limits.
+        let is_exempt = || {
+            self.classifier.is_for_nodes(bytes)
+                && self.classifier.required_features(bytes) == FEATURE_FORMAT_3
+        };
+        let is_too_large = (bytes.len() > limits.max_entry_bytes && !is_exempt())
+            || request.bytes() > ENTRY_BYTES_MAX as usize;
         (is_write && is_too_large).then(|| Rejection::too_large(limits))
     }
 

@@ -90,6 +90,12 @@ impl Shard {
         self.ctx.peers.features.met_as_0_1.insert(node);
     }
 
+    /// These peers had an earlier data format when they were met last. That holds until their next
+    /// hello.
+    pub fn set_met_before_format_3(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
+        self.ctx.peers.features.met_before_format_3.extend(nodes);
+    }
+
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;

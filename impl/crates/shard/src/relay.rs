@@ -34,12 +34,20 @@ pub struct Hop {
     peer: NodeId,
     kind: RelayKind,
     purpose: Option<Purpose>,
+    required: u64,
 }
 
 impl Hop {
     /// A plain request.
     pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
-        Self { peer, kind, purpose: None }
+        Self { peer, kind, purpose: None, required: 0 }
+    }
+
+    /// The same for a command that requires these features. A peer that lacks them would propose it
+    /// unchecked.
+    #[must_use]
+    pub const fn requiring(self, required: u64) -> Self {
+        Self { required, ..self }
     }
 
     /// The same with a purpose, for a peer with [`FEATURE_ROUTING`].
@@ -234,7 +242,7 @@ impl Context {
     /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
-        Hop { peer: to, kind, purpose }: Hop,
+        Hop { peer: to, kind, purpose, required }: Hop,
         (group, incarnation): (GroupId, Option<Incarnation>),
         request: &Request,
         floor: Index,
@@ -243,6 +251,9 @@ impl Context {
             || (purpose.is_some() && !self.peers.features.has(to, FEATURE_ROUTING))
         {
             return Err(Rejection::NoSuchGroup);
+        }
+        if self.peers.features.may_lack(to, required) {
+            return Err(crate::features::too_old(to));
         }
         let operation = match &request.operation {
             Operation::Write(command) => body::Operation::Write(command),

@@ -27,7 +27,7 @@ use std::{
 
 /// Format of the data folder that this program writes. It opens all earlier ones, see
 /// `store::migration`.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 /// Whose folder it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

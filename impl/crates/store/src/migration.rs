@@ -1,6 +1,6 @@
 //! Brings a data folder of an earlier format to [`FORMAT`], when it is opened.
 //!
-//! Logs and states have the same bytes in formats 1 and 2, so the time and the room that a
+//! Logs and states have the same bytes in all formats, so the time and the room that a
 //! migration takes do not depend on the amount of data. Only small records differ:
 //!
 //! | record | format 1 | format 2 adds |
@@ -9,6 +9,10 @@
 //! | term and vote | term, vote | what the member may have held; the digest covers it |
 //! | peer | store id | the start in which it was met |
 //! | starts (`Boots`) | none | the folder's own starts |
+//!
+//! Format 3 only adds records and commands that release 0.3 would misread, so a migration from
+//! format 2 changes nothing but the number. It cannot wait for the first such record: once a node has
+//! announced the format, its peers may commit one while it is down.
 //!
 //! There are three steps, each atomic and durable before the next: one batch of the log database, a
 //! slot of the witness, the identity file. The identity file says whether the migration is
@@ -74,20 +78,29 @@ fn plan(log: &dyn Read, mark: Mark) -> Result<Batch, OpenError> {
     if identity.format == FORMAT {
         return Ok(batch);
     }
-    let digest = plan_hard_states(log, mark, &mut batch)?;
+    let digest = match identity.format {
+        1 => plan_format_2(log, mark, &mut batch)?,
+        _ => mark.digest,
+    };
+    meta::put_identity(&mut batch, &Identity { format: FORMAT, ..identity })?;
+    meta::put_mark(&mut batch, Mark { batch: mark.batch + 1, digest, ..mark })?;
+    Ok(batch)
+}
+
+/// Rewrites the records of format 1, and returns the new digest of terms and votes.
+fn plan_format_2(log: &dyn Read, mark: Mark, batch: &mut Batch) -> Result<u64, OpenError> {
+    let digest = plan_hard_states(log, mark, batch)?;
     let mut peers = Vec::new();
     meta::each(log, prefix::PEERS, "a peer's store id", |rest, store: u128| {
         let node = rest.try_into().map(|node| NodeId(u32::from_be_bytes(node)));
         node.map(|node| peers.push((node, store))).is_ok()
     })?;
     for (node, store) in peers {
-        let met = Met { store, start: Start::UNCOUNTED };
-        meta::put_change(&mut batch, &registry::Change::Peer { node, met })?;
+        let met = Met { store, start: Start::UNCOUNTED, features: 0 };
+        meta::put_change(batch, &registry::Change::Peer { node, met })?;
     }
-    meta::put_identity(&mut batch, &Identity { format: FORMAT, ..identity })?;
-    meta::put_boots(&mut batch, &Boots { boot: mark.boot, ..Boots::default() })?;
-    meta::put_mark(&mut batch, Mark { batch: mark.batch + 1, digest, ..mark })?;
-    Ok(batch)
+    meta::put_boots(batch, &Boots { boot: mark.boot, ..Boots::default() })?;
+    Ok(digest)
 }
 
 /// Rewrites terms and votes, and returns their new digest. The old one is checked first: a new

@@ -18,6 +18,9 @@ pub const FEATURE_EXACT_LIMITS: u64 = 1024;
 pub const FEATURE_RESTORE: u64 = 2048;
 /// Feature bit of a hello: this node knows the command that upgrades a contract group.
 pub const FEATURE_CONTRACTS: u64 = 16384;
+/// Feature bit: the node's data directory has format 3, so it applies the commands of that format,
+/// and cannot be opened by a release that does not.
+pub const FEATURE_FORMAT_3: u64 = 1 << 30;
 
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

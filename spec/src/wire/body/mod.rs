@@ -20,7 +20,7 @@ mod snapshot;
 
 pub use client::{
     ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS,
-    FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
+    FEATURE_FORMAT_3, FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
 };
 pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
 pub use epochs::{

@@ -5,7 +5,7 @@ use super::HEAD_BYTES;
 use crate::{error, memory::Call, protobuf};
 use futures_util::StreamExt;
 use http_body_util::{BodyStream, StreamBody};
-use roadstead_kv::{KvError, TXN_OPS_MAX};
+use roadstead_kv::KvError;
 use tonic::{Status, body::Body};
 
 /// Memory of an operation, decoded and translated.
@@ -14,13 +14,15 @@ const OPERATION_BYTES: usize = 320;
 const CHECKED_BYTES: usize = 16 << 10;
 /// The field `request_txn` of a `RequestOp`.
 const NESTED: u32 = 4;
+/// Bounds the recursion. The decoder refuses a transaction long before this depth.
+const DEPTH_MAX: usize = 128;
 
 /// Charges the operations to their call. Each frame of `body` must be one whole message.
-pub(super) fn admitted(body: Body, call: Call) -> Body {
+pub(super) fn admitted(body: Body, call: Call, ops_max: usize) -> Body {
     Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
         let frame = frame?;
         if let Some(txn) = frame.data_ref().and_then(|data| data.get(HEAD_BYTES..)) {
-            let count = match operations(txn, TXN_OPS_MAX) {
+            let count = match operations(txn, ops_max, DEPTH_MAX) {
                 Some(count) => count,
                 None if txn.len() < CHECKED_BYTES => txn.len() / 2,
                 None => return Err(error::of_service(KvError::TooManyOps)),
@@ -32,8 +34,9 @@ pub(super) fn admitted(body: Body, call: Call) -> Body {
 }
 
 /// Compares and operations, nested ones included; `None` if a list is too long. A nested transaction
-/// gets what its parent left, which also bounds the recursion.
-fn operations(txn: &[u8], list_max: usize) -> Option<usize> {
+/// gets what its parent left.
+fn operations(txn: &[u8], list_max: usize, depth_max: usize) -> Option<usize> {
+    let depth_left = depth_max.checked_sub(1)?;
     let lengths =
         [1, 2, 3].map(|list| protobuf::fields(txn).filter(|it| it.number == list).count());
     let left = list_max.checked_sub(lengths.into_iter().max()?)?;
@@ -41,7 +44,9 @@ fn operations(txn: &[u8], list_max: usize) -> Option<usize> {
         .filter(|field| matches!(field.number, 2 | 3))
         .flat_map(|operation| protobuf::fields(operation.content))
         .filter(|field| field.number == NESTED)
-        .try_fold(lengths.iter().sum(), |sum: usize, it| Some(sum + operations(it.content, left)?))
+        .try_fold(lengths.iter().sum(), |sum: usize, it| {
+            Some(sum + operations(it.content, left, depth_left)?)
+        })
 }
 
 #[cfg(test)]
@@ -56,8 +61,22 @@ mod tests {
             let inner =
                 TxnRequest { compare: vec![Compare::default(); compares], ..Default::default() };
             let failure = vec![RequestOp { request: Some(Request::RequestTxn(inner)) }; 2];
-            operations(&TxnRequest { failure, ..Default::default() }.encode_to_vec(), TXN_OPS_MAX)
+            operations(
+                &TxnRequest { failure, ..Default::default() }.encode_to_vec(),
+                roadstead_kv::TXN_OPS_MAX,
+                DEPTH_MAX,
+            )
         };
         assert_eq!([count(126), count(127)], [Some(254), None]);
+    }
+
+    #[test]
+    fn a_raised_limit_does_not_deepen_the_recursion() {
+        let nest = |inner, _| {
+            let success = vec![RequestOp { request: Some(Request::RequestTxn(inner)) }];
+            TxnRequest { success, ..Default::default() }
+        };
+        let txn = (0..3).fold(TxnRequest::default(), nest).encode_to_vec();
+        assert_eq!([4, 3].map(|depth| operations(&txn, usize::MAX, depth)), [Some(3), None]);
     }
 }

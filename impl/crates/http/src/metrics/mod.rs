@@ -1,4 +1,4 @@
-//! Renders metrics in the OpenMetrics text format at scrape time. Each value is read from the
+//! Renders metrics in the requested text format at scrape time. Each value is read from the
 //! component that owns it, so nothing is counted twice.
 //!
 //! Names carry their unit. A counter's name ends in `_total`, which the encoder adds.
@@ -7,6 +7,7 @@ mod cluster;
 mod encode;
 mod etcd;
 mod etcd_meter;
+mod format;
 mod groups;
 mod node;
 mod transfers;
@@ -16,20 +17,20 @@ pub use etcd_meter::{EtcdMeter, Method};
 use super::{error::ApiError, process::Process, routes::Admin};
 use axum::{
     extract::{RawQuery, State},
-    http::header,
+    http::{HeaderMap, header},
     response::IntoResponse,
 };
 use encode::{Kind, one};
+use format::Format;
 use prometheus_client::registry::Registry;
 use roadstead_base::api_types::ErrorCode;
 use roadstead_spec::GroupId;
-
-const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// `GET /metrics`.
 pub(super) async fn exposition(
     State(admin): State<Admin>,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiError> {
     let room = room(query.as_deref().unwrap_or_default())?;
     let latest = super::cluster::for_scrape(&admin).await;
@@ -78,7 +79,11 @@ pub(super) async fn exposition(
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &all)
         .map_err(|error| ApiError::new(ErrorCode::Internal, error.to_string()))?;
-    Ok(([(header::CONTENT_TYPE, CONTENT_TYPE)], text))
+    let format = Format::accepted(&headers);
+    Ok((
+        [(header::CONTENT_TYPE, format.content_type()), (header::VARY, "Accept")],
+        format.convert(text),
+    ))
 }
 
 /// How many groups a query asks for. Scrapers may add parameters of their own.

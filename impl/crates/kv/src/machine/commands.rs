@@ -13,7 +13,6 @@ use crate::{
     leases::{LeaseRequest, LeaseResponse},
     members,
     response::{CompactResponse, KvError, RangeResponse, Response, SweepResponse},
-    restore::{self, Opening, REVISION_MAX},
     tail::Tail,
     txn::{Target, txn},
     view::Failure,
@@ -108,29 +107,16 @@ impl Kv {
                 self.end_leases(&over, state).map(done)
             }
             Ok(NodeRequest::Restored(opening)) => self.restored(opening, state).map(done),
+            Ok(NodeRequest::SetPeerUrls { node, urls }) => {
+                members::set_peer_urls(node, &urls, state);
+                Ok(done(()))
+            }
             Ok(NodeRequest::Publish { node, published }) => {
                 members::publish(node, &published, state);
                 Ok(done(()))
             }
             _ => Err(KvError::Malformed.into()),
         }
-    }
-
-    fn restored(&mut self, opening: Opening, state: &mut dyn StateWrite) -> Result<(), Failure> {
-        let Opening { users, revision, compacted, bump } = opening;
-        if let Some(users) = users {
-            self.auth.restore(*users, state).map_err(KvError::from)?;
-        }
-        let raised = self.current.max(revision).saturating_add(bump).min(REVISION_MAX);
-        if raised > self.current {
-            self.current = raised;
-            state.put(Bytes::from_static(restore::REVISION), raised.to_be_bytes().to_vec().into());
-        }
-        let compacted = if bump > 0 { self.current } else { compacted.min(self.current) };
-        if compacted > self.compaction.revision().max(0) {
-            self.compaction.begin(compacted, state)?;
-        }
-        Ok(())
     }
 
     fn import(

@@ -2,6 +2,7 @@
 
 mod commands;
 mod queries;
+mod restores;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use super::{
     internal::{self, NodeRequest},
     item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
     leases::Leases,
+    limits::RequestLimits,
     response::{Answer, KvError, Response},
     restore,
     tail::Tail,
@@ -113,6 +115,25 @@ impl StateMachine for Kv {
         restore::is_of_cluster(key)
     }
 
+    fn query_users(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        Self::query_stored_users(query, state)
+    }
+
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
+        self.seal(state)
+    }
+
+    fn resume_after_restore(
+        &mut self,
+        seal: &[u8],
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        self.resume(seal, state).map_err(|failure| match failure {
+            Failure::Refused(why) => StateMachineError::Corrupt(format!("the sealed data: {why}")),
+            Failure::Broken(error) => error,
+        })
+    }
+
     fn makes_room(&self) -> Predicate {
         |command| {
             codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
@@ -155,13 +176,15 @@ impl StateMachine for Kv {
                 answers.push(node_answer(answer)?);
                 continue;
             }
+            let limits = RequestLimits::of(&command.payload);
             let answer = match codec::decode_command(&command.payload) {
-                Ok(((_, request), _)) if command.payload.len() > request.bytes_max() => {
+                Ok(((_, request), _)) if command.payload.len() > limits.bytes_for(&request) => {
                     Err(KvError::TooLarge)
                 }
                 Ok(((asker, request), counting)) => {
                     let budget = Budget::of_command(counting);
-                    let permitted = self.check(asker, &request, self.auth.rules_of_commands());
+                    let permitted =
+                        self.check(asker, &request, limits, self.auth.rules_of_commands());
                     answer(permitted.and_then(|()| self.command(&request, state, command, budget)))?
                 }
                 Err(codec::Malformed) => Err(KvError::Malformed),
@@ -183,7 +206,8 @@ impl StateMachine for Kv {
         }
         let answer = match codec::decode_request(query) {
             Ok((asker, request)) => {
-                let permitted = self.check(asker, &request, Rules::Strict);
+                let permitted =
+                    self.check(asker, &request, RequestLimits::of(query), Rules::Strict);
                 let budget = Budget::of_query(&request);
                 answer(permitted.and_then(|()| self.read(&request, state, budget)))?
             }
@@ -199,7 +223,7 @@ impl StateMachine for Kv {
             return None;
         }
         // The size is not for a caller who may not read the keys.
-        self.check(asker, &request, Rules::Strict).ok()?;
+        self.check(asker, &request, RequestLimits::of(query), Rules::Strict).ok()?;
         self.view(state).oversized(&request, bytes_max)
     }
 
@@ -305,9 +329,10 @@ impl Kv {
         &self,
         asker: Option<Asker<&str>>,
         request: &Request<&[u8]>,
+        limits: RequestLimits,
         rules: Rules,
     ) -> Result<(), Failure> {
-        request.check()?;
+        request.check_within(limits.txn_ops())?;
         self.auth.permit(asker.as_ref(), request, &self.leases, rules).map_err(KvError::from)?;
         if !matches!(asker, Some(Asker::Node)) {
             self.alarms.permit(request)?;

@@ -90,11 +90,13 @@ impl Kv {
             NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
             NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
             NodeRequest::Members => done(members::all(state)?),
+            NodeRequest::PeerUrls => done(members::peer_urls(state)?),
             NodeRequest::Size => done(self.index.bytes()),
             NodeRequest::ReplaceUsers { .. }
             | NodeRequest::BorrowLease { .. }
             | NodeRequest::ReturnLeases(_)
             | NodeRequest::Restored(_)
+            | NodeRequest::SetPeerUrls { .. }
             | NodeRequest::Publish { .. } => {
                 return Err(KvError::QueryWrites.into());
             }

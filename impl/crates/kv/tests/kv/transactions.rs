@@ -2,10 +2,12 @@
 
 use crate::member::Member;
 use crate::script::{parse, show, table};
+use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::{
-    Answer, COMMAND_BYTES_MAX, KvError, PutRequest, Request, RequestOp, TXN_DEPTH_MAX, TxnRequest,
-    decode,
+    Answer, COMMAND_BYTES_MAX, Kv, KvError, PutRequest, Request, RequestLimits, RequestOp,
+    TXN_DEPTH_MAX, TxnRequest, decode, required_features,
 };
+use roadstead_spec::wire::body::FEATURE_FORMAT_3;
 
 table! {
     txn_branches: r"
@@ -290,6 +292,32 @@ fn commands_are_bounded() {
     assert_eq!(member.propose(&put(COMMAND_BYTES_MAX - overhead + 1)), Err(KvError::TooLarge));
     assert_eq!(member.store.0.len(), 0);
     assert!(member.propose(&put(COMMAND_BYTES_MAX - overhead)).is_ok());
+}
+
+#[test]
+fn a_command_carries_the_limits_that_admitted_it() {
+    let put = |len| Request::Put(PutRequest::new("k", vec![b'v'; len]));
+    let txn = |ops| parse(&format!("txn [] [{}] []", vec!["get a"; ops].join("; ")));
+    let raised =
+        RequestLimits::default().with_request_bytes(2 << 20).unwrap().with_txn_ops(200).unwrap();
+    let mut member = Member::default();
+    for (usual, large, too_large, error) in [
+        (put(1), put(COMMAND_BYTES_MAX), put(2 << 20), KvError::TooLarge),
+        (txn(128), txn(200), txn(201), KvError::TooManyOps),
+    ] {
+        assert_eq!(raised.command(&usual, None), Ok(usual.encode()), "as every release knows it");
+        assert_eq!(raised.command(&too_large, None).err().as_ref(), Some(&error));
+        let command = raised.command(&large, None).unwrap();
+        assert_eq!(required_features(&command), FEATURE_FORMAT_3);
+        assert!(Kv::default().is_for_nodes()(&command));
+        assert!(decode::<Answer>(&member.apply([command])[0]).unwrap().is_ok());
+        assert_eq!(member.propose(&large), Err(error));
+    }
+    let answer = member.query_bytes(&raised.query(&txn(200), None).unwrap());
+    assert!(matches!(answer, Ok(roadstead_kv::Response::Txn(txn)) if txn.responses.len() == 200));
+    let lowered = raised.with_txn_ops(1).unwrap();
+    assert_eq!(lowered.query(&txn(2), None), Err(KvError::TooManyOps));
+    assert_eq!(raised.with_request_bytes((32 << 20) + 1), None);
 }
 
 /// A query never writes, whatever the branch that would be taken.

@@ -9,10 +9,22 @@ use crate::{Handle, MemberReport};
 use roadstead_base::{
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
+    restore,
 };
 use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, wire::body::RelayKind};
+use roadstead_spec::{
+    GroupId,
+    wire::body::{FEATURE_FORMAT_3, RelayKind},
+};
 use std::collections::VecDeque;
+
+/// What a host must support. It checks the features of earlier formats itself. Of the services whose
+/// writes are routed, only `kv` has later commands, and no other one shares their first byte.
+fn required_features(operation: &Operation) -> u64 {
+    let Operation::Write(command) = operation else { return 0 };
+    (restore::required_features(command) | roadstead_kv::required_features(command))
+        & FEATURE_FORMAT_3
+}
 
 impl Handle {
     /// Tries one peer after another while they reject the request. Also returns whether the outcome
@@ -78,8 +90,8 @@ impl Handle {
         operation: Operation,
         retry: &Retry,
     ) -> Outcome {
-        let outcome =
-            self.relay(Some(host.hop(kind)), group, operation, retry.left()).await.outcome().await;
+        let hop = host.hop(kind).requiring(required_features(&operation));
+        let outcome = self.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
         let is_slow = matches!(
             outcome,
             Outcome::Plain(

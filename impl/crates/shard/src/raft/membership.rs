@@ -21,7 +21,7 @@ use roadstead_spec::{
     raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
-        body::{FEATURE_DISCOVERY, FEATURE_REJOIN, FEATURE_USERS, Invitation, Members, Route},
+        body::{FEATURE_DISCOVERY, FEATURE_REJOIN, Invitation, Members, Route},
     },
 };
 use roadstead_store::GroupRecord;
@@ -214,11 +214,8 @@ impl Membership {
         if let Some(old) = first.members().find(|member| is_old(*member)) {
             return Err(NotChanged::TooOld(old));
         }
-        // Once all members know the commands for users of routed groups, the log may hold them.
-        let lacks_users = |id: &NodeId| ctx.peers.features.may_lack(*id, FEATURE_USERS);
-        if !core.config().members().any(|id| lacks_users(&id))
-            && let Some(old) = first.members().find(lacks_users)
-        {
+        let members = Vec::from_iter(core.config().members());
+        if let Some(old) = first.members().find(|id| ctx.peers.features.bars(*id, &members)) {
             return Err(NotChanged::TooOld(old));
         }
         let mut joiners = first.members().filter(|id| core.config().part(*id).is_none());
@@ -327,6 +324,12 @@ impl Membership {
             }
             pause *= FOUNDER_TIMEOUTS;
             self.invited.entry(peer).or_insert(ctx.now);
+        } else {
+            // Its release was unknown if it was added before its first start.
+            let others = Vec::from_iter(core.config().members().filter(|id| *id != peer));
+            if ctx.peers.features.bars(peer, &others) {
+                return ctx.peers.features.report_too_old(core.group, peer);
+            }
         }
         let is_due = self.invited.get(&peer).is_none_or(|last| ctx.now.since(*last) >= pause);
         if is_due && let Some(floor) = invitation::floor(&core.params, &core.state, peer) {

@@ -194,8 +194,9 @@ impl Replica {
     }
 
     fn sender(&mut self) -> Sender<'_> {
-        let Self { replication, copies, core, log, histories, .. } = self;
-        Sender { replication, copies, core, tail: &log.tail, histories }
+        let Self { replication, copies, core, log, histories, intake, .. } = self;
+        let classifier = &intake.classifier;
+        Sender { replication, copies, core, tail: &log.tail, histories, classifier }
     }
 
     fn pump_snapshots(&mut self, ctx: &mut Context) {

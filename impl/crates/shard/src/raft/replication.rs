@@ -13,6 +13,7 @@ use super::{
     records, space,
 };
 use crate::{
+    classifier::Classifier,
     context::{Context, encoded},
     inflights::Inflights,
     io::{LogRead, ReadFor},
@@ -28,7 +29,7 @@ use roadstead_spec::{
     trace::{Content, Fact},
     wire::{
         BODY_OVERHEAD_BYTES_MAX, FEATURE_NUMBERS, FRAME_BYTES_MAX, Lane, Limits,
-        body::{EntryKind, PAYLOAD_HEADER_BYTES, encode_raft_with},
+        body::{EntryKind, FEATURE_FORMAT_3, Numbered, PAYLOAD_HEADER_BYTES, encode_raft_with},
     },
 };
 use roadstead_store::entry::Entry;
@@ -190,6 +191,7 @@ pub(super) struct Sender<'a> {
     pub(super) core: &'a Core,
     pub(super) tail: &'a Tail,
     pub(super) histories: &'a Histories,
+    pub(super) classifier: &'a Classifier,
 }
 
 impl Sender<'_> {
@@ -416,6 +418,17 @@ impl Sender<'_> {
         append: Waiting,
         entries: impl Iterator<Item = &'e Entry> + Clone,
     ) {
+        // Admission only knows the releases of members that were met. This one would skip the command,
+        // and diverge.
+        if ctx.peers.features.lacks(to, FEATURE_FORMAT_3)
+            && entries
+                .clone()
+                .take(append.slice.entries() as usize)
+                .any(|it| self.needs_format_3(it))
+        {
+            ctx.peers.features.report_too_old(self.core.group, to);
+            return append.note_dropped(ctx, self.core, to);
+        }
         let Waiting { term, mut slice, commit, round, after } = append;
         let room = FRAME_BYTES_MAX - BODY_OVERHEAD_BYTES_MAX;
         let bytes_max = ctx.options.limits.max_frame_bytes.min(room as usize);
@@ -444,6 +457,15 @@ impl Sender<'_> {
             entries.by_ref().take(fitting).for_each(drop);
             slice = later;
         }
+    }
+
+    fn needs_format_3(&self, entry: &Entry) -> bool {
+        let command = match entry.kind {
+            EntryKind::Command => Some(&entry.payload[..]),
+            EntryKind::Numbered => Numbered::from_bytes(&entry.payload).ok().map(|it| it.command),
+            _ => None,
+        };
+        command.is_some_and(|it| self.classifier.required_features(it) & FEATURE_FORMAT_3 != 0)
     }
 
     /// Writes a frame, with the header that the connection to the peer speaks.

@@ -67,7 +67,11 @@ impl StateMachine for Diary {
     }
 
     fn required_features(&self) -> fn(&[u8]) -> u64 {
-        |command| if command == b"new" { roadstead_spec::wire::FEATURE_NUMBERS } else { 0 }
+        |command| match command {
+            b"new" => roadstead_spec::wire::FEATURE_NUMBERS,
+            b"format 3" => roadstead_spec::wire::body::FEATURE_FORMAT_3,
+            _ => 0,
+        }
     }
 
     fn timed(&self) -> Option<Timed> {

@@ -553,3 +553,30 @@ fn a_command_waits_until_every_member_has_been_met_with_a_release_that_knows_it(
     assert!(write(&mut group, "new").is_ok());
     group.rests_with(2);
 }
+
+#[test]
+fn a_command_of_format_3_never_reaches_an_earlier_release() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, peer) = (group.leader, group.third);
+    let is_accepted = |group: &mut Group| {
+        let write = group.write(leader, "format 3");
+        group.answer(write, 80).answer().is_ok()
+    };
+    assert!(!is_accepted(&mut group));
+    group.announce(body::FEATURE_FORMAT_3);
+    group.disconnect(peer);
+    group.pass(5);
+
+    // As after a restart of the leader, which remembers only the peers that were too old.
+    group.host(leader).shard.ctx.peers.features.announced.remove(&peer);
+    assert!(is_accepted(&mut group));
+    group.host(leader).shard.set_met_before_format_3([peer]);
+    assert!(!is_accepted(&mut group));
+
+    group.connect(peer);
+    group.pass(3_000);
+    assert!(group.status(peer).last < group.status(leader).commit);
+    group.announce(body::FEATURE_FORMAT_3);
+    group.level(3_000);
+    group.rests_with(1);
+}

@@ -80,6 +80,31 @@ fn format_1_is_checked_in_place_and_migrated_at_the_start() {
 }
 
 #[test]
+fn format_2_keeps_its_records_and_gets_the_new_number() {
+    let dir = format_1(3);
+    let store = Store::open(dir.path(), EXPECTED).unwrap();
+    let (old, boots) = (Identity { format: 2, ..store.identity }, *store.registry.boots());
+    let (start, mut batch) = (Start { boot: 6, number: 7 }, Batch::default());
+    meta::put_identity(&mut batch, &old).unwrap();
+    put(&mut batch, prefix::PEERS.key(&2_u32.to_be_bytes()), (22_u128, start));
+    store.databases()[0].commit(batch, Durability::Synced).unwrap();
+    drop(store);
+
+    // The second round is as after a crash before the last step.
+    for starts in 1..=2 {
+        format::write_identity(dir.path(), &old).unwrap();
+        let report = check(dir.path()).unwrap();
+        assert_eq!((report.identity, report.problems), (old, vec![]));
+        assert_eq!(report.groups[0].log.unwrap().hard, HardState::new(Term(3), Some(NodeId(2))));
+        let store = Store::open(dir.path(), EXPECTED).unwrap();
+        assert_eq!(format::read_identity(dir.path()).unwrap().unwrap().format, FORMAT);
+        assert_eq!(store.registry.boots().starts.back(starts), boots.starts.back(0));
+        assert_eq!(store.registry.peer(NodeId(2)).unwrap().start, start);
+        assert_eq!(Vec::from_iter(store.registry.met_without(1)), [NodeId(2)]);
+    }
+}
+
+#[test]
 fn an_altered_vote_is_not_migrated() {
     assert!(matches!(Store::open(format_1(2).path(), EXPECTED), Err(OpenError::OtherVotes { .. })));
 }

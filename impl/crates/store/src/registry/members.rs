@@ -97,7 +97,7 @@ impl Registry {
                     if never_met + news.len() >= TOLD_MAX {
                         return Err(RegistryError::TooManyNodes);
                     }
-                    news.insert(node, Met { store: told, start: Start::default() });
+                    news.insert(node, Met { store: told, start: Start::default(), features: 0 });
                 }
                 _ => {}
             }

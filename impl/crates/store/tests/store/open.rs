@@ -72,7 +72,7 @@ fn a_lost_identity_is_refused_and_an_interrupted_creation_is_not() {
 
     for edited in [
         text.replace("node = 1", "node = 2"),
-        text.replace("format = 2", "format = 3"),
+        text.replace("format = 3", "format = 4"),
         text[..40].to_owned(),
         "\u{fe}".to_owned(),
     ] {
@@ -126,7 +126,7 @@ fn parts_of_another_folder_are_refused() {
 }
 
 fn met(store: u128, boot: u64) -> Met {
-    Met { store, start: Start { boot, number: 5 } }
+    Met { store, start: Start { boot, number: 5 }, features: 0 }
 }
 
 /// Joins a group whose other members are said to have these folders.

@@ -93,7 +93,9 @@ fn pbft_groups_count_their_current_members_and_rejoin_no_older_epoch() {
 #[test]
 fn only_peers_that_were_never_met_count_towards_the_limit() {
     let mut registry = Registry::default();
-    registry.plan_peer(NodeId(1), Met { store: 1, start: Start { boot: 1, number: 1 } }).unwrap();
+    registry
+        .plan_peer(NodeId(1), Met { store: 1, start: Start { boot: 1, number: 1 }, features: 0 })
+        .unwrap();
     assert!((2..12).all(|node| registry.plan_told(NodeId(node), StoreId(1)).is_some()));
     for (count, fits) in [(1015, false), (1014, true)] {
         let stores = Vec::from_iter((100..100 + count).map(|node| (NodeId(node), StoreId(1))));

@@ -143,7 +143,9 @@ impl Replica {
         }
         Epoch::all(self.epochs()).try_for_each(|it| next.check_keys(&it.members))?;
         for node in next.nodes().into_iter().filter(|node| *node != self.core.state.id) {
-            if ctx.peers.features.may_lack(node, FEATURE_EPOCHS) {
+            if ctx.peers.features.may_lack(node, FEATURE_EPOCHS)
+                || ctx.peers.features.bars(node, &epoch.members.nodes())
+            {
                 return Err(NotApproved::TooOld(node));
             } else if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node)
             {
