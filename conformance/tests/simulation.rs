@@ -54,6 +54,16 @@ fn pbft_groups_change_their_members_beside_twins() {
 
 #[test]
 #[ignore = "step sim-tests"]
+fn a_run_with_an_offline_restore_passes_and_is_reproducible() {
+    let plan = Mix { restore: true, ..Mix::default() }.plan(2);
+    let report = sim::run(&plan, None);
+    assert_eq!(report.violation, None);
+    assert!(report.tally.decisions(Check::OfflineRestore) >= plan.nodes.into(), "{report:#?}");
+    assert_eq!(sim::run(&plan, None), report);
+}
+
+#[test]
+#[ignore = "step sim-tests"]
 fn aimed_faults_meet_their_moments() {
     let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");

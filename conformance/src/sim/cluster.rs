@@ -192,6 +192,9 @@ impl Cluster {
             cluster.at(fault.at, Event::Begin(number));
             cluster.at(fault.at + fault.lasts, Event::End(number));
         }
+        if cluster.plan.salvage.is_some() {
+            cluster.disturb_offline_restores();
+        }
         cluster
     }
 

@@ -33,6 +33,11 @@ pub struct Mix {
     /// Programs with their own state machines, a native client, backups and restores
     #[arg(long, conflicts_with_all = EXCUSED)]
     pub library: bool,
+    /// An operator saves groups under load, and restores them as new groups, in place and offline
+    #[arg(long, conflicts_with_all = EXCUSED)]
+    #[arg(conflicts_with_all = ["etcd", "library", "admin", "controller"])]
+    #[arg(conflicts_with_all = ["members", "founder", "bounds"])]
+    pub restore: bool,
     /// An operator inspects and moves groups, and runs drills with time bounds afterwards
     #[arg(long, conflicts_with_all = EXCUSED)]
     #[arg(conflicts_with_all = ["etcd", "library", "members", "founder", "bounds"])]
@@ -94,6 +99,11 @@ impl Mix {
         (plan.has_etcd_clients, plan.has_programs) = (mix.etcd, mix.library);
         if mix.etcd || mix.library {
             plan.make_room_for_workloads();
+        }
+        if mix.restore {
+            plan.make_room_for_workloads();
+            plan.groups.truncate(1);
+            (plan.has_etcd_clients, plan.has_restores) = (true, true);
         }
         if mix.admin {
             plan.keep_all_nodes();
@@ -184,6 +194,7 @@ impl fmt::Display for Mix {
             (self.beside_pbft, "beside-pbft"),
             (self.etcd, "etcd"),
             (self.library, "library"),
+            (self.restore, "restore"),
             (self.admin, "admin"),
             (self.controller, "controller"),
             (self.aimed, "aimed"),

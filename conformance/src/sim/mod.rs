@@ -57,6 +57,7 @@ use std::{
     path::PathBuf,
 };
 use tracing_subscriber::fmt::{format::Writer, writer::MakeWriterExt};
+pub use workload::etcd::restore::Salvage;
 
 /// What a run came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,10 +102,40 @@ pub struct Report {
 
 /// Executes a plan. With a folder every node's records are also written there, for `replay`.
 pub fn run(plan: &Plan, folder: Option<PathBuf>) -> Report {
-    world::run(plan.seed, || execute(plan, folder))
+    let run = |plan: &Plan, folder| world::run(plan.seed, || execute(plan, folder));
+    let Some((before, after)) = plan.split_at_disaster() else { return run(plan, folder).0 };
+    let subfolder = |name| folder.as_ref().map(|it| it.join(name));
+    match run(&before, subfolder("lost")) {
+        (report, _) if report.violation.is_some() => report,
+        (report, salvage) => report.then(run(&Plan { salvage, ..after }, subfolder("restored")).0),
+    }
 }
 
-fn execute(plan: &Plan, folder: Option<PathBuf>) -> Report {
+impl Report {
+    /// Adds the run of the cluster that was restored from this one. Neither has lies or excuses.
+    fn then(mut self, next: Self) -> Self {
+        self.tally.extend_run(&next.tally);
+        let label = |it: Violation| Violation {
+            what: format!("after the offline restore: {}", it.what),
+            ..it
+        };
+        Self {
+            violation: next.violation.map(label),
+            digest: self.digest ^ next.digest,
+            records: self.records + next.records,
+            events: self.events + next.events,
+            lasted: self.lasted + next.lasted,
+            answered: self.answered + next.answered,
+            unknown: self.unknown + next.unknown,
+            recoveries: self.recoveries + next.recoveries,
+            repeated: self.repeated + next.repeated,
+            struck: self.struck + next.struck,
+            ..self
+        }
+    }
+}
+
+fn execute(plan: &Plan, folder: Option<PathBuf>) -> (Report, Option<Salvage>) {
     let mut cluster = Cluster::new(plan.clone(), folder);
     let panicked = catch_unwind(AssertUnwindSafe(|| finish::run(&mut cluster))).err();
     if let Some(panic) = panicked {
@@ -114,7 +145,7 @@ fn execute(plan: &Plan, folder: Option<PathBuf>) -> Report {
             .or_else(|| panic.downcast_ref::<&str>().copied());
         cluster.violated(None, format!("panic: {}", text.unwrap_or("without words")));
     }
-    Report {
+    let report = Report {
         violation: cluster.evidence.broken.clone(),
         digest: cluster.evidence.digest(),
         records: cluster.evidence.records,
@@ -133,7 +164,8 @@ fn execute(plan: &Plan, folder: Option<PathBuf>) -> Report {
         tally: cluster.tally.clone(),
         waiting: cluster.waiting.len(),
         refused: cluster.nodes.iter().filter(|node| node.refused.is_some()).count(),
-    }
+    };
+    (report, cluster.workloads.salvage.take())
 }
 
 /// The numbers of the fewest faults found with which a failing plan still fails: each is left out

@@ -7,6 +7,7 @@ use super::{
     bug::Bug,
     liveness::{Ending, FOREVER},
     losses::Forgetting,
+    workload::etcd::restore::Salvage,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use roadstead::config::Protocol;
@@ -193,6 +194,10 @@ pub struct Plan {
     pub has_etcd_clients: bool,
     /// See `workload/library`.
     pub has_programs: bool,
+    /// See `workload/etcd/restore`.
+    pub has_restores: bool,
+    /// The nodes are restored from this before their first start.
+    pub salvage: Option<Salvage>,
     /// A node that lies, see `liar.rs`.
     pub liar: Option<NodeId>,
     /// A machine on which that node runs a second time, see `twins.rs`. Then that is all its lie.
@@ -261,6 +266,8 @@ impl Plan {
             has_controller: false,
             has_etcd_clients: false,
             has_programs: false,
+            has_restores: false,
+            salvage: None,
             liar: None,
             twin: None,
         }

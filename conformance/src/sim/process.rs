@@ -66,13 +66,17 @@ pub(super) fn main(
     }
     let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
-    let builder = Launcher::builder(options)
-        .with(extras)
-        .threads(plan.tuning.threads)
-        .priority(plan.priority(node).unwrap_or(1))
-        .probe(Arc::new(Taps));
-    let builder = library::extend(plan, node, builder);
+    let plan = plan.clone();
     let run = async move {
+        if let Some(salvage) = &plan.salvage {
+            salvage.restore(&options, store).await;
+        }
+        let builder = Launcher::builder(options)
+            .with(extras)
+            .threads(plan.tuning.threads)
+            .priority(plan.priority(node).unwrap_or(1))
+            .probe(Arc::new(Taps));
+        let builder = library::extend(&plan, node, builder);
         prepare(node, store, replaces).map_err(|error| Exit::Refused(error.to_string()))?;
         let mut launcher = builder.bind(listen).await.map_err(|error| match error {
             StartError::Store { .. } => Exit::Refused(error.to_string()),

@@ -115,6 +115,28 @@ pub enum Check {
     FencingToken,
     /// A restored group has all that was acknowledged before its backup.
     Restore,
+    /// A backup has exactly the state of one revision between its start and its end (I-X1).
+    BackupContent,
+    /// That of a stopped node has all that the node has applied (I-X1).
+    StoppedBackup,
+    /// A response shows a complete state, also during a restore (I-X2).
+    CompleteState,
+    /// Its revision is not below an earlier response's, or the restored one (I-X3).
+    RevisionOrder,
+    /// A cache that a watch maintains is right, or the watch is canceled (I-X4).
+    WatchCache,
+    /// A restore in place replaces the data with the backup's, exactly once (I-X5).
+    InPlace,
+    /// An undo returns the last state before that (I-X6).
+    Undo,
+    /// An interrupted restore or undo succeeds when it is repeated (I-X7).
+    Resume,
+    /// An offline restore succeeds, also after an interrupted one (I-X7).
+    OfflineRestore,
+    /// No node starts on a directory that is partly restored (I-X2).
+    UnfinishedDirectory,
+    /// The replicas of a restored group end with the same data (I-X8).
+    SameReplicas,
 }
 
 /// Why something may go wrong that normally must not.
@@ -198,6 +220,11 @@ impl Tally {
         add(&mut self.excuses, &other.excuses);
     }
 
+    /// Adds the decisions of a later part of the same run.
+    pub(super) fn extend_run(&mut self, later: &Self) {
+        later.checks.iter().for_each(|(check, count)| self.decide(*check, count.times));
+    }
+
     /// What makes a batch of so many runs worthless, although none of them failed.
     pub fn audit(&self, runs: u64) -> Vec<String> {
         let idle = self.checks.iter().filter(|(_, it)| it.runs >= RUNS_MIN && it.times == 0);
@@ -219,7 +246,7 @@ impl fmt::Display for Tally {
         let checks = self.checks.iter().map(|(it, count)| (format!("check  {it:?}"), count));
         let excuses = self.excuses.iter().map(|(it, count)| (format!("excuse {it:?}"), count));
         checks.chain(excuses).try_for_each(|(name, Count { times, runs })| {
-            writeln!(f, "{name:24}{times:>10} times in {runs} runs")
+            writeln!(f, "{name:26}{times:>10} times in {runs} runs")
         })
     }
 }

@@ -15,11 +15,12 @@ use super::{
     tally::Check,
     world::{self, Pid},
 };
+use etcd::restore;
 use rand::{
     RngExt,
     distr::uniform::{SampleRange, SampleUniform},
 };
-use roadstead::{GroupOptions, config::Protocol};
+use roadstead::{GroupOptions, config::Protocol, node::Handle};
 use roadstead_spec::{GroupId, NodeId};
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -35,6 +36,9 @@ pub(super) struct Workloads {
     running: std::collections::BTreeMap<&'static str, String>,
     bystander_jobs: etcd::Jobs,
     library: library::Shared,
+    /// What would survive the loss of this cluster.
+    pub(super) salvage: Option<restore::Salvage>,
+    offline: std::collections::BTreeMap<NodeId, restore::Stage>,
 }
 
 impl Plan {
@@ -68,7 +72,9 @@ impl Cluster {
             let operator = admin::controller::run(self.plan.clone());
             world::spawn_task(main, run(admin::NAME, Box::pin(operator)));
         }
-        if self.plan.has_etcd_clients {
+        if self.plan.has_restores {
+            world::spawn_task(main, run(restore::NAME, Box::pin(restore::run(self.plan.clone()))));
+        } else if self.plan.has_etcd_clients {
             world::spawn_task(main, run(etcd::NAME, Box::pin(etcd::run(self.plan.clone()))));
         }
         if self.plan.has_programs {
@@ -120,6 +126,10 @@ fn draw<T: SampleUniform>(range: impl SampleRange<T>) -> T {
 
 fn any_node() -> NodeId {
     NodeId(draw(1..=with_cluster(|it| it.plan.nodes)))
+}
+
+fn handle(node: NodeId) -> Option<Handle> {
+    with_cluster(|it| it.peek(node).life.as_ref()?.handle.clone())
 }
 
 fn now() -> Micros {

@@ -10,7 +10,9 @@ mod outages;
 mod repairs;
 mod status;
 
-use super::{any_node, awaits, check, draw, expect, group_id, now, retry, think, with_cluster};
+use super::{
+    any_node, awaits, check, draw, expect, group_id, handle, now, retry, think, with_cluster,
+};
 use crate::sim::{
     liveness::FOREVER,
     plan::{FaultKind, MILLI, Micros, Plan},
@@ -86,10 +88,6 @@ impl Admin {
     fn all_but(&self, node: NodeId) -> Vec<NodeId> {
         self.plan.members().into_iter().filter(|it| *it != node).collect()
     }
-}
-
-fn handle(node: NodeId) -> Option<Handle> {
-    with_cluster(|it| it.peek(node).life.as_ref()?.handle.clone())
 }
 
 /// Waits for a node to start.

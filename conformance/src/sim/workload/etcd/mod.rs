@@ -17,6 +17,7 @@ mod maintenance;
 mod members;
 mod model;
 mod requests;
+pub(in crate::sim) mod restore;
 mod routes;
 mod swarm;
 mod transport;

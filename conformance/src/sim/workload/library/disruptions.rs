@@ -17,7 +17,7 @@ use roadstead_rt::{
 use roadstead_spec::{NodeId, wire::body::Consistency};
 use std::{collections::BTreeSet, time::Duration};
 
-pub(super) fn inflict(after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
+pub(in crate::sim) fn inflict(after: Micros, lasts: Micros, node: NodeId, kind: FaultKind) {
     if has_time_for(after + lasts) {
         with_cluster(|it| it.inflict(after, lasts, node, kind));
     }
@@ -35,7 +35,7 @@ fn draw_crash() -> FaultKind {
 }
 
 /// Crashes a node within the next moments, if the time of the faults is not over.
-pub(super) fn crash_soon(node: NodeId) {
+pub(in crate::sim) fn crash_soon(node: NodeId) {
     inflict(draw(0..100 * MILLI), 100 * MILLI, node, draw_crash());
 }
 

@@ -5,7 +5,7 @@ mod backup;
 mod caller;
 mod database;
 mod defect;
-mod disruptions;
+pub(super) mod disruptions;
 mod finish;
 mod history;
 mod inspection;
@@ -22,7 +22,7 @@ mod watches;
 
 pub(in crate::sim) use program::run as program;
 
-use super::{awaits, draw, expect, think, with_cluster};
+use super::{awaits, draw, expect, handle, think, with_cluster};
 use crate::sim::{
     cluster::Cluster,
     plan::{Micros, Plan},
@@ -37,7 +37,7 @@ use roadstead::{
     GroupOptions, NodeOptions,
     applier::{Job, Work},
     launcher::LauncherBuilder,
-    node::{Handle, Services},
+    node::Services,
 };
 use roadstead_spec::{GroupId, NodeId};
 use std::{
@@ -102,10 +102,6 @@ fn history<T>(table: TableId, access: impl FnOnce(&mut History) -> T) -> T {
         Rc::clone(it.workloads.library.histories.entry(table).or_insert_with(new))
     });
     access(&mut history.borrow_mut())
-}
-
-fn handle(node: NodeId) -> Option<Handle> {
-    with_cluster(|it| it.peek(node).life.as_ref()?.handle.clone())
 }
 
 /// Whether a fault of this length would end with the others.

@@ -1,0 +1,178 @@
+//! An operator saves and restores the groups of etcd's API while clients use them. Every response,
+//! watch and backup file is checked against the group's [timeline].
+
+mod backup;
+mod clients;
+mod disaster;
+mod operator;
+mod target;
+mod timeline;
+
+pub use disaster::Salvage;
+pub(in crate::sim) use disaster::Stage;
+
+use super::{Etcd, chance, connection::rpc, error::PRECONDITION, swarm::Swarm};
+use crate::sim::{
+    plan::Plan,
+    tally::Check,
+    workload::{awaits, check, expect, handle, retry},
+};
+use backup::Backup;
+use futures_util::{
+    FutureExt,
+    future::{join, join_all, select},
+};
+use roadstead::GroupOptions;
+use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
+use std::cell::{Cell, RefCell};
+use timeline::{Keys, Timeline};
+
+pub(in crate::sim) const NAME: &str = "the restore workload";
+
+/// It outlasts the run, so no key that uses it may disappear.
+const LEASE: i64 = 7;
+const LEASE_TTL: i64 = 3600;
+
+/// A `kv` group, and what its clients know of it.
+struct Group<'a> {
+    etcd: &'a Etcd,
+    options: GroupOptions,
+    prefix: &'static str,
+    timeline: RefCell<Timeline>,
+    /// The revision that the watcher's cache has reached.
+    cached: Cell<i64>,
+    /// Clients are busier meanwhile.
+    is_restoring: Cell<bool>,
+    /// Backups that have not been restored in place.
+    backups: RefCell<Vec<Backup>>,
+}
+
+pub(in crate::sim) async fn run(plan: Plan) {
+    use Check::*;
+    expect(&[BackupContent, CompleteState, RevisionOrder, WatchCache, SameReplicas]);
+    expect(&[InPlace, Undo, Resume, StoppedBackup, OfflineRestore, UnfinishedDirectory]);
+    let etcd = Etcd::new(Swarm::of(&plan));
+    tracing::info!("{:?}", etcd.swarm);
+    let groups = etcd.spaces.each_ref().map(|it| {
+        let options = plan.workload_group(it.group, "kv", it.hosts.clone());
+        Group::new(&etcd, options, it.prefix, Timeline::default())
+    });
+    match &plan.salvage {
+        Some(salvage) => salvage.inherit(&groups),
+        None => set_up(&etcd, &groups).await,
+    }
+    let operate = async {
+        if plan.salvage.is_some() {
+            disaster::serve_with_quorum(&plan, &groups).await;
+        }
+        operator::run(&plan, &groups).await;
+        join_all(groups.iter().map(Group::await_cache)).await;
+    };
+    let clients = groups.iter().map(|it| join(it.run_clients(), it.run_backups()));
+    alongside(join_all(clients), operate).await;
+    join_all(groups.iter().map(Group::finish)).await;
+    disaster::salvage(&groups).await;
+}
+
+/// Creates what all backups must contain.
+async fn set_up(etcd: &Etcd, groups: &[Group<'_>]) {
+    awaits(NAME, "the first writes");
+    let (mut session, grant) =
+        (etcd.session(), pb::LeaseGrantRequest { id: LEASE, ttl: LEASE_TTL });
+    retry(async || {
+        // It exists if an earlier attempt has granted it.
+        let granted = rpc!(session, LeaseClient::lease_grant(grant), PRECONDITION).await;
+        matches!(granted, Ok(_) | Err(PRECONDITION)).then_some(())
+    })
+    .await;
+    if etcd.swarm.authentication {
+        etcd.enable_authentication().await;
+    }
+    join_all(groups.iter().map(Group::await_write)).await;
+}
+
+/// Runs `background` until `work` is done.
+async fn alongside(background: impl Future, work: impl Future<Output = ()>) {
+    let background = background.then(|_| std::future::pending::<()>());
+    select(work.boxed_local(), background.boxed_local()).await;
+}
+
+impl<'a> Group<'a> {
+    fn new(etcd: &'a Etcd, options: GroupOptions, prefix: &'static str, from: Timeline) -> Self {
+        Self {
+            etcd,
+            options,
+            prefix,
+            timeline: from.into(),
+            cached: Cell::new(0),
+            is_restoring: Cell::new(false),
+            backups: RefCell::default(),
+        }
+    }
+
+    fn id(&self) -> i32 {
+        self.options.group.get()
+    }
+
+    /// Whether the operator has created it. No route leads to such a group.
+    fn is_copy(&self) -> bool {
+        self.etcd.spaces.iter().all(|it| it.group != self.id())
+    }
+
+    /// The lowest revision that a request may see if it begins now.
+    fn floor(&self, is_stale: bool) -> i64 {
+        let timeline = self.timeline.borrow();
+        if is_stale { timeline.first } else { timeline.highest() }
+    }
+
+    fn check(&self, kind: Check, holds: bool, why: impl FnOnce() -> String) {
+        check(kind, holds, || format!("group {}: {}", self.id(), why()));
+    }
+
+    fn require(&self, kind: Check, verdict: Result<(), String>) {
+        self.check(kind, verdict.is_ok(), || verdict.err().unwrap_or_default());
+    }
+
+    fn observe(&self, kind: Check, revision: i64, keys: &Keys) {
+        self.require(kind, self.timeline.borrow_mut().observe(revision, keys));
+    }
+
+    async fn await_write(&self) -> i64 {
+        retry(async || self.write(&mut self.session()).await).await
+    }
+
+    async fn await_read(&self) {
+        retry(async || self.list(&mut self.session(), false).await).await;
+    }
+
+    async fn await_cache(&self) {
+        awaits(NAME, format!("a write to group {} to reach its watcher", self.id()));
+        let revision = self.await_write().await;
+        retry(async || (self.cached.get() >= revision).then_some(())).await;
+    }
+
+    /// Once the clients have stopped.
+    async fn finish(&self) {
+        awaits(NAME, format!("all replicas of group {} to catch up", self.id()));
+        // All pending writes now fail their comparison.
+        let last = self.await_write().await;
+        let members = || self.options.members.iter().copied();
+        let read = async |node| {
+            let mut session = self.address(self.etcd.session_at(node));
+            self.list(&mut session, !chance(4)).await.filter(|it| it.0 >= last)
+        };
+        join_all(members().map(async |it| retry(async || read(it).await).await)).await;
+        let digest = async |node| handle(node)?.digest(self.options.group).await.ok();
+        let digests = retry(async || {
+            let all = join_all(members().map(&digest)).await.into_iter();
+            all.collect::<Option<Vec<_>>>()
+                .filter(|all| all.iter().all(|it| it.applied == all[0].applied))
+        })
+        .await;
+        let are_equal = digests.iter().all(|it| it.sha256 == digests[0].sha256);
+        self.check(Check::SameReplicas, are_equal, || format!("{digests:?}"));
+        for (kind, verdict) in self.timeline.borrow().judge() {
+            self.require(kind, verdict);
+        }
+    }
+}
