@@ -29,6 +29,7 @@ mod meter;
 mod names;
 mod network;
 mod noise;
+mod offline;
 mod open_files;
 mod overview;
 mod own_history;
@@ -39,6 +40,9 @@ mod placement;
 mod priorities;
 mod rollbacks;
 mod rolling;
+#[cfg(feature = "s3")]
+mod s3;
+mod saves;
 mod slow;
 mod small_disk;
 mod snapshot;

@@ -1,30 +1,35 @@
 //! The format of a backup. It is written and read as a stream.
 //!
 //! ```text
-//! "roadstead backup 1\n"
+//! "roadstead backup 2\n"
 //! for each record   length u32, the record in postcard, CRC-32 u32; little endian
 //! ```
 //! The CRC covers the record and its place in the file. A group is a [`Record::Group`], any number
-//! of [`Record::Items`], and a [`Record::Whole`] or [`Record::Abandoned`].
+//! of [`Record::Items`], and a [`Record::Whole`] or [`Record::Abandoned`]. Format 1 lacks
+//! [`Record::Provenance`] and [`Record::Manifest`].
 
-use super::{Error, damaged};
+use super::{Error, Export, Manifest, damaged, trailer::is_at_end};
 use bytes::{Buf, Bytes};
 use roadstead_base::{
     env::batch_size,
     restore::{Hash, Origin},
+    state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use std::io::{self, Read, Write};
+use std::{
+    collections::BTreeMap,
+    io::{self, Read, Write},
+};
 
 /// The format that is written. All earlier ones are read.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 /// How a file of any format begins; its number and a line feed follow.
 pub(super) const MAGIC: &[u8] = b"roadstead backup ";
 /// Items are gathered until they have so many bytes.
 const ITEMS_BYTES: usize = 256 << 10;
 /// Room for that and the largest item. A damaged length must not choose how much memory is used.
-const RECORD_BYTES_MAX: usize = 16 << 20;
+const RECORD_BYTES_MAX: usize = 2 * ITEMS_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX;
 
 /// The order of the variants is part of the format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +46,31 @@ pub enum Record {
     Gap(String),
     /// Nothing follows.
     End,
+    /// Describes the group that follows.
+    Provenance(Provenance),
+    /// A piece of the [`Manifest`] in JSON. A large catalog needs several.
+    Manifest(Bytes),
+}
+
+/// Which history an export belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Provenance {
+    /// The cluster's id.
+    pub cluster: u128,
+    /// The group's current incarnation. [`Header::origin`] has its first.
+    pub incarnation: u64,
+    /// Whether it may lack writes that were acknowledged before it was taken.
+    pub is_stale: bool,
+    /// The members that it was created with, as a `[[group]]` table lists them.
+    pub founders: Vec<u32>,
+}
+
+impl Provenance {
+    /// Without founders.
+    pub const fn new(cluster: u128, incarnation: u64, is_stale: bool) -> Self {
+        Self { cluster, incarnation, is_stale, founders: Vec::new() }
+    }
 }
 
 /// A group as it was saved.
@@ -101,6 +131,7 @@ fn checksum(position: u64, record: &[u8]) -> u32 {
 #[derive(Debug)]
 pub struct Writer<W> {
     to: W,
+    format: u32,
     position: u64,
     /// Of [`Writer::item`].
     gathered: Vec<u8>,
@@ -109,14 +140,36 @@ pub struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     /// Writes the first line.
-    pub fn new(mut to: W) -> io::Result<Self> {
-        let line = [MAGIC, format!("{FORMAT}\n").as_bytes()].concat();
+    pub fn new(to: W) -> io::Result<Self> {
+        Self::with_format(to, FORMAT)
+    }
+
+    /// The same for a reader of an earlier release. Records that it does not know are left out.
+    pub fn with_format(mut to: W, format: u32) -> io::Result<Self> {
+        let line = [MAGIC, format!("{format}\n").as_bytes()].concat();
         to.write_all(&line)?;
-        Ok(Self { to, position: line.len() as u64, gathered: Vec::new(), sum: Sum::default() })
+        let position = line.len() as u64;
+        Ok(Self { to, format, position, gathered: Vec::new(), sum: Sum::default() })
+    }
+
+    /// Adds a group. The errors are those of [`Export::scan`]; after the inner one the file is
+    /// still valid, and the group may be added again.
+    pub fn group(&mut self, export: Export) -> io::Result<Result<Totals, String>> {
+        if let Some(provenance) = export.provenance.clone() {
+            self.record(&Record::Provenance(provenance))?;
+        }
+        self.record(&Record::Group(export.header.clone()))?;
+        match export.scan(&mut |key, value| self.item(key, value))? {
+            Ok(()) => self.end_group().map(Ok),
+            Err(error) => self.record(&Record::Abandoned).map(|()| Err(error)),
+        }
     }
 
     /// Writes a record as it is, and forgets items that were only gathered.
     pub fn record(&mut self, record: &Record) -> io::Result<()> {
+        if self.format < 2 && matches!(record, Record::Provenance(_) | Record::Manifest(_)) {
+            return Ok(());
+        }
         self.gathered.clear();
         if matches!(record, Record::Group(_)) {
             self.sum = Sum::default();
@@ -130,14 +183,14 @@ impl<W: Write> Writer<W> {
         self.to.write_all(&frame)
     }
 
-    /// Adds an item to the group that has begun. Says whether something was written.
-    pub fn item(&mut self, key: &[u8], value: &[u8]) -> io::Result<bool> {
+    /// Adds an item to the group that has begun.
+    pub fn item(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
         for part in [key, value] {
             self.gathered.extend((part.len() as u64).to_be_bytes());
             self.gathered.extend_from_slice(part);
         }
         let is_full = self.gathered.len() >= batch_size(128, ITEMS_BYTES);
-        if is_full { self.write_gathered().map(|()| true) } else { Ok(false) }
+        if is_full { self.write_gathered() } else { Ok(()) }
     }
 
     fn write_gathered(&mut self) -> io::Result<()> {
@@ -147,13 +200,21 @@ impl<W: Write> Writer<W> {
     }
 
     /// Ends a group whose items came by [`Writer::item`].
-    pub fn end_group(&mut self) -> io::Result<()> {
+    pub fn end_group(&mut self) -> io::Result<Totals> {
         self.write_gathered()?;
         let totals = std::mem::take(&mut self.sum).totals();
-        self.record(&Record::Whole(totals))
+        self.record(&Record::Whole(totals)).map(|()| totals)
     }
 
-    /// Ends the backup.
+    /// Ends the backup with its manifest.
+    pub fn finish_with(mut self, manifest: &Manifest) -> io::Result<W> {
+        for piece in serde_json::to_vec(manifest)?.chunks(ITEMS_BYTES) {
+            self.record(&Record::Manifest(Bytes::copy_from_slice(piece)))?;
+        }
+        self.finish()
+    }
+
+    /// Ends a backup that makes no claim about other groups.
     pub fn finish(mut self) -> io::Result<W> {
         self.record(&Record::End)?;
         self.to.flush().map(|()| self.to)
@@ -180,7 +241,7 @@ impl<R: Read> Reader<R> {
         }
         let number = line.strip_prefix(MAGIC).ok_or(Error::Foreign)?.strip_suffix(b"\n");
         match number.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok()) {
-            Some(FORMAT) => {
+            Some(1..=FORMAT) => {
                 Ok(Self { from, position: line.len() as u64, sum: None, checks_digests: true })
             }
             Some(later) if later > FORMAT => Err(Error::Later(later)),
@@ -225,8 +286,9 @@ impl<R: Read> Reader<R> {
                 }
                 None
             }
-            (Record::Abandoned, Some(_)) | (Record::Gap(_), None) => None,
-            (Record::End, None) if self.from.read(&mut [0])? == 0 => return Ok(None),
+            (Record::Abandoned, Some(_))
+            | (Record::Gap(_) | Record::Provenance(_) | Record::Manifest(_), None) => None,
+            (Record::End, None) if is_at_end(&mut self.from, self.position)? => return Ok(None),
             (Record::End, None) => return Err(damaged("something follows its end")),
             _ => return Err(wrong("is out of place")),
         };
@@ -249,28 +311,35 @@ pub(super) fn split_item(items: &mut Bytes) -> Option<(Bytes, Bytes)> {
 pub struct Contents {
     /// Each group that has begun, in order; with its totals unless it was abandoned.
     pub groups: Vec<(Header, Option<Totals>)>,
-    /// What it lacks.
+    /// By index in `groups`.
+    pub provenances: BTreeMap<usize, Provenance>,
+    /// What it lacks, besides what the manifest says.
     pub gaps: Vec<String>,
+    /// `None` in format 1.
+    pub manifest: Option<Manifest>,
 }
 
 impl Contents {
     /// Reads and checks all of a backup.
     pub fn of(from: impl Read) -> Result<Self, Error> {
-        let (mut reader, mut contents) = (Reader::new(from)?, Self::default());
+        let (mut reader, mut contents, mut json) =
+            (Reader::new(from)?, Self::default(), Vec::new());
         while let Some(record) = reader.record()? {
-            contents.note(record);
+            let next = contents.groups.len();
+            match (record, contents.groups.last_mut()) {
+                (Record::Provenance(it), _) => _ = contents.provenances.insert(next, it),
+                (Record::Group(header), _) => contents.groups.push((header, None)),
+                (Record::Whole(totals), Some(last)) => last.1 = Some(totals),
+                (Record::Gap(what), _) => contents.gaps.push(what),
+                (Record::Manifest(piece), _) => json.extend_from_slice(&piece),
+                _ => {}
+            }
+        }
+        if !json.is_empty() {
+            let manifest = serde_json::from_slice(&json);
+            contents.manifest = Some(manifest.map_err(|_| damaged("its manifest cannot be read"))?);
         }
         Ok(contents)
-    }
-
-    /// Takes account of the next record.
-    pub fn note(&mut self, record: Record) {
-        match (record, self.groups.last_mut()) {
-            (Record::Group(header), _) => self.groups.push((header, None)),
-            (Record::Whole(totals), Some(last)) => last.1 = Some(totals),
-            (Record::Gap(what), _) => self.gaps.push(what),
-            _ => {}
-        }
     }
 }
 
@@ -294,17 +363,19 @@ mod tests {
         };
         let mut writer = Writer::new(Vec::new()).unwrap();
         for is_whole in [false, true] {
-            writer.record(&Record::Group(header.clone())).unwrap();
-            writer.item(b"key", b"value").unwrap();
-            if is_whole { writer.end_group() } else { writer.record(&Record::Abandoned) }.unwrap();
+            let error = (!is_whole).then(|| Err("disk error".to_owned()));
+            let items = [Ok(("key".into(), "value".into()))].into_iter().chain(error);
+            let export = Export::of_items(header.clone(), items);
+            let export = export.with_provenance(Some(Provenance::new(1, 9, false)));
+            assert_eq!(writer.group(export).unwrap().is_ok(), is_whole);
         }
         writer.record(&Record::Gap("group 2".to_owned())).unwrap();
-        writer.finish().unwrap()
+        writer.finish_with(&Manifest::of_selection()).unwrap()
     }
 
     #[test]
     fn a_backup_lists_what_is_whole_and_what_it_lacks() {
-        let Contents { groups, gaps } = Contents::of(&backup()[..]).unwrap();
+        let Contents { groups, gaps, .. } = Contents::of(&backup()[..]).unwrap();
         let items = b"\0\0\0\0\0\0\0\x03key\0\0\0\0\0\0\0\x05value";
         let totals = Totals { bytes: 24, sha256: Sha256::digest(items).into() };
         assert_eq!(

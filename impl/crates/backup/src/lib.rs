@@ -1,8 +1,8 @@
 //! Backups of groups of any service (`docs/design/backup.md`).
 //!
-//! [`mod@file`] is their format, and [`Destination`] where one is written. A [`Source`] is a file
-//! that can be restored: such a backup, one of `kv save`, or a snapshot of etcd. A [`Plan`] cuts it
-//! into the pieces of a [restore](roadstead_base::restore), and loads those into groups.
+//! An [`Export`] is one group's data at one moment. [`mod@file`] encodes exports, with a
+//! [`Manifest`] of what is missing, into a [`Destination`]. A [`Source`] decodes files of any format.
+//! A [`Plan`] cuts it into the pieces of a [restore](roadstead_base::restore), and loads them.
 
 #![cfg_attr(
     test,
@@ -16,17 +16,31 @@
 mod destination;
 #[cfg(feature = "etcd")]
 mod etcd;
+mod export;
 pub mod file;
 mod load;
+mod location;
+mod manifest;
 mod plan;
+mod procedure;
+mod s3;
 mod source;
+mod spool;
+mod trailer;
+mod undo;
 
 pub use destination::Destination;
 #[cfg(feature = "etcd")]
-pub use etcd::{EtcdMember, EtcdMembership};
+pub use etcd::{EtcdBootstrap, EtcdInput, EtcdMember, EtcdMembership, write_etcd_snapshot};
+pub use export::{Export, Scanned, Visit};
 pub use load::{Fault, Target, persist};
+pub use location::{Entry, Location};
+pub use manifest::{CatalogCopy, Manifest};
 pub use plan::Plan;
+pub use procedure::{Prepared, Restorable, RestoreOptions, Restored};
 pub use source::{Format, Part, Routes, Source};
+pub use trailer::WithTrailer;
+pub use undo::{Undo, undo};
 
 /// Why a file cannot be read or restored. Whoever reports it adds the file's name.
 #[derive(Debug, thiserror::Error)]

@@ -1,17 +1,22 @@
-//! A file that can be restored, whatever its format: which groups it has, and their stored keys
+//! Files that can be restored, whatever their format: which groups they have, and their stored keys
 //! and values.
 
+mod merge;
+mod state;
+#[cfg(test)]
+mod tests;
+
 use super::{
-    Error, damaged,
-    file::{self, Contents, Header, Reader, Record, Totals},
+    Error, Location, Manifest, damaged,
+    file::{self, Contents, Header, Provenance, Reader, Record, Totals},
 };
 use bytes::Bytes;
-use roadstead_base::env::fs::{self, Mode};
+use roadstead_base::{catalog::Catalog, env::fs};
 use roadstead_kv::{BackupError, BackupReader, restore, restore::Opening};
 use std::{
     collections::BTreeMap,
     io::{BufReader, Read},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 const KV: &str = "kv";
@@ -20,12 +25,14 @@ const KV: &str = "kv";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Format {
-    /// `roadstead backup save`, or a node's schedule.
+    /// `roadstead backup save`, `roadstead kv save`, a schedule, or a member that set its data aside.
     Backup,
-    /// `roadstead kv save`, or `etcdctl snapshot save` with a node.
+    /// `roadstead kv save`, or `etcdctl snapshot save` with a node, up to release 0.3.
     Keys,
-    /// `etcdctl snapshot save` with etcd.
+    /// `etcdctl snapshot save` with etcd or a node.
     Etcd,
+    /// A member of release 0.3 that set aside a service other than `kv`.
+    State,
 }
 
 /// What becomes one group.
@@ -36,34 +43,46 @@ pub struct Part {
     pub group: i32,
     /// What only a [`Format::Backup`] says.
     pub saved: Option<(Header, Totals)>,
-    /// Its place among the groups of the file.
-    place: usize,
+    /// What only a [`Format::Backup`] from format 2 on says.
+    pub provenance: Option<Provenance>,
+    service: String,
+    /// The index of its file, and its place among the groups of that file.
+    place: (usize, usize),
 }
 
 impl Part {
     fn of_keys(place: usize, group: i32) -> Self {
-        Self { group, saved: None, place }
+        Self { group, saved: None, provenance: None, service: KV.to_owned(), place: (0, place) }
     }
 
-    /// What it replicates.
+    /// What it replicates. Empty for [`Format::State`], which does not say.
     pub fn service(&self) -> &str {
-        self.saved.as_ref().map_or(KV, |(header, _)| &header.service)
+        &self.service
     }
 }
 
 /// Where each part of the key space begins, from the empty key on, and its group.
 pub type Routes = BTreeMap<Bytes, Option<i32>>;
 
-/// A file whose checksums are right.
+/// One or more files whose checksums are right.
 #[derive(Debug)]
 pub struct Source {
-    pub(super) path: PathBuf,
+    pub(super) files: Vec<Location>,
     /// Its format.
     pub format: Format,
     /// Its groups. Those that are taken out are not restored.
     pub parts: Vec<Part>,
     /// What it lacks.
     pub gaps: Vec<String>,
+    /// The cluster that it was saved from, if it says so.
+    pub cluster: Option<u128>,
+    /// That cluster's catalog. A selection has only the records of its groups.
+    pub catalog: Option<Catalog>,
+    /// Whether only some groups were requested when it was saved.
+    pub is_selection: bool,
+    manifest: Option<Manifest>,
+    /// The gaps that exist only as text, so no other file can fill them.
+    remarks: Vec<String>,
     #[cfg(feature = "etcd")]
     etcd: Option<super::etcd::Snapshot>,
 }
@@ -77,6 +96,9 @@ pub(super) enum Event {
 
 /// Takes an event of the part with this index.
 pub(super) type Sink<'a> = &'a mut dyn FnMut(usize, Event) -> Result<(), Error>;
+
+/// Maps places in a file to indices of parts.
+type Wanted = BTreeMap<usize, usize>;
 
 impl From<BackupError> for Error {
     fn from(error: BackupError) -> Self {
@@ -95,58 +117,107 @@ impl Source {
         not(feature = "etcd"),
         expect(unused_variables, reason = "it is about etcd's files")
     )]
-    pub fn open(path: &Path, needs_hash: bool) -> Result<Self, Error> {
-        if path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)) {
+    pub fn open(location: impl Into<Location>, needs_hash: bool) -> Result<Self, Error> {
+        let location: Location = location.into();
+        if let Some(path) = location.as_path()
+            && (path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)))
+        {
             return Err(Error::Unfit(
                 "it is read more than once, so it must be a plain file; copy it into one"
                     .to_owned(),
             ));
         }
         let mut start = Vec::new();
-        fs::open(path, Mode::Read)?.take(32).read_to_end(&mut start)?;
-        let mut source = Self {
-            path: path.to_owned(),
-            format: Format::Backup,
-            parts: Vec::new(),
-            gaps: Vec::new(),
-            #[cfg(feature = "etcd")]
-            etcd: None,
-        };
+        location.open()?.take(32).read_to_end(&mut start)?;
         #[cfg(feature = "etcd")]
         if super::etcd::is_database(&start) {
-            return Ok(Self::of_etcd(path, super::etcd::Snapshot::open(path, needs_hash)?));
+            let snapshot = super::etcd::Snapshot::open(location.open()?, needs_hash)?;
+            return Ok(Self::of_etcd(location, snapshot));
         }
         if start.starts_with(file::MAGIC) || file::MAGIC.starts_with(&start) {
-            let Contents { groups, gaps } =
-                Contents::of(BufReader::new(fs::open(path, Mode::Read)?))?;
-            let whole = groups.into_iter().enumerate().filter_map(|(place, (header, totals))| {
-                Some(Part { group: header.group, saved: Some((header, totals?)), place })
-            });
-            return Ok(Self { parts: whole.collect(), gaps, ..source });
+            return Self::open_backup(location);
         }
-        let mut pages = BackupReader::open(path)?;
+        if start.starts_with(state::MAGIC) {
+            state::read(&location, &mut |_, _| Ok(()))?;
+            let part = Part { service: String::new(), ..Part::of_keys(0, state::group(&location)) };
+            return Ok(Self::new(location, Format::State, vec![part]));
+        }
+        let (mut pages, mut parts) = (BackupReader::of_file(location.open()?)?, Vec::<Part>::new());
         while let Some((group, _)) = pages.page()? {
-            if source.parts.last().is_none_or(|last| last.group != group.get()) {
-                source.parts.push(Part::of_keys(source.parts.len(), group.get()));
+            if parts.last().is_none_or(|last| last.group != group.get()) {
+                parts.push(Part::of_keys(parts.len(), group.get()));
             }
         }
-        Ok(Self { format: Format::Keys, ..source })
+        Ok(Self::new(location, Format::Keys, parts))
+    }
+
+    fn new(location: Location, format: Format, parts: Vec<Part>) -> Self {
+        Self {
+            files: vec![location],
+            format,
+            cluster: parts.iter().find_map(|it| it.provenance.as_ref()).map(|it| it.cluster),
+            parts,
+            gaps: Vec::new(),
+            catalog: None,
+            is_selection: false,
+            manifest: None,
+            remarks: Vec::new(),
+            #[cfg(feature = "etcd")]
+            etcd: None,
+        }
+    }
+
+    fn open_backup(location: Location) -> Result<Self, Error> {
+        let Contents { groups, provenances, gaps, manifest } =
+            Contents::of(BufReader::new(location.open()?))?;
+        let whole = groups.into_iter().enumerate().filter_map(|(place, (header, totals))| {
+            Some(Part {
+                group: header.group,
+                service: header.service.clone(),
+                saved: Some((header, totals?)),
+                provenance: provenances.get(&place).cloned(),
+                place: (0, place),
+            })
+        });
+        let source = Self::new(location, Format::Backup, whole.collect());
+        Ok(Self { manifest, remarks: gaps, ..source }.summarized())
+    }
+
+    /// Derives the public fields from the manifest.
+    fn summarized(mut self) -> Self {
+        self.gaps.clone_from(&self.remarks);
+        if let Some(manifest) = &mut self.manifest {
+            self.parts.iter().for_each(|part| manifest.subtract(part.group));
+            self.gaps.extend(manifest.gaps());
+            self.catalog = manifest.catalog.as_ref().map(|it| it.to_catalog());
+            self.is_selection = manifest.is_selection;
+        }
+        self
+    }
+
+    /// `None` for formats that do not record whether the cluster had other groups.
+    pub const fn manifest(&self) -> Option<&Manifest> {
+        self.manifest.as_ref()
     }
 
     #[cfg(feature = "etcd")]
-    pub(super) fn of_etcd(path: &Path, snapshot: super::etcd::Snapshot) -> Self {
-        let (path, parts) = (path.to_owned(), vec![Part::of_keys(0, 1)]);
-        Self { path, format: Format::Etcd, parts, gaps: Vec::new(), etcd: Some(snapshot) }
+    pub(super) fn of_etcd(location: impl Into<Location>, snapshot: super::etcd::Snapshot) -> Self {
+        let part = Part::of_keys(0, snapshot.group().unwrap_or(1));
+        let source = Self::new(location.into(), Format::Etcd, vec![part]);
+        Self { etcd: Some(snapshot), ..source }
     }
 
-    /// Spreads the keys of a snapshot of etcd over groups. The first one grants the leases.
+    /// Spreads the keys of a snapshot of etcd over groups. The first one grants the leases. A
+    /// node's snapshot of any other group stays that group.
     #[cfg_attr(
         not(feature = "etcd"),
         expect(unused_variables, reason = "it is about etcd's files")
     )]
     pub fn split(&mut self, first: i32, routes: &Routes) {
         #[cfg(feature = "etcd")]
-        if let Some(etcd) = &mut self.etcd {
+        if let Some(etcd) = &mut self.etcd
+            && etcd.group().is_none_or(|saved| saved == first)
+        {
             let others = std::collections::BTreeSet::from_iter(routes.values().flatten().copied());
             let groups = std::iter::once(first).chain(others.into_iter().filter(|it| *it != first));
             self.parts = groups.enumerate().map(|(place, it)| Part::of_keys(place, it)).collect();
@@ -166,24 +237,43 @@ impl Source {
         Ok((etcd.membership()?, etcd.sha256))
     }
 
-    /// Goes through the file once. It yields the same each time.
+    /// Visits the items of one part. Returns how it opens, if it is a `kv` group.
+    pub fn scan(
+        &self,
+        part: usize,
+        visit: &mut dyn FnMut(Bytes, Bytes) -> Result<(), Error>,
+    ) -> Result<Option<Opening>, Error> {
+        let mut end = None;
+        self.read(&mut |index, event| {
+            match event {
+                _ if index != part => {}
+                Event::Item(key, value) => visit(key, value)?,
+                Event::End(opening) => end = Some(opening),
+            }
+            Ok(())
+        })?;
+        end.ok_or(Error::Cut)
+    }
+
+    /// Goes through the files once. It yields the same each time.
     pub(super) fn read(&self, sink: Sink<'_>) -> Result<(), Error> {
         #[cfg(feature = "etcd")]
         if let Some(etcd) = &self.etcd {
             return etcd.read(&Vec::from_iter(self.parts.iter().map(|it| it.group)), sink);
         }
-        let wanted =
-            BTreeMap::from_iter(self.parts.iter().enumerate().map(|(at, it)| (it.place, at)));
-        if self.format == Format::Keys {
-            self.read_keys(&wanted, sink)
-        } else {
-            self.read_backup(&wanted, sink)
+        let mut wanted = BTreeMap::<usize, Wanted>::new();
+        for (index, &Part { place: (file, place), .. }) in self.parts.iter().enumerate() {
+            wanted.entry(file).or_default().insert(place, index);
         }
+        wanted.iter().try_for_each(|(file, wanted)| match (self.format, &self.files[*file]) {
+            (Format::Keys, file) => Self::read_keys(file, wanted, sink),
+            (Format::State, file) => state::read(file, sink),
+            (_, file) => Self::read_backup(file, wanted, sink),
+        })
     }
 
-    fn read_backup(&self, wanted: &BTreeMap<usize, usize>, sink: Sink<'_>) -> Result<(), Error> {
-        let mut reader =
-            Reader::new(BufReader::new(fs::open(&self.path, Mode::Read)?))?.by_crc_alone();
+    fn read_backup(from: &Location, wanted: &Wanted, sink: Sink<'_>) -> Result<(), Error> {
+        let mut reader = Reader::new(BufReader::new(from.open()?))?.by_crc_alone();
         let (mut places, mut part, mut opening) = (0.., None, None);
         while let Some(record) = reader.record()? {
             match (record, part) {
@@ -209,8 +299,8 @@ impl Source {
         Ok(())
     }
 
-    fn read_keys(&self, wanted: &BTreeMap<usize, usize>, sink: Sink<'_>) -> Result<(), Error> {
-        let (mut pages, mut place, mut opening) = (BackupReader::open(&self.path)?, 0, None);
+    fn read_keys(from: &Location, wanted: &Wanted, sink: Sink<'_>) -> Result<(), Error> {
+        let (mut pages, mut place, mut opening) = (BackupReader::of_file(from.open()?)?, 0, None);
         while let Some((_, page)) = pages.page()? {
             let (part, is_last) = (wanted.get(&place).copied(), page.through.is_empty());
             place += usize::from(is_last);

@@ -179,6 +179,15 @@ impl KvClient {
         .await
     }
 
+    /// The token of this client's last login, if it had to log in.
+    #[doc(hidden)]
+    pub fn token(&self) -> Option<String> {
+        match &*self.login.get()?.asker()? {
+            Asker::Token(token) => Some(token.clone()),
+            _ => None,
+        }
+    }
+
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;

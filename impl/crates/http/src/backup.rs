@@ -1,110 +1,125 @@
-//! The routes that save a group, and begin its restore.
+//! The routes that save a group or the catalog.
 
 use super::{
-    audit::DryRun,
     error::ApiError,
-    routes::{Admin, group_id},
+    routes::{Admin, Answer, group_id},
 };
 use axum::{
     Extension, Json,
     body::Body,
-    extract::{Path, RawQuery, State, rejection::JsonRejection},
-    http::header,
+    extract::{Path, RawQuery, State},
+    http::{HeaderMap, header},
     response::IntoResponse,
 };
-use bytes::Bytes;
-use roadstead_backup::{Fault, Target, file::Writer};
+use roadstead_backup::{CatalogCopy, Fault};
 use roadstead_base::{
     api_types::ErrorCode,
-    env::{Worker, worker},
-    restore::{Asked, Reached},
+    response::{Rejection, Response},
 };
-use roadstead_node::{GroupError, Restoring};
-use roadstead_rt::time::Instant;
+use roadstead_kv::{self as kv, Asker, AuthRequest, Request};
+use roadstead_net::tls::ClientName;
+use roadstead_node::{
+    GroupError, Saving,
+    router::{Scope, Target},
+};
+use roadstead_shard::Operation;
 use roadstead_spec::wire::body::Consistency;
-use std::{convert::Infallible, io, time::Duration};
-use tokio::sync::mpsc::{self, error::TrySendError};
+use std::{convert::Infallible, time::Duration};
 
-/// Records that wait for the client.
-const RECORDS_MAX: usize = 4;
-/// A client that reads nothing for so long loses its view.
-const STALL_MAX: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+/// How long a group may take to check a caller.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Answers with a whole backup of one group.
+struct Options {
+    consistency: Consistency,
+    format: u32,
+}
+
+impl Options {
+    /// The default format is the one that the commands of release 0.3 read.
+    fn parse(RawQuery(query): RawQuery) -> Result<Self, ApiError> {
+        let mut options = Self { consistency: Consistency::Linearizable, format: 1 };
+        for parameter in query.unwrap_or_default().split('&') {
+            match parameter {
+                "" | "consistency=linearizable" | "format=1" => {}
+                "consistency=stale" => options.consistency = Consistency::Stale,
+                "format=2" => options.format = 2,
+                _ => {
+                    let error = "the only parameters are consistency=stale and format=2";
+                    return Err(ApiError::new(ErrorCode::BadRequest, error));
+                }
+            }
+        }
+        Ok(options)
+    }
+}
+
+/// Sends an operator the backup of a local replica.
 pub(super) async fn save(
     State(admin): State<Admin>,
     Path(id): Path<String>,
-    RawQuery(query): RawQuery,
+    query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
-    let consistency = match query.as_deref().unwrap_or_default() {
-        "" | "consistency=linearizable" => Consistency::Linearizable,
-        "consistency=stale" => Consistency::Stale,
-        _ => {
-            return Err(ApiError::new(
-                ErrorCode::BadRequest,
-                "the only parameter is consistency=stale",
-            ));
-        }
-    };
-    let group = group_id(&id)?;
+    let (Options { consistency, format }, group) = (Options::parse(query)?, group_id(&id)?);
     admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
-    let saving = admin.handle.save(group, consistency).await.map_err(error)?;
-    let (sender, mut records) = mpsc::channel(RECORDS_MAX);
-    // After an error the backup lacks its end, by which the client knows.
-    let write = move || {
-        roadstead_node::lower_priority();
-        let mut writer = Writer::new(Answering(sender))?;
-        saving.write_to(&mut writer)?;
-        writer.finish().map(drop)
-    };
-    let spawned = Worker::spawn("backup", || drop(write()));
-    spawned.map_err(|error| ApiError::new(ErrorCode::Busy, format!("no thread: {error}")))?;
-    let records = futures_util::stream::poll_fn(move |cx| {
-        records.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))
-    });
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(records)))
+    download(admin.handle.save(group, consistency).await.map_err(error)?, format)
 }
 
-/// The body of the answer, for a thread that may block.
-struct Answering(mpsc::Sender<Bytes>);
-
-impl io::Write for Answering {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let begun = Instant::now();
-        loop {
-            match self.0.try_reserve() {
-                Ok(room) => break room.send(Bytes::copy_from_slice(bytes)),
-                Err(TrySendError::Full(())) if begun.elapsed() < STALL_MAX => {
-                    worker::sleep(LOOK_AGAIN)
-                }
-                Err(_) => return Err(io::ErrorKind::BrokenPipe.into()),
-            }
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-pub(super) async fn restore(
+/// Sends the backup of a `kv` group to a client whom that group treats as root.
+pub(super) async fn export(
     State(admin): State<Admin>,
     Path(id): Path<String>,
-    asked: Result<Json<Asked>, JsonRejection>,
+    client: Option<Extension<ClientName>>,
+    headers: HeaderMap,
+    query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
-    let Json(Asked { service, begin, check_only }) =
-        asked.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
-    let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
-    let progress = if check_only { group.check(&begin).await } else { group.begin(&begin).await };
-    Ok((
-        check_only.then_some(Extension(DryRun)),
-        Json(Reached { progress: progress.map_err(error)? }),
-    ))
+    let (Options { consistency, format }, group) = (Options::parse(query)?, group_id(&id)?);
+    let token = headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
+    let certificate = client.map(|Extension(name)| Asker::Certificate(name.to_string()));
+    // Only root may list users. As a client's request it also passes the group's gate.
+    let request = Request::Auth(AuthRequest::ListUsers);
+    let bytes = match token.map(|it| kv::jwt::asker(None, it)).or(certificate) {
+        Some(asker) => request.encode_for(&asker),
+        None => request.encode(),
+    };
+    let mut target = Target::new(group, CHECK_TIMEOUT);
+    target.scope = Scope::Proxy;
+    let outcome = admin.handle.send(target, Operation::Query { bytes, consistency }).await;
+    let answer = match Response::from(outcome) {
+        Response::Rejected(Rejection::NoSuchGroup) => {
+            return Err(GroupError::NoSuchGroup(group).into());
+        }
+        response => response.answer().map_err(|why| error(Fault::Transient(why.to_string())))?,
+    };
+    let not_kv =
+        || ApiError::new(ErrorCode::BadRequest, format!("group {group} is not a kv group"));
+    match kv::decode::<kv::Answer>(&answer) {
+        Ok(Ok(kv::Response::Auth(_))) => {}
+        Ok(Err(why)) => return Err(ApiError::new(ErrorCode::Forbidden, why.to_string())),
+        _ => return Err(not_kv()),
+    }
+    let saving = admin.handle.save_anywhere(group, consistency).await.map_err(error)?;
+    // Another service's response may happen to look like consent.
+    if saving.export.header.service != roadstead_services::DEFAULT {
+        return Err(not_kv());
+    }
+    download(saving, format)
 }
 
-fn error(fault: Fault) -> ApiError {
+fn download(saving: Saving, format: u32) -> Result<impl IntoResponse, ApiError> {
+    let no_thread = |error| ApiError::new(ErrorCode::Busy, format!("no thread: {error}"));
+    let mut chunks = saving.stream(format).map_err(no_thread)?;
+    let chunks = futures_util::stream::poll_fn(move |cx| {
+        chunks.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))
+    });
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(chunks)))
+}
+
+/// `null` if the node has no copy of a catalog.
+pub(super) async fn catalog(State(admin): State<Admin>) -> Answer<Option<CatalogCopy>> {
+    Ok(Json(admin.handle.catalog_copy().await))
+}
+
+pub(super) fn error(fault: Fault) -> ApiError {
     match fault {
         Fault::Transient(why) => ApiError::new(ErrorCode::Unavailable, why),
         Fault::Final(why) => ApiError::new(ErrorCode::BadRequest, why),

@@ -1,4 +1,4 @@
-//! The backup file format, as `etcdctl snapshot save` and `roadstead kv save` write it.
+//! The file format of `etcdctl snapshot save` and `roadstead kv save` in releases 0.2 and 0.3.
 //!
 //! ```text
 //! "roadstead kv data 1\n"
@@ -74,8 +74,8 @@ pub enum BackupError {
     Io(#[from] io::Error),
     /// It begins with something else.
     #[error(
-        "this is no file of `roadstead kv save` or of `etcdctl snapshot save` with a roadstead \
-         node; `roadstead backup restore` reads those of etcd itself"
+        "not a `kv save` file of release 0.2 or 0.3; `roadstead backup restore` reads later \
+         backups and etcd's snapshots"
     )]
     Foreign,
     /// Its hash is another one.
@@ -90,7 +90,13 @@ pub struct BackupReader(BufReader<File>);
 impl BackupReader {
     /// Reads the whole file once.
     pub fn open(path: &Path) -> Result<Self, BackupError> {
-        let mut file = BufReader::new(fs::open(path, Mode::Read)?);
+        Self::of_file(fs::open(path, Mode::Read)?)
+    }
+
+    /// The same for a file that was just opened.
+    #[doc(hidden)]
+    pub fn of_file(file: File) -> Result<Self, BackupError> {
+        let mut file = BufReader::new(file);
         let bytes = file.get_ref().size()?;
         let mut begin = Vec::new();
         file.by_ref().take(BEGIN.len() as u64).read_to_end(&mut begin)?;

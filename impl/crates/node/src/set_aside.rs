@@ -1,14 +1,11 @@
 //! Saves the data of a member whose history has diverged from its group's, and restarts it empty.
-//!
-//! The file of a key-value group is a backup, as `roadstead kv restore` reads it. That of another
-//! service is `roadstead state 1\n`, and then each stored key and each value behind its length, a
-//! little-endian u32.
 
 mod alarms;
 
 pub(crate) use alarms::Alarms;
 
 use super::{
+    backup::stored_export,
     data_dir::DataDir,
     event_loop::Internal,
     open::{self, millis},
@@ -17,14 +14,12 @@ use super::{
     waiting::{Change, Waiting},
     workers::Workers,
 };
-use roadstead_applier as applier;
-use roadstead_applier::{GroupKey, StateEpoch};
-use roadstead_base::{
-    env::fs::{self, File, Mode},
-    state_machine::{StateMachine, StateRead},
+use roadstead_applier::GroupKey;
+use roadstead_backup::{
+    Manifest,
+    file::{Record, Writer},
 };
-use roadstead_kv as kv;
-use roadstead_kv::{Answer, Asker, BackupWriter, ExportRequest, Kv, Request, Response};
+use roadstead_base::env::fs::{self, File, Mode};
 use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;
 use roadstead_spec::GroupId;
@@ -36,7 +31,6 @@ use roadstead_store::{
 use std::{
     error::Error,
     io::{self, BufWriter, Write},
-    ops::ControlFlow,
     path::{Path, PathBuf},
 };
 
@@ -61,17 +55,27 @@ impl SetAsideHandler<'_> {
         let Data::Folder(folder) = self.options.data.clone() else {
             return self.begin_without_data(key, group, Ok(None));
         };
-        let (reader, state) = (self.readers.reader.clone(), self.readers.state.clone());
+        let members = self.shard.status(group).map(|it| it.members).unwrap_or_default();
+        let (header, provenance) = self.options.export_header(&record, members);
+        let (state, has_database) =
+            (self.readers.state_of(&record), self.shard.with_database(group).is_some());
         let reserve =
             self.data_dir.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
         let path = folder.join(DIRECTORY).join(file_name(&record));
         let write = move || -> Result<PathBuf, Box<dyn Error>> {
-            let (epoch, view) = (StateEpoch(reader.state_epoch(&record)?), state.snapshot());
-            applier::read_state(&*view, record.local, epoch, |state| {
-                write_file(&path, reserve, |out| match record.service.as_str() {
-                    KV => write_backup(group, state, out),
-                    _ => write_items(state, out),
-                })
+            let (export, is_closed) = stored_export(header, &record, state()?)?;
+            write_file(&path, reserve, |out| {
+                let mut writer = Writer::new(out)?;
+                if has_database {
+                    let gap = format!("the data of group {group} remains in its own database");
+                    writer.record(&Record::Gap(gap))?;
+                } else {
+                    writer.group(export.with_provenance(Some(provenance)))??;
+                }
+                if is_closed {
+                    writer.record(&Record::Gap(format!("group {group} was being restored")))?;
+                }
+                Ok(writer.finish_with(&Manifest::of_selection()).map(drop)?)
             })?;
             Ok(path)
         };
@@ -120,12 +124,10 @@ impl SetAsideHandler<'_> {
 }
 
 const DIRECTORY: &str = "set-aside";
-const KV: &str = "kv";
 
 /// The local number is never used again, so no file is replaced by another history.
 fn file_name(record: &GroupRecord) -> String {
-    let ending = if record.service == KV { "backup" } else { "state" };
-    format!("group-{}.{}.{ending}", record.group, record.local)
+    format!("group-{}.{}.backup", record.group, record.local)
 }
 
 /// The file is durable before it has its name.
@@ -163,39 +165,6 @@ impl Write for Bounded<'_> {
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
     }
-}
-
-fn write_backup(group: GroupId, state: &dyn StateRead, out: &mut dyn Write) -> Written {
-    let (mut machine, mut backup) = (Kv::default(), BackupWriter::default());
-    machine.open(state)?;
-    out.write_all(&backup.begin())?;
-    let mut request = ExportRequest::default();
-    loop {
-        let answer = machine.query(&Request::Export(request).encode_for(&Asker::Node), state)?;
-        let Response::Export(page) = kv::decode::<Answer>(&answer)?? else {
-            return Err("an export was answered by something else".into());
-        };
-        out.write_all(&backup.page(group, &answer))?;
-        out.write_all(&answer)?;
-        if page.through.is_empty() {
-            return Ok(out.write_all(&backup.end())?);
-        }
-        request = ExportRequest { after: page.through, revision: page.revision };
-    }
-}
-
-fn write_items(state: &dyn StateRead, out: &mut dyn Write) -> Written {
-    let mut written = out.write_all(b"roadstead state 1\n");
-    state.scan(&[]..&[], &mut |key, value| {
-        let mut write = |part: &[u8]| {
-            out.write_all(&(part.len() as u32).to_le_bytes()).and_then(|()| out.write_all(part))
-        };
-        if written.is_ok() {
-            written = write(key).and_then(|()| write(&value));
-        }
-        Ok(if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-    })?;
-    Ok(written?)
 }
 
 #[cfg(test)]

@@ -59,6 +59,8 @@ pub(crate) enum Question {
     Diagnostics {
         lists_kv_groups: bool,
     },
+    /// A call of [`crate::backup`] follows.
+    Backup,
 }
 
 /// What a node says of itself.
@@ -234,6 +236,11 @@ impl EventLoop {
                 {
                     continue;
                 }
+                Ok((Question::Backup, rest))
+                    if crate::backup::serve(self.router.handle(), *reply, rest) =>
+                {
+                    continue;
+                }
                 decoded => decoded.ok().and_then(|it| self.status_view().answer(it.0)),
             };
             self.shard.answer_survey(*reply, answer);
@@ -258,7 +265,7 @@ impl StatusView<'_> {
     pub(super) fn answer(&self, question: Question) -> Option<Bytes> {
         let shard = self.shard;
         match question {
-            Question::Cluster => None,
+            Question::Cluster | Question::Backup => None,
             Question::Ping => encode(&()),
             Question::Routes => Some(self.surveyed.routes.report()),
             Question::Node => encode(&self.report()),

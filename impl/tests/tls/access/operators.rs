@@ -265,7 +265,10 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
 
     lost.shutdown(Duration::ZERO).await.unwrap();
     let backup = folder.path().join("backup");
-    run("root", &format!("kv save {} --consistency stale", backup.display())).unwrap();
+    for save in ["backup save --without-node 2", "kv save"] {
+        run("root", &format!("{save} {} --consistency stale", backup.display())).unwrap();
+        assert!(fs::read(&backup).unwrap().starts_with(b"roadstead backup"), "{save}");
+    }
     assert_eq!(fs::metadata(backup).unwrap().permissions().mode() & 0o077, 0);
     let (address, recover) = (format!("node address 2 {second}"), "group recover 1 --lost 2 --yes");
     refused("", &address, "takes the role root");

@@ -76,7 +76,8 @@ fn list(known: &Files, poll: u64) -> Option<Files> {
 fn read(path: &Path, poll: u64) -> Option<File> {
     let (bytes, is_complete) = (fs::read(path).ok()?, path.extension()? == "backup");
     let contents = Contents::of(&bytes[..]);
-    let holds = contents.as_ref().is_ok_and(|it| it.gaps.is_empty() == is_complete);
+    let manifest = contents.as_ref().ok().and_then(|it| it.manifest.as_ref());
+    let holds = manifest.is_some_and(|it| it.failed.is_empty() == is_complete);
     check(Check::Retention, holds, || format!("{path:?} has {contents:?}"));
     with_cluster(|it| it.workloads.library.scheduled = Some(bytes));
     let whole = contents.ok()?.groups.into_iter().filter(|(_, totals)| totals.is_some());

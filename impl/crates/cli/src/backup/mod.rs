@@ -1,10 +1,18 @@
 //! `roadstead backup`: all groups of a cluster in one file (`docs/operate/backup.md`).
 
+pub(crate) mod download;
+#[cfg(feature = "etcd")]
+mod export;
+mod intent;
 mod inventory;
+mod list;
 pub(crate) mod load;
+pub(crate) mod offline;
+mod remote;
 mod restore;
 mod save;
 mod show;
+mod undo;
 
 use crate::{failure::Failure, output::Output, progress::progress};
 use roadstead_backup::Destination;
@@ -13,6 +21,9 @@ use std::path::Path;
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     Save(save::Args),
+    #[cfg(feature = "etcd")]
+    Export(export::Args),
+    List(list::Args),
     /// List the groups of a file
     #[command(after_help = "Example:\n  roadstead backup show all.backup")]
     Show(show::Args),
@@ -20,14 +31,19 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  roadstead backup verify all.backup")]
     Verify(show::Args),
     Restore(restore::Args),
+    Undo(undo::Args),
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     match command {
         Command::Save(args) => save::run(args, output),
+        #[cfg(feature = "etcd")]
+        Command::Export(args) => export::run(args, output),
+        Command::List(args) => list::run(args, output),
         Command::Show(args) => show::show(args, output),
         Command::Verify(args) => show::verify(args, output),
         Command::Restore(args) => restore::run(args, output),
+        Command::Undo(args) => undo::run(args, output),
     }
 }
 

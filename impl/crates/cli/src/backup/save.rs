@@ -1,30 +1,34 @@
-//! `roadstead backup save`: copies each group from one of its members into a file.
+//! `roadstead backup save`: copies each group into a file, from one of its members or from a
+//! stopped node's directory.
 
 use super::{
+    download::{Downloader, Runtime},
     inventory::{Found, Inventory},
-    progress, show,
+    offline, progress,
+    show::Listing,
 };
 use crate::{
-    admin::{Admin, AdminError, Download},
+    admin::{Admin, AdminError},
+    copies::ask_each,
     endpoints::{List, Writer, items},
     failure::Failure,
     kv::Freshness,
     output::Output,
 };
-use bytes::{Buf, Bytes};
-use indicatif::{HumanBytes, ProgressBar};
+use indicatif::ProgressBar;
 use roadstead_backup::{
-    Destination, Error,
-    file::{self, Contents, Reader, Record},
+    CatalogCopy, Destination, Export, Manifest,
+    file::{self, Header, Record, Totals},
 };
-use roadstead_base::{api_types::ErrorCode, settings::HostPort};
-use roadstead_command::{catalog::Catalog, ids::Ids, runtime, terminal};
+use roadstead_base::api_types::ErrorCode;
+use roadstead_command::{ids::Ids, terminal};
+use roadstead_spec::cluster::CATALOG;
 use std::{
-    io::{self, Read},
-    path::PathBuf,
+    collections::BTreeSet,
+    io,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
-use tokio::runtime::Runtime;
 
 const AFTER_HELP: &str = "\
 Each group is saved as it is at one moment, with its history, leases and users, while clients \
@@ -36,7 +40,10 @@ Examples:
   roadstead backup save all.backup
   roadstead backup save - | gzip > all.backup.gz
   roadstead backup save orders.backup --group 3
-  roadstead backup save all.backup --without-node 2     node 2 is down, and has no group of its own";
+  roadstead backup save all.backup --without-node 2     node 2 is down, and has no group of its own
+  roadstead backup save last.backup --consistency stale --without-node 2,3
+                                                        only one node of three is left
+  roadstead backup save node1.backup --data-dir data    the node is stopped";
 
 /// Time between two rounds over the members of a group.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -45,9 +52,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The file; - is standard output
+    /// The file, or s3://BUCKET/KEY; - is standard output
     file: PathBuf,
-    /// Only these groups or ranges; the catalog is saved only if its id is named
+    /// Only these groups or ranges
     #[arg(long, value_name = "ID,…")]
     group: Vec<List<Ids>>,
     /// These nodes need not answer: others have all their groups, too
@@ -57,194 +64,253 @@ pub(crate) struct Args {
     /// has, as of a group without a quorum
     #[arg(long, value_enum, default_value_t = Freshness::Linearizable)]
     consistency: Freshness,
+    /// Read the data directory of a stopped node instead of a running cluster
+    #[arg(long, value_name = "DIR", conflicts_with = "consistency")]
+    data_dir: Option<PathBuf>,
     #[command(flatten)]
     writer: Writer,
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let (admin, runtime) = (Admin::writer(&args.writer)?, runtime()?);
-    let named = Vec::from_iter(items(&args.group).into_iter().filter_map(Ids::single));
-    let inventory = runtime.block_on(Inventory::take(&admin, &args.writer.endpoints, &named))?;
-    let (groups, gaps) = choose(args, inventory);
-    let failed = |error: io::Error| Failure::of_file(&args.file, &error);
-    let destination = super::destination(&args.file)?;
-    let is_stream = destination.is_stream();
-    let mut saver = Saver {
-        args,
-        admin,
-        runtime: &runtime,
-        has_lost_group: false,
-        bar: progress(groups.len() as u64, "{bar:30} {pos} of {len} groups, {msg}"),
-        file: file::Writer::new(destination).map_err(failed)?,
-        contents: Contents::default(),
-        bytes: 0,
+    let backup = match &args.data_dir {
+        Some(directory) => of_directory(args, directory)?,
+        None => of_cluster(args)?,
     };
-    gaps.into_iter().try_for_each(|gap| saver.record(Record::Gap(gap)))?;
-    groups.iter().try_for_each(|group| saver.group(group))?;
-    let Saver { file, contents, bar, .. } = saver;
-    drop(bar);
-    runtime.shutdown_background();
-
-    let (destination, is_whole) = (file.finish().map_err(failed)?, contents.gaps.is_empty());
-    let kept =
-        if is_whole { destination.keep().map(|()| None) } else { destination.keep_incomplete() };
-    let kept = kept.map_err(failed)?;
-    let listing = show::Listing::of_contents(&contents);
-    if is_stream {
-        terminal::report(listing.table().trim_end());
-    } else {
-        output.value(&listing, show::Listing::table)?;
-    }
-    if is_whole {
-        return Ok(());
-    }
-    let kept = kept.map_or_else(String::new, |file| format!("; the rest is in {}", file.display()));
-    Err(Failure::unavailable(
-        format!("the backup is incomplete: {}{kept}", contents.gaps.join("; ")),
-        "if those nodes run at other addresses, add these to --endpoints; else see \
-         --without-node, and --consistency stale",
-    ))
+    backup.keep(output)
 }
 
-/// The groups to save, and what the backup will lack.
-fn choose(
-    args: &Args,
-    Inventory { silent, mut groups, catalog, .. }: Inventory,
-) -> (Vec<Found>, Vec<String>) {
-    let (wanted, excused) = (items(&args.group), items(&args.without_node));
-    let is_wanted = |id: i32| wanted.is_empty() || wanted.iter().any(|it| it.contains(id));
-    groups.retain(|id, _| is_wanted(*id));
-    let absent = wanted.iter().filter(|it| !groups.keys().any(|id| it.contains(*id)));
-    let mut gaps = Vec::from_iter(absent.map(|ids| format!("no node that answers has {ids}")));
-    if wanted.is_empty() || wanted.iter().any(|it| it.single().is_none()) {
-        let silent = silent.iter().filter(|node| !excused.contains(node));
-        gaps.extend(
-            silent.map(|it| format!("node {it} does not answer, and may have other groups")),
-        );
-        let listed = catalog.iter().flat_map(Catalog::groups).map(|it| it.0);
-        let missing = listed.filter(|id| is_wanted(*id) && !groups.contains_key(id));
-        gaps.extend(missing.map(|id| format!("group {id} of the catalog is missing")));
+fn of_cluster(args: &Args) -> Result<Backup<'_>, Failure> {
+    let named = Vec::from_iter(items(&args.group).into_iter().filter_map(Ids::single));
+    let (mut downloader, inventory) = connect(&args.writer, &named, args.consistency)?;
+    let Inventory { mut nodes, silent, mut groups, catalog, .. } = inventory;
+    nodes.retain(|node, _| !silent.contains(node));
+
+    let mut manifest = Manifest::default();
+    if catalog.is_some() {
+        let admin = downloader.admin.patient();
+        let copies = ask_each::<Option<CatalogCopy>>(&admin, &nodes, "/v1/catalog/backup");
+        let copies = downloader.runtime.block_on(copies).said.into_values().flatten();
+        manifest.catalog = copies.max_by_key(|it| (it.head, it.is_current));
     }
-    (groups.into_values().collect(), gaps)
+    if let Some(catalog) = &manifest.catalog {
+        // What a node has kept of a deleted group must not pass for its successor.
+        let (listed, deleted) = (catalog.groups(), catalog.tombstones());
+        groups.retain(|id, Found { status, .. }| {
+            let incarnation = u64::from_str_radix(&status.incarnation, 16).unwrap_or_default();
+            !deleted.contains(&(*id, incarnation)) && listed.get(id) <= Some(&status.generation)
+        });
+    }
+    manifest.surveyed.extend(nodes.keys());
+    manifest.silent.extend(silent);
+
+    let mut backup = Backup::create(args, manifest)?;
+    if catalog.is_some() && backup.manifest.catalog.is_none() && backup.is_open_ended() {
+        backup.remark("no node has sent the catalog".to_owned())?;
+    }
+    groups.retain(|id, _| backup.wants(*id));
+    backup.account_for(&groups.keys().copied().collect())?;
+    downloader.bar = progress(0, "{msg}, {bytes}");
+    let mut patience = args.writer.endpoints.timeout;
+    for (done, (id, group)) in groups.iter().enumerate() {
+        downloader.bar.set_message(format!("{done} of {} groups", groups.len()));
+        match try_members(&downloader, group, patience, |export| backup.add(export))? {
+            Ok(()) => {}
+            Err(mut errors) if backup.groups.is_empty() && is_forbidden(&errors) => {
+                return Err(errors.swap_remove(0).into());
+            }
+            Err(errors) => {
+                // The backup has failed already, and thousands of groups must not each be waited for.
+                patience = Duration::ZERO;
+                backup
+                    .manifest
+                    .add_failed(*id, &Vec::from_iter(errors.iter().map(ToString::to_string)));
+            }
+        }
+    }
+    Ok(backup)
 }
 
-struct Saver<'a> {
+fn of_directory<'a>(args: &'a Args, directory: &Path) -> Result<Backup<'a>, Failure> {
+    let (stopped, mut manifest) = (offline::stopped(directory)?, Manifest::default());
+    manifest.catalog = stopped.catalog.as_ref().map(|it| CatalogCopy::new(it, false));
+    manifest.surveyed.insert(stopped.node);
+    manifest.silent.extend(stopped.peers.iter().filter(|it| **it != stopped.node));
+    let mut backup = Backup::create(args, manifest)?;
+    let is_named = |id: i32| backup.wanted.iter().any(|it| it.single() == Some(id));
+    let groups =
+        stopped.groups.iter().filter(|(id, _, service)| service != CATALOG || is_named(*id));
+    let groups = BTreeSet::from_iter(groups.map(|it| it.0).filter(|id| backup.wants(*id)));
+    backup.account_for(&groups)?;
+    for id in groups {
+        if let Err(error) = stopped.export(id).map_or_else(|it| Ok(Err(it)), |it| backup.add(it))? {
+            backup.manifest.add_failed(id, &[error]);
+        }
+    }
+    Ok(backup)
+}
+
+/// The export of one group of a running cluster.
+#[cfg(feature = "etcd")]
+pub(super) fn fetch(
+    writer: &Writer,
+    group: i32,
+    consistency: Freshness,
+) -> Result<Export, Failure> {
+    let (downloader, inventory) = connect(writer, &[group], consistency)?;
+    let absent = || Failure::refused(format!("no node that answers has group {group}"));
+    let found = inventory.groups.get(&group).ok_or_else(absent)?;
+    try_members(&downloader, found, writer.endpoints.timeout, |it| Ok(Ok(it)))?
+        .map_err(|errors| errors.into_iter().next().map_or_else(absent, Failure::from))
+}
+
+pub(super) fn connect(
+    writer: &Writer,
+    named: &[i32],
+    consistency: Freshness,
+) -> Result<(Downloader, Inventory), Failure> {
+    let (admin, runtime) = (Admin::writer(writer)?, Runtime::start()?);
+    let inventory = runtime.block_on(Inventory::take(&admin, &writer.endpoints, named))?;
+    let bar = ProgressBar::hidden();
+    Ok((Downloader { admin, runtime, route: "backup", consistency, bar }, inventory))
+}
+
+/// Passes one member's export after the other to `consume`, until it succeeds. The group may be
+/// electing a leader, so this is repeated for a while. The outer error is that of `consume`.
+fn try_members<T>(
+    downloader: &Downloader,
+    Found { status, holders, .. }: &Found,
+    patience: Duration,
+    mut consume: impl FnMut(Export) -> Result<Result<T, String>, Failure>,
+) -> Result<Result<T, Vec<AdminError>>, Failure> {
+    let mut first_miss = None;
+    loop {
+        let mut errors = Vec::new();
+        for (_, endpoint) in holders {
+            errors.push(match downloader.open(status.id, endpoint) {
+                Err(error) => error,
+                Ok(export) => match consume(export)? {
+                    Ok(consumed) => return Ok(Ok(consumed)),
+                    Err(why) => AdminError::Unreachable { endpoint: endpoint.clone(), why },
+                },
+            });
+        }
+        if is_forbidden(&errors)
+            || first_miss.get_or_insert_with(Instant::now).elapsed() >= patience
+        {
+            return Ok(Err(errors));
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+fn is_forbidden(errors: &[AdminError]) -> bool {
+    !errors.is_empty() && errors.iter().all(|it| it.code() == Some(ErrorCode::Forbidden))
+}
+
+/// The file that is being written.
+struct Backup<'a> {
     args: &'a Args,
-    admin: Admin,
-    runtime: &'a Runtime,
-    bar: ProgressBar,
+    wanted: Vec<Ids>,
     file: file::Writer<Destination>,
-    contents: Contents,
-    bytes: u64,
-    has_lost_group: bool,
+    manifest: Manifest,
+    groups: Vec<(Header, Totals)>,
+    /// Gaps that the manifest cannot express.
+    remarks: Vec<String>,
 }
 
-/// Why a member has not given its group.
-enum Miss {
-    Refused(AdminError),
-    BrokeOff(String),
-}
-
-impl Saver<'_> {
-    fn record(&mut self, record: Record) -> Result<(), Failure> {
-        self.file.record(&record).map_err(|error| Failure::of_file(&self.args.file, &error))?;
-        if let Record::Items(items) = &record {
-            self.bytes += items.len() as u64;
-            self.bar.set_message(HumanBytes(self.bytes).to_string());
-        }
-        self.contents.note(record);
-        Ok(())
+impl<'a> Backup<'a> {
+    fn create(args: &'a Args, manifest: Manifest) -> Result<Self, Failure> {
+        let file = file::Writer::new(super::destination(&args.file)?).map_err(args.failed())?;
+        let wanted = items(&args.group);
+        Ok(Self { args, wanted, file, manifest, groups: Vec::new(), remarks: Vec::new() })
     }
 
-    /// Asks member after member. A group may be electing a leader, so they are asked again.
-    fn group(&mut self, Found { status, holders }: &Found) -> Result<(), Failure> {
-        let mut first_miss = None;
-        loop {
-            let (mut reasons, mut refusals) = (Vec::new(), Vec::new());
-            for (_, endpoint) in holders {
-                match self.copy(status.id, endpoint)? {
-                    Ok(()) => {
-                        self.bar.inc(1);
-                        return Ok(());
-                    }
-                    Err(Miss::Refused(error)) if error.code() == Some(ErrorCode::Forbidden) => {
-                        refusals.push(error)
-                    }
-                    Err(Miss::Refused(error)) => reasons.push(error.to_string()),
-                    Err(Miss::BrokeOff(why)) => reasons.push(format!("{endpoint}: {why}")),
-                }
-            }
-            if reasons.is_empty() && self.contents.groups.is_empty() && !refusals.is_empty() {
-                return Err(refusals.swap_remove(0).into());
-            }
-            let waited = first_miss.get_or_insert_with(Instant::now).elapsed();
-            // With one gap the backup has failed, and thousands of groups must not each be waited for.
-            if waited >= self.args.writer.endpoints.timeout || self.has_lost_group {
-                self.has_lost_group = true;
-                reasons.extend(refusals.iter().map(ToString::to_string));
-                return self.record(Record::Gap(format!(
-                    "group {} is missing ({})",
-                    status.id,
-                    reasons.join("; ")
-                )));
-            }
-            std::thread::sleep(PAUSE);
-        }
+    fn wants(&self, id: i32) -> bool {
+        self.wanted.is_empty() || self.wanted.iter().any(|it| it.contains(id))
     }
 
-    /// The outer error is one of the file.
-    fn copy(&mut self, group: i32, endpoint: &HostPort) -> Result<Result<(), Miss>, Failure> {
-        let query =
-            if self.args.consistency == Freshness::Stale { "?consistency=stale" } else { "" };
-        let path = format!("/v1/groups/{group}/backup{query}");
-        let download = match self.runtime.block_on(self.admin.open(endpoint, &path)) {
-            Ok(download) => download,
-            Err(error) => return Ok(Err(Miss::Refused(error))),
-        };
-        let broke = |error| match error {
-            Error::Cut => "its answer broke off".to_owned(),
-            error => error.to_string(),
-        };
-        let mut reader =
-            match Reader::new(Arriving { runtime: self.runtime, download, left: Bytes::new() }) {
-                Ok(reader) => reader,
-                Err(error) => return Ok(Err(Miss::BrokeOff(broke(error)))),
-            };
-        let mut has_begun = false;
-        let why = loop {
-            match reader.record() {
-                Ok(Some(record @ Record::Whole(_))) => return self.record(record).map(Ok),
-                Ok(Some(Record::Group(header))) if header.group == group && !has_begun => {
-                    has_begun = true;
-                    self.record(Record::Group(header))?;
-                }
-                Ok(Some(record @ Record::Items(_))) => self.record(record)?,
-                Ok(Some(Record::Abandoned)) => {}
-                Ok(Some(Record::Gap(why))) => break why,
-                Ok(_) => break "it has sent something else".to_owned(),
-                Err(error) => break broke(error),
-            }
-        };
-        if has_begun {
-            self.record(Record::Abandoned)?;
+    /// Whether groups are wanted that the user has not named one by one.
+    fn is_open_ended(&self) -> bool {
+        self.wanted.is_empty() || self.wanted.iter().any(|it| it.single().is_none())
+    }
+
+    /// Records what is wanted, and not among the groups that were `found`.
+    fn account_for(&mut self, found: &BTreeSet<i32>) -> Result<(), Failure> {
+        let (args, catalog) = (self.args, self.manifest.catalog.as_ref());
+        let accepts_stale = args.consistency == Freshness::Stale || args.data_dir.is_some();
+        let knows_all = !self.is_open_ended()
+            || catalog.is_some_and(|it| it.is_exhaustive() && (it.is_current || accepts_stale));
+        let listed = catalog.map(CatalogCopy::groups).unwrap_or_default().into_keys();
+        let missing = Vec::from_iter(listed.filter(|id| self.wants(*id) && !found.contains(id)));
+        let (excused, wanted) = (items(&args.without_node), self.wanted.clone());
+        self.manifest.silent.retain(|node| !knows_all && !excused.contains(node));
+        match args.data_dir {
+            Some(_) => self.manifest.elsewhere.extend(missing),
+            None => missing.into_iter().for_each(|id| self.manifest.add_unhosted(id)),
         }
-        Ok(Err(Miss::BrokeOff(why)))
+        if !wanted.is_empty() {
+            self.manifest.select(|id| wanted.iter().any(|it| it.contains(id)));
+        }
+        let mut absent = wanted.iter().filter(|it| !found.iter().any(|id| it.contains(*id)));
+        absent.try_for_each(|ids| match args.data_dir {
+            Some(_) => Err(Failure::refused(format!("the data directory has no {ids}"))),
+            None => self.remark(format!("no node that answers has {ids}")),
+        })
+    }
+
+    fn remark(&mut self, gap: String) -> Result<(), Failure> {
+        self.remarks.push(gap.clone());
+        self.file.record(&Record::Gap(gap)).map_err(self.args.failed())
+    }
+
+    /// The outer error is the file's.
+    fn add(&mut self, export: Export) -> Result<Result<(), String>, Failure> {
+        let header = export.header.clone();
+        let written = self.file.group(export).map_err(self.args.failed())?;
+        Ok(written.map(|totals| self.groups.push((header, totals))))
+    }
+
+    fn keep(self, output: Output) -> Result<(), Failure> {
+        let Self { args, file, manifest, groups, remarks, .. } = self;
+        let gaps = [remarks, manifest.gaps()].concat();
+        // One node's directory is not expected to hold the whole cluster.
+        let is_good =
+            if args.data_dir.is_some() { manifest.failed.is_empty() } else { gaps.is_empty() };
+        let destination = file.finish_with(&manifest).map_err(args.failed())?;
+        let is_stream = destination.is_stream();
+        let kept =
+            if is_good { destination.keep().map(|()| None) } else { destination.keep_incomplete() };
+        let kept = kept.map_err(args.failed())?;
+
+        let lacks = gaps.join("; ");
+        let listing = Listing::of_saved(&groups, &manifest, gaps);
+        if is_stream {
+            terminal::report(listing.table().trim_end());
+        } else {
+            output.value(&listing, Listing::table)?;
+        }
+        if is_good {
+            if !lacks.is_empty() {
+                output.warn(&format!(
+                    "this is one node's part: {lacks}; restore it together with the other nodes' \
+                     files, or with --allow-incomplete"
+                ));
+            }
+            return Ok(());
+        }
+        let kept = kept.map_or_else(String::new, |it| format!("; the rest is in {}", it.display()));
+        let hint = if args.data_dir.is_some() {
+            "save the missing groups from another node, and restore the files together"
+        } else {
+            "if those nodes run at other addresses, add these to --endpoints; else see \
+             --without-node, and --consistency stale"
+        };
+        Err(Failure::unavailable(format!("the backup is incomplete: {lacks}{kept}"), hint))
     }
 }
 
-/// A node's answer, for a reader that blocks.
-struct Arriving<'a> {
-    runtime: &'a Runtime,
-    download: Download,
-    left: Bytes,
-}
-
-impl Read for Arriving<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.left.is_empty() {
-            let Some(more) = self.runtime.block_on(self.download.next())? else { return Ok(0) };
-            self.left = more;
-        }
-        (&mut self.left).reader().read(buffer)
+impl Args {
+    fn failed(&self) -> impl Fn(io::Error) -> Failure {
+        move |error| Failure::of_file(&self.file, &error)
     }
 }

@@ -6,8 +6,8 @@ use crate::{
 };
 use indicatif::HumanBytes;
 use roadstead_backup::{
-    Format, Plan, Source,
-    file::{Contents, Header, Totals},
+    Format, Manifest, Plan, Source,
+    file::{Header, Totals},
 };
 use roadstead_base::hex;
 use serde::Serialize;
@@ -21,16 +21,36 @@ const SECONDS_MAX: u64 = 253_402_300_799;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// A file of `backup save`, `kv save` or `etcdctl snapshot save`
-    file: PathBuf,
+    /// A file of `backup save`, `kv save` or `etcdctl snapshot save`, or several partial backups;
+    /// each is a path or s3://BUCKET/KEY
+    #[arg(required = true)]
+    file: Vec<PathBuf>,
 }
 
 #[derive(Serialize)]
 pub(super) struct Listing {
-    /// `backup`, `kv` or `etcd`.
+    /// `backup`, `kv`, `state` or `etcd`.
     format: &'static str,
     groups: Vec<Row>,
     gaps: Vec<String>,
+    scope: Scope,
+    /// Whether it has the catalog's intent.
+    catalog: bool,
+}
+
+/// What the gaps are measured against.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Scope {
+    Cluster,
+    Selection,
+    Unknown,
+}
+
+impl Scope {
+    const fn of(manifest: &Manifest) -> Self {
+        if manifest.is_selection { Self::Selection } else { Self::Cluster }
+    }
 }
 
 /// Only a file of `backup save` knows more than the id and the service.
@@ -71,15 +91,23 @@ impl Saved {
 }
 
 impl Listing {
-    pub(super) fn of_contents(contents: &Contents) -> Self {
-        let row = |(header, totals): &(Header, Option<Totals>)| {
-            let saved = Some(Saved::of(header, totals.as_ref()?));
-            Some(Row { group: header.group, service: header.service.clone(), saved })
-        };
+    pub(super) fn of_saved(
+        groups: &[(Header, Totals)],
+        manifest: &Manifest,
+        gaps: Vec<String>,
+    ) -> Self {
+        let groups = groups.iter().map(|(header, totals)| Row {
+            group: header.group,
+            service: header.service.clone(),
+            saved: Some(Saved::of(header, totals)),
+        });
+        let catalog = manifest.catalog.is_some() && !manifest.is_selection;
         Self {
             format: "backup",
-            groups: contents.groups.iter().filter_map(row).collect(),
-            gaps: contents.gaps.clone(),
+            groups: groups.collect(),
+            gaps,
+            scope: Scope::of(manifest),
+            catalog,
         }
     }
 
@@ -87,6 +115,7 @@ impl Listing {
         let format = match source.format {
             Format::Keys => "kv",
             Format::Etcd => "etcd",
+            Format::State => "state",
             _ => "backup",
         };
         let groups = source.parts.iter().map(|part| Row {
@@ -94,7 +123,12 @@ impl Listing {
             service: part.service().to_owned(),
             saved: part.saved.as_ref().map(|(header, totals)| Saved::of(header, totals)),
         });
-        Self { format, groups: groups.collect(), gaps: source.gaps.clone() }
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_by_key(|it| it.group);
+        let implied = if source.format == Format::Etcd { Scope::Cluster } else { Scope::Unknown };
+        let scope = source.manifest().map_or(implied, Scope::of);
+        let catalog = source.catalog.is_some() && !source.is_selection;
+        Self { format, groups, gaps: source.gaps.clone(), scope, catalog }
     }
 
     pub(super) fn table(&self) -> String {
@@ -103,7 +137,8 @@ impl Listing {
         }
         let headings =
             [">GROUP", "SERVICE", "PROTOCOL", "MEMBERS", ">APPLIED", ">SIZE", "SAVED", "DIGEST"];
-        let mut table = table(&headings[..if self.format == "kv" { 2 } else { headings.len() }]);
+        let mut table =
+            table(&headings[..if self.format == "backup" { headings.len() } else { 2 }]);
         for Row { group, service, saved } in &self.groups {
             let more = saved.iter().flat_map(|it| {
                 let size = HumanBytes(it.bytes).to_string();
@@ -123,7 +158,8 @@ impl Listing {
 }
 
 fn open(args: &Args) -> Result<Source, Failure> {
-    Source::open(&args.file, true).map_err(|error| Failure::of_file(&args.file, &error))
+    let open = |file: &PathBuf| Source::open(file, true).map_err(|it| Failure::of_file(file, &it));
+    Source::merge(args.file.iter().map(open).collect::<Result<_, _>>()?).map_err(Failure::refused)
 }
 
 pub(super) fn show(args: &Args, output: Output) -> Result<(), Failure> {
@@ -136,12 +172,17 @@ pub(super) fn show(args: &Args, output: Output) -> Result<(), Failure> {
 pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
     let source = open(args)?;
     let listing = Listing::of_source(&source);
-    Plan::new(source, 0).map_err(|error| Failure::of_file(&args.file, &error))?;
+    let names = Vec::from_iter(args.file.iter().map(|it| it.display().to_string())).join(", ");
+    let failed = |why: &dyn std::fmt::Display| Failure::of_file(names.as_ref(), why);
+    let verdict = match (source.format, listing.scope) {
+        (Format::State, _) => "readable, but its format has no checksum",
+        (_, Scope::Cluster) => "intact and complete",
+        (_, Scope::Selection) => "intact, with the groups that were selected",
+        (_, Scope::Unknown) => "intact, but it does not say whether the cluster had other groups",
+    };
+    Plan::new(source, 0).map_err(|error| failed(&error))?;
     if !listing.gaps.is_empty() {
-        let why = format!("it is intact, but incomplete: {}", listing.gaps.join("; "));
-        return Err(Failure::of_file(&args.file, &why));
+        return Err(failed(&format!("it is intact, but incomplete: {}", listing.gaps.join("; "))));
     }
-    output.value(&listing, |it| {
-        format!("{}: intact and complete; groups: {}", args.file.display(), it.groups.len())
-    })
+    output.value(&listing, |it| format!("{names}: {verdict}; groups: {}", it.groups.len()))
 }

@@ -2,8 +2,12 @@
 
 use std::{
     collections::BTreeSet,
-    io::{self, BufWriter},
+    io::{self, Write},
     path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 use bytes::Bytes;
@@ -11,18 +15,24 @@ use clap::Args as ClapArgs;
 use serde_json::json;
 
 use super::{
-    super::{failure::Failure, output::Output},
+    super::{
+        admin::{Admin, AdminError},
+        backup::download::{Downloader, Runtime},
+        failure::Failure,
+        output::Output,
+        progress::progress,
+    },
     Target,
     read::Freshness,
 };
+use roadstead_backup::{Destination, Export, Manifest, file::Writer};
 use roadstead_base::api_types::RoutedParts;
 use roadstead_client::{Consistency, KvClient};
-use roadstead_kv::{BackupWriter, ExportRequest, Response};
+use roadstead_kv::{BackupWriter, ExportRequest, Response, restore::is_item};
 
 const AFTER_HELP: &str = "\
-The file holds the keys as they are when the command begins, without their history, and leases, \
-users and roles. Writes may
-go on meanwhile. FILE is replaced when the new one is whole, and only its owner may read it.
+The file holds the keys as they are when the command begins, with their history, leases, users \
+and roles. Writes and compactions may go on meanwhile. FILE is replaced when the new one is whole, and only its owner may read it.
 `roadstead backup save` saves all groups, of any service.
 
 Examples:
@@ -36,7 +46,7 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The file; - is standard output
+    /// The file, or s3://BUCKET/KEY; - is standard output
     file: PathBuf,
     /// Whether the file must hold every write that was acknowledged before, or may be what the node
     /// at the endpoint has
@@ -54,20 +64,78 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         ));
     }
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
-    let destination = crate::backup::destination(&args.file)?;
-    let (is_stream, mut file) = (destination.is_stream(), BufWriter::new(destination));
-    let (group, items) = args.target.at(&[], output).ask(async |kv| {
-        let items = save(&kv, (&mut file, &args.file), args.consistency.into()).await?;
+    let mut file = crate::backup::destination(&args.file)?;
+    let (is_stream, at) = (file.is_stream(), args.target.at(&[], output));
+    let (group, token) = at.ask(async |kv| {
+        // Waits for the group, logs in if necessary, and fails unless the caller may save it.
+        kv.export(ExportRequest::default(), args.consistency.into()).await?;
         warn_of_others(args, kv.group().get(), output).await;
-        Ok::<_, Failure>((kv.group().get(), items))
+        Ok::<_, Failure>((kv.group().get(), kv.token()))
     })?;
-    file.into_inner().map_err(|error| failed(error.into_error()))?.keep().map_err(failed)?;
+    let items = match download(args, group, token, &mut file)? {
+        Ok(items) => items,
+        Err(why) => {
+            output.warn(&format!("{why}; saving without history, in the format of release 0.3"));
+            at.ask(async |kv| {
+                save_pages(&kv, (&mut file, &args.file), args.consistency.into()).await
+            })?
+        }
+    };
+    file.keep().map_err(failed)?;
     let said = format!("saved group {group}: {items} items\n");
     if is_stream {
         eprint!("{said}");
         return Ok(());
     }
     output.answer(|| json!({ "group": group, "items": items }), || said.into_bytes())
+}
+
+/// Returns the number of items. The inner error says why no endpoint has offered an export; nothing
+/// was written then.
+fn download(
+    args: &Args,
+    group: i32,
+    token: Option<String>,
+    file: &mut Destination,
+) -> Result<Result<usize, String>, Failure> {
+    let (endpoints, bearer) = (&args.target.endpoints, token.map(|it| format!("Bearer {it}")));
+    let failed = |error: io::Error| Failure::of_file(&args.file, &error);
+    let downloader = Downloader {
+        admin: Admin::with(endpoints.timeout, bearer.as_deref(), endpoints.tls()?)?,
+        runtime: Runtime::start()?,
+        route: "export",
+        consistency: args.consistency,
+        bar: progress(0, "{bytes}"),
+    };
+    let (mut nodes, mut errors) = (endpoints.nodes().into_iter(), Vec::new());
+    let mut next = |errors: &mut Vec<String>| {
+        let mut note = |error: AdminError| errors.push(error.to_string());
+        nodes.find_map(|it| downloader.open(group, &it).map_err(&mut note).ok())
+    };
+    let Some(mut export) = next(&mut errors) else { return Ok(Err(errors.join("; "))) };
+    let mut writer = Writer::new(file).map_err(failed)?;
+    loop {
+        let items = Arc::new(AtomicUsize::new(0));
+        let Err(error) = writer.group(counted(export, Arc::clone(&items))).map_err(failed)? else {
+            writer.finish_with(&Manifest::of_selection()).map_err(failed)?;
+            return Ok(Ok(items.load(Relaxed)));
+        };
+        errors.push(error);
+        export = next(&mut errors)
+            .ok_or_else(|| Failure::unavailable(errors.join("; "), "run the command again"))?;
+    }
+}
+
+/// Counts the changes of keys, as a restore does.
+fn counted(export: Export, items: Arc<AtomicUsize>) -> Export {
+    let provenance = export.provenance.clone();
+    let counted = Export::new(export.header.clone(), move |visit| {
+        export.scan(&mut |key, value| {
+            items.fetch_add(is_item(key).into(), Relaxed);
+            visit(key, value)
+        })
+    });
+    counted.with_provenance(provenance)
 }
 
 /// Whoever names no group may believe that the file has all keys.
@@ -89,10 +157,10 @@ async fn warn_of_others(args: &Args, saved: i32, output: Output) {
     }
 }
 
-/// Returns the number of items.
-async fn save(
+/// For nodes of earlier releases, and embedded ones without HTTP. Returns the number of items.
+async fn save_pages(
     kv: &KvClient,
-    (file, path): (&mut impl io::Write, &Path),
+    (file, path): (&mut impl Write, &Path),
     consistency: Consistency,
 ) -> Result<usize, Failure> {
     let failed = |error: io::Error| Failure::of_file(path, &error);

@@ -17,6 +17,8 @@ const FILE: &str = "scheduled-backups";
 pub(super) struct Position {
     /// Changes when the group is added again, or recovered without its quorum.
     pub(super) incarnation: u64,
+    /// The member that was read. In a backup of the whole cluster, it changes as replicas move.
+    pub(super) node: u32,
     /// The replica's local number, which changes when it gives up its data.
     pub(super) local: u32,
     pub(super) applied: u64,
@@ -24,7 +26,8 @@ pub(super) struct Position {
 
 impl Position {
     fn continues(self, earlier: Self) -> bool {
-        (self.incarnation, self.local) == (earlier.incarnation, earlier.local)
+        self.incarnation == earlier.incarnation
+            && (self.node != earlier.node || self.local == earlier.local)
             && self.applied >= earlier.applied
     }
 }
@@ -124,7 +127,7 @@ fn store_id(data: &Path) -> io::Result<[u8; 16]> {
 mod tests {
     use super::*;
 
-    const AT: Position = Position { incarnation: 1, local: 1, applied: 5 };
+    const AT: Position = Position { incarnation: 1, node: 1, local: 1, applied: 5 };
 
     /// Makes backups that are complete or not, and hold a group or not. Returns those that remain.
     fn remaining(backups: &[(bool, Option<Position>)]) -> String {
@@ -143,6 +146,7 @@ mod tests {
     fn backups_of_another_incarnation_or_history_stay() {
         for (next, expected) in [
             (Position { applied: 6, ..AT }, "ef"),
+            (Position { node: 2, local: 2, ..AT }, "ef"),
             (Position { applied: 4, ..AT }, "bcef"),
             (Position { incarnation: 2, ..AT }, "bcef"),
             (Position { local: 2, ..AT }, "bcef"),

@@ -1,20 +1,22 @@
-//! Reads all data of a group as it is at one moment.
+//! Takes the [`Export`] of a local replica.
 
 use super::retention::Position;
 use crate::{
     handle::{Command, Handle},
     open,
+    options::NodeOptions,
     readers::ReadHandler,
 };
-use roadstead_applier::database::Export;
+use roadstead_applier::{StateEpoch, database};
 use roadstead_backup::{
-    Fault,
-    file::{Header, Record, Writer},
+    Export, Fault,
+    file::{Header, Provenance, Record, Writer},
 };
 use roadstead_base::{
     api_types::GroupState,
-    engine::{Cursor, Space, cursor},
+    engine::{Read, Space, cursor},
     env::{
+        batch_size,
         clock::{thread_cpu_time, unix_time},
         worker,
     },
@@ -24,7 +26,7 @@ use roadstead_base::{
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
-use roadstead_store::prefix::{self, Prefix};
+use roadstead_store::{GroupRecord, prefix};
 use std::{
     io::{self, Write},
     sync::Arc,
@@ -38,49 +40,25 @@ const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// The reading thread rests for this many times what it has computed, so that clients keep most of
 /// a small machine.
 const REST: u32 = 3;
+/// It rests after this many bytes.
+const BURST_BYTES: usize = 256 << 10;
 
-/// A group's data at one moment.
+/// An export, and where in its replica's history it was taken.
 pub(crate) struct View {
-    header: Header,
-    items: Items,
-    /// The current incarnation, where the header has the first; and the local number.
-    replica: (u64, u32),
-}
-
-enum Items {
-    /// In the state database.
-    Stored(Cursor, Prefix),
-    /// In the group's own database.
-    Exported(Box<Export>),
-}
-
-impl Items {
-    /// The outer error is that of `visit`, the inner one that of reading.
-    fn scan(
-        self,
-        mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>,
-    ) -> io::Result<Result<(), String>> {
-        let (items, prefix) = match self {
-            Self::Stored(items, prefix) => (items, prefix),
-            Self::Exported(export) => return export.scan(visit),
-        };
-        for item in items {
-            match item {
-                Ok((key, value)) => visit(prefix.strip(&key).unwrap_or(&key), &value)?,
-                Err(error) => return Ok(Err(error.to_string())),
-            }
-        }
-        Ok(Ok(()))
-    }
+    export: Export,
+    /// Another pass over the same data, unless the group has its own database.
+    second: Option<Export>,
+    position: Position,
 }
 
 /// A group that is about to be saved.
+#[derive(Debug)]
 pub struct Saving {
-    view: View,
+    /// Its data.
+    pub export: Export,
     /// Whether clients have ever written to it.
     pub(super) is_used: bool,
-    node: Handle,
-    _turn: OwnedSemaphorePermit,
+    pub(super) position: Position,
 }
 
 impl Handle {
@@ -88,27 +66,46 @@ impl Handle {
     /// acknowledged before.
     #[doc(hidden)]
     pub async fn save(&self, group: GroupId, consistency: Consistency) -> Result<Saving, Fault> {
+        self.save_twice(group, consistency).await.map(|(saving, _)| saving)
+    }
+
+    /// The same with a second export of that view, unless the group has its own database.
+    #[doc(hidden)]
+    pub async fn save_twice(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<(Saving, Option<Export>), Fault> {
         let failed = |why: String| Fault::Transient(format!("group {group}: {why}"));
         let busy = || failed("the node is busy with other backups, or stops".to_owned());
         let turn = Arc::clone(&self.backups.savings).try_acquire_owned().map_err(|_| busy())?;
         let (begun, bytes) = (Instant::now(), Message::Ask { id: [0; 32] }.encode());
-        let (least, answer) =
-            match self.request(group, Operation::Query { bytes, consistency }, CATCH_UP_TIME).await
-            {
-                Response::Answered { applied, answer, .. } => (applied, answer),
-                Response::Rejected(why) => return Err(failed(why.to_string())),
-                Response::Committed { .. } | Response::Unknown { .. } => return Err(busy()),
-            };
+        let (query, is_stale) =
+            (Operation::Query { bytes, consistency }, consistency == Consistency::Stale);
+        let response = if is_stale {
+            // A client's query could wait at the gate for users, and so for another group's quorum.
+            self.request_as_node(None, group, query, CATCH_UP_TIME).await
+        } else {
+            self.request(group, query, CATCH_UP_TIME).await
+        };
+        let (least, answer) = match response {
+            Response::Answered { applied, answer, .. } => (applied, answer),
+            Response::Rejected(why) => return Err(failed(why.to_string())),
+            Response::Committed { .. } | Response::Unknown { .. } => return Err(busy()),
+        };
         let is_used = Progress::decode(&answer) != Some(Progress::NotBegun);
         // The leader answers for a member that lags.
         loop {
             let export = self.export(group).await.map_err(|it| Fault::Transient(it.to_string()))?;
-            let view = self
+            let View { mut export, second, position } = self
                 .ask(|reply| Command::View { group, export: export.map(Box::new), reply })
                 .await
                 .unwrap_or_else(|| Err(busy()))?;
-            if view.header.applied >= least.0 || consistency == Consistency::Stale {
-                return Ok(Saving { view, is_used, node: self.clone(), _turn: turn });
+            if position.applied >= least.0 || is_stale {
+                export.provenance.iter_mut().for_each(|it| it.is_stale = is_stale);
+                let turn = Arc::new(turn);
+                let pace = |export| paced(export, self.clone(), Arc::clone(&turn));
+                return Ok((Saving { export: pace(export), is_used, position }, second.map(pace)));
             } else if begun.elapsed() >= CATCH_UP_TIME {
                 return Err(failed("this member lags behind the others".to_owned()));
             }
@@ -117,11 +114,78 @@ impl Handle {
     }
 }
 
+/// Limits the CPU time of an export and its encoder, and ends it when the node stops.
+fn paced(export: Export, node: Handle, turn: Arc<OwnedSemaphorePermit>) -> Export {
+    let provenance = export.provenance.clone();
+    let paced = Export::new(export.header.clone(), move |visit| {
+        let (_turn, mut bytes, mut rested) = (turn, 0, thread_cpu_time());
+        export.scan(&mut |key, value| {
+            visit(key, value)?;
+            bytes += key.len() + value.len();
+            if bytes >= batch_size(128, BURST_BYTES) {
+                if node.commands.is_closed() {
+                    return Err(io::Error::other("the node has stopped"));
+                }
+                worker::sleep(thread_cpu_time().saturating_sub(rested) * REST);
+                (bytes, rested) = (0, thread_cpu_time());
+            }
+            Ok(())
+        })
+    });
+    paced.with_provenance(provenance)
+}
+
+/// Exports a replica's part of the state database, and says whether a restore has closed it.
+pub(crate) fn stored_export(
+    mut header: Header,
+    record: &GroupRecord,
+    (database, epoch): (impl Into<Arc<dyn Read + Send + Sync>>, StateEpoch),
+) -> Result<(Export, bool), String> {
+    let database = database.into();
+    let standing = roadstead_applier::standing(&*database, record.local, epoch)
+        .map_err(|error| error.to_string())?;
+    header.applied = standing.applied.0;
+    header.origin = standing.origin.unwrap_or(header.origin);
+    let prefix = prefix::state_data(record.local, epoch.0);
+    let items =
+        cursor(database, Space::State, prefix.as_slice()..&roadstead_applier::data_end(prefix));
+    let items = items.map(move |item| {
+        let (key, value) = item.map_err(|error| error.to_string())?;
+        Ok((key.slice(prefix.as_slice().len()..), value))
+    });
+    Ok((Export::of_items(header, items), standing.is_closed))
+}
+
+impl NodeOptions {
+    /// Describes a stale export of a replica, as far as its record can.
+    pub(crate) fn export_header(
+        &self,
+        record: &GroupRecord,
+        members: Vec<u32>,
+    ) -> (Header, Provenance) {
+        let incarnation = open::first_incarnation(self, record).0;
+        let header = Header {
+            group: record.group.get(),
+            generation: record.generation,
+            service: record.service.clone(),
+            protocol: record.protocol.name().to_owned(),
+            members,
+            origin: Origin { incarnation, genesis: record.genesis.clone() },
+            node: self.node.0,
+            applied: 0,
+            saved_at: unix_time().as_secs(),
+        };
+        let mut provenance = Provenance::new(self.cluster, record.incarnation.0, true);
+        provenance.founders.extend(record.members.iter().map(|it| it.0));
+        (header, provenance)
+    }
+}
+
 impl ReadHandler<'_> {
     pub(crate) fn view(
         &self,
         group: GroupId,
-        export: Option<Box<Export>>,
+        image: Option<Box<database::Export>>,
         reply: oneshot::Sender<Result<View, Fault>>,
     ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
@@ -134,39 +198,30 @@ impl ReadHandler<'_> {
             GroupState::Failed { reason } => return drop(reply.send(Err(failed(reason)))),
             _ => return drop(reply.send(Err(failed("this member is not whole".to_owned())))),
         }
-        let incarnation = open::first_incarnation(self.options, record).0;
-        let mut header = Header {
-            group: group.get(),
-            generation: record.generation,
-            service: status.service,
-            protocol: status.consensus_protocol,
-            members: status.members,
-            origin: Origin { incarnation, genesis: record.genesis.clone() },
-            node: self.options.node.0,
-            applied: 0,
-            saved_at: unix_time().as_secs(),
+        let (mut header, provenance) = self.options.export_header(record, status.members);
+        let (incarnation, node, local) = (record.incarnation.0, header.node, record.local.0);
+        let view_of = move |export: Export| View {
+            position: Position { incarnation, node, local, applied: export.header.applied },
+            export: export.with_provenance(Some(provenance)),
+            second: None,
         };
-        let replica = (record.incarnation.0, record.local.0);
-        if let Some(mut export) = export {
-            header.applied = export.applied.0;
-            header.origin = export.origin.take().unwrap_or(header.origin);
-            return drop(reply.send(Ok(View { header, items: Items::Exported(export), replica })));
+        if let Some(mut image) = image {
+            header.applied = image.applied.0;
+            header.origin = image.origin.take().unwrap_or(header.origin);
+            return drop(reply.send(Ok(view_of(Export::new(header, |visit| image.scan(visit))))));
         }
         let has_database = self.shard.with_database(group).is_some();
-        let (local, state) = (record.local, self.readers.state_of(record));
+        let (state, record) = (self.readers.state_of(record), record.clone());
         let view = move || {
-            let (database, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;
-            let standing = roadstead_applier::standing(&*database, local, epoch)
-                .map_err(|error| failed(error.to_string()))?;
-            // Only a group that is being restored has no export of its database.
-            if standing.is_closed || has_database {
+            let (state, epoch) = state().map_err(|error| Fault::Transient(error.to_string()))?;
+            let state: Arc<dyn Read + Send + Sync> = state.into();
+            let pass = || stored_export(header.clone(), &record, (Arc::clone(&state), epoch));
+            let (export, is_closed) = pass().map_err(failed)?;
+            // Only a group that is being restored has no image of its database.
+            if is_closed || has_database {
                 return Err(failed(restore::CLOSED.to_owned()));
             }
-            header.applied = standing.applied.0;
-            header.origin = standing.origin.unwrap_or(header.origin);
-            let prefix = prefix::state_data(local, epoch.0);
-            let items = cursor(database, Space::State, prefix.as_slice()..&prefix.end());
-            Ok(View { header, items: Items::Stored(items, prefix), replica })
+            Ok(View { second: Some(pass().map_err(failed)?.0), ..view_of(export) })
         };
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.readers.background.run(move || drop(reply.send(view())));
@@ -174,32 +229,14 @@ impl ReadHandler<'_> {
 }
 
 impl Saving {
-    pub(super) const fn position(&self) -> Position {
-        let (incarnation, local) = self.view.replica;
-        Position { incarnation, local, applied: self.view.header.applied }
-    }
-
     /// Adds the group to a backup, or a gap if it cannot be read. Says whether it is whole. It
     /// blocks for long, so it needs a thread of its own.
     ///
     /// # Errors
     /// Those of `to`.
     pub fn write_to(self, to: &mut Writer<impl Write>) -> io::Result<bool> {
-        let View { header, items, .. } = self.view;
-        let (group, mut rested) = (header.group, thread_cpu_time());
-        to.record(&Record::Group(header))?;
-        let read = items.scan(|key, value| {
-            if to.item(key, value)? {
-                if self.node.commands.is_closed() {
-                    return Err(io::Error::other("the node has stopped"));
-                }
-                worker::sleep(thread_cpu_time().saturating_sub(rested) * REST);
-                rested = thread_cpu_time();
-            }
-            Ok(())
-        })?;
-        let Err(error) = read else { return to.end_group().map(|()| true) };
-        to.record(&Record::Abandoned)?;
+        let group = self.export.header.group;
+        let Err(error) = to.group(self.export)? else { return Ok(true) };
         to.record(&Record::Gap(format!("group {group}: {error}"))).map(|()| false)
     }
 }

@@ -1,26 +1,27 @@
-//! Saves all groups of a node into a folder again and again, and deletes old backups.
+//! Saves a node's groups periodically, or with a catalog the whole cluster, and deletes old backups.
 
-use super::retention::{Backup, Position, Retention};
+use super::{
+    census,
+    duty::{Duty, Peers},
+    lock,
+    retention::{Backup, Position, Retention},
+};
 use crate::{
     handle::Handle,
     options::{Data, NodeOptions, StartError},
 };
-use roadstead_backup::{
-    Destination,
-    file::{Record, Writer},
-};
-use roadstead_base::env::{clock::unix_time, fs};
+use roadstead_backup::{Destination, Location, file::Writer};
+use roadstead_base::env::clock::unix_time;
 use roadstead_config::BackupSchedule;
 use roadstead_rt::{
     time::{Instant, timeout},
     worker::Executor,
 };
-use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
-    path::{Path, PathBuf},
-    sync::PoisonError,
+    path::PathBuf,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -32,17 +33,20 @@ const GOOD: &str = ".backup";
 const INCOMPLETE: &str = ".backup.incomplete";
 const PART: &str = ".backup.part";
 
-/// A file, and the time in its name.
-type Dated = (Duration, PathBuf);
+/// The files in the directory. An object store is listed once, not asked about each file.
+type Names = BTreeSet<String>;
 
 struct Schedule {
     plan: BackupSchedule,
+    directory: Location,
     /// How the names of this node's files begin. Nodes and clusters may share the folder.
     prefix: String,
     data: Data,
     retention: Retention,
     /// Backups that retention leaves alone, as last logged.
     preserved: usize,
+    /// The last attempt reached the catalog and the directory, so no other node would do better.
+    is_fit: bool,
 }
 
 /// Makes the folder. What is returned starts the thread, which ends with the node.
@@ -53,7 +57,7 @@ pub fn keep_schedule(
     plan: BackupSchedule,
     options: &NodeOptions,
 ) -> Result<impl FnOnce(Handle) -> io::Result<()> + use<>, StartError> {
-    let made = fs::create_private_dir(&plan.folder);
+    let made = directory(&plan).create_dir();
     let named = |error: io::Error| {
         io::Error::new(error.kind(), format!("{}: {error}", plan.folder.display()))
     };
@@ -62,15 +66,22 @@ pub fn keep_schedule(
         source: named(error),
     })?;
     let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
-    let data = options.data.clone();
+    let (id, data) = (options.node, options.data.clone());
     Ok(move |node: Handle| {
         node.set_backup_age(Duration::ZERO);
+        // The first listing may hang like a save.
+        let (interval, saving_since) = (plan.interval, Some(Instant::now()));
+        *lock(&node.backups.duty) = Some(Duty { interval, saving_since, ..Duty::default() });
         let run = async move || {
             crate::lower_priority();
-            Schedule::new(plan, prefix, data).run(&node).await;
+            Schedule::new(plan, prefix, data).run(&node, id).await;
         };
         Executor::new("backups").spawn(run).map(drop)
     })
+}
+
+fn directory(plan: &BackupSchedule) -> Location {
+    Location::from(&plan.folder).with_s3(&plan.s3)
 }
 
 impl Handle {
@@ -78,13 +89,20 @@ impl Handle {
     /// without a schedule.
     #[doc(hidden)]
     pub fn backup_age(&self) -> Option<Duration> {
-        let last = *self.backups.last.lock().unwrap_or_else(PoisonError::into_inner);
-        last.map(|(at, age)| age + at.elapsed())
+        lock(&self.backups.last).map(|(at, age)| age + at.elapsed())
     }
 
     fn set_backup_age(&self, age: Duration) {
-        *self.backups.last.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((Instant::now(), age));
+        *lock(&self.backups.last) = Some((Instant::now(), age));
+    }
+
+    fn update_duty(&self, update: impl FnOnce(&mut Duty)) {
+        update(lock(&self.backups.duty).get_or_insert_default());
+    }
+
+    fn note_own_backup(&self, age: Duration) {
+        self.set_backup_age(age);
+        self.update_duty(|it| it.saved = Some((Instant::now(), age)));
     }
 }
 
@@ -94,25 +112,48 @@ impl Schedule {
             Data::Folder(directory) => Retention::load(directory),
             Data::Memory => Retention::default(),
         };
-        Self { plan, prefix, data, retention, preserved: 0 }
+        let directory = directory(&plan);
+        Self { plan, directory, prefix, data, retention, preserved: 0, is_fit: true }
     }
 
     /// The age of the newest good backup. A name in the future proves no recent backup.
     fn age(&self, now: Duration) -> Option<Duration> {
-        self.files(GOOD).ok()?.iter().filter_map(|(at, _)| now.checked_sub(*at)).min()
+        self.files(&self.names().ok()?, GOOD)
+            .iter()
+            .filter_map(|(at, _)| now.checked_sub(*at))
+            .min()
     }
 
-    async fn run(mut self, node: &Handle) {
+    async fn run(mut self, node: &Handle, id: NodeId) {
         let interval = self.plan.interval;
-        let age = self.age(unix_time()).inspect(|age| node.set_backup_age(*age));
+        let age = self.age(unix_time()).inspect(|age| node.note_own_backup(*age));
+        node.update_duty(|it| it.saving_since = None);
         let due = age.map(|age| interval.saturating_sub(age));
         let mut pause = due.unwrap_or_default().max(START_PAUSE.min(interval));
         while timeout(pause, node.commands.closed()).await.is_err() {
+            if node.has_catalog() {
+                let peers = Peers::survey(node).await;
+                if let Some((theirs, own)) = peers.age().zip(node.backup_age()) {
+                    node.set_backup_age(theirs.min(own));
+                }
+                if let Some(delay) = peers.delay(id, interval) {
+                    pause = delay;
+                    continue;
+                }
+            }
             let begun = Instant::now();
-            pause = match self.save(node, unix_time()).await {
+            node.update_duty(|it| it.saving_since = Some(begun));
+            // A node that has yet to fetch the catalog saves only its own groups.
+            let is_partial = node.has_catalog() && node.with_catalog(|_| ()).is_none();
+            let saved = self.save(node, unix_time()).await;
+            let has_failed = is_partial || (saved.is_err() && !self.is_fit);
+            node.update_duty(|it| (it.saving_since, it.has_failed) = (None, has_failed));
+            pause = match saved {
                 Ok(file) => {
                     tracing::info!(file = %file.display(), "a backup is made");
-                    node.set_backup_age(begun.elapsed());
+                    if !is_partial {
+                        node.note_own_backup(begun.elapsed());
+                    }
                     interval.saturating_sub(begun.elapsed()).max(Duration::from_secs(1))
                 }
                 Err(_) if node.commands.is_closed() => return,
@@ -126,12 +167,11 @@ impl Schedule {
     }
 
     /// A name without its suffix. A clock that was set back repeats times, whose files must stay.
-    fn unused_name(&self, mut now: Duration) -> String {
+    fn unused_name(&self, names: &Names, mut now: Duration) -> String {
         loop {
             let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + now).to_string();
             let name = format!("{}{}", self.prefix, time.replace([':', '-'], ""));
-            let exists =
-                |suffix| fs::kind(self.plan.folder.join(format!("{name}{suffix}"))).is_ok();
+            let exists = |suffix| names.contains(&format!("{name}{suffix}"));
             if !exists(GOOD) && !exists(INCOMPLETE) {
                 return name;
             }
@@ -140,83 +180,111 @@ impl Schedule {
     }
 
     async fn save(&mut self, node: &Handle, now: Duration) -> io::Result<PathBuf> {
-        let name = self.unused_name(now);
-        let file = self.plan.folder.join(format!("{name}{GOOD}"));
+        self.is_fit = false;
+        let names = self.names()?;
+        let name = self.unused_name(&names, now);
+        let file = self.directory.join(&format!("{name}{GOOD}"));
+        // First, since what a crash has left may be what fills the disk.
+        self.files(&names, PART).iter().for_each(|(_, interrupted)| self.remove(interrupted));
         let mut writer = Writer::new(Destination::create(&file)?)?;
-        let (mut saved, mut gaps, mut is_used) = (BTreeMap::new(), Vec::new(), false);
-        for group in node.groups().await.iter().filter_map(|it| GroupId::new(it.id)) {
-            match node.save(group, Consistency::Linearizable).await {
-                Ok(saving) => {
-                    is_used |= saving.is_used;
-                    let position = saving.position();
-                    if saving.write_to(&mut writer)? {
-                        saved.insert(group.get(), position);
-                    } else {
-                        gaps.push(format!("group {group} cannot be read"));
-                    }
+        let (hosts, mut manifest) = census::take(node).await.ok_or(io::ErrorKind::Interrupted)?;
+        let (mut saved, mut is_used) = (BTreeMap::new(), false);
+        for (id, hosts) in hosts {
+            let Some(group) = GroupId::new(id) else { continue };
+            match save_group(node, group, &hosts, &mut writer).await? {
+                Ok((position, has_data)) => {
+                    saved.insert(id, position);
+                    is_used |= has_data;
                 }
-                Err(error) => {
-                    writer.record(&Record::Gap(error.to_string()))?;
-                    gaps.push(error.to_string());
-                }
+                Err(errors) => manifest.add_failed(id, &errors),
             }
         }
-        let destination = writer.finish()?;
-        // After a disaster, the newest backup should be the one to restore.
-        if !is_used && gaps.is_empty() && !self.files(GOOD)?.is_empty() {
+        let destination = writer.finish_with(&manifest)?;
+        let has_quorum = manifest.catalog.is_some_and(|it| it.is_current);
+        if let Some(first) = manifest.failed.values().next() {
+            destination.keep_incomplete()?;
+            self.is_fit = has_quorum;
+            self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved, names);
+            let count = manifest.failed.len();
+            return Err(io::Error::other(format!("{count} of the groups are missing; {first}")));
+        }
+        // After a disaster, the newest backup should be the one to restore, whichever node made it.
+        let cluster = self.prefix.split_inclusive('-').next().unwrap_or_default();
+        if !is_used && names.iter().any(|it| it.starts_with(cluster) && it.ends_with(GOOD)) {
+            self.is_fit = has_quorum;
             return Err(io::Error::other("all groups are empty, so the earlier backups stay"));
         }
-        if let Some(first) = gaps.first() {
-            destination.keep_incomplete()?;
-            self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved)?;
-            return Err(io::Error::other(format!(
-                "{} of the groups are missing; {first}",
-                gaps.len()
-            )));
-        }
         destination.keep()?;
-        self.prune(Backup { name: name + GOOD, is_complete: true }, &saved)?;
-        Ok(file)
+        self.prune(Backup { name: name + GOOD, is_complete: true }, &saved, names);
+        Ok(file.name().to_owned())
     }
 
-    /// Deletes what a new backup has made obsolete.
-    fn prune(&mut self, new: Backup, groups: &BTreeMap<i32, Position>) -> io::Result<()> {
-        let folder = &self.plan.folder;
-        let exists =
-            |name: &str| *name != new.name && fs::exists(folder.join(name)).unwrap_or(true);
-        self.retention.retain(exists);
+    /// Deletes what a new backup has made obsolete. `names` were listed before it was written.
+    fn prune(&mut self, new: Backup, groups: &BTreeMap<i32, Position>, mut names: Names) {
+        self.retention.retain(|name| names.contains(name));
+        names.insert(new.name.clone());
         self.retention.add(new, groups);
         if let Data::Folder(directory) = &self.data
             && let Err(error) = self.retention.store(directory)
         {
             tracing::warn!(%error, "cannot store the list of backups; a restart leaves old ones");
         }
-        let all = self.files(GOOD)?.len() + self.files(INCOMPLETE)?.len();
+        let all = self.files(&names, GOOD).len() + self.files(&names, INCOMPLETE).len();
         let preserved = all.saturating_sub(self.retention.len());
         if std::mem::replace(&mut self.preserved, preserved) < preserved {
             tracing::warn!(
-                folder = %folder.display(),
+                folder = %self.directory,
                 files = preserved,
                 "some backups may hold data that this node no longer has, so `keep` does not apply \
                  to them; delete them when you no longer need them"
             );
         }
-        self.retention.expired(self.plan.keep).for_each(|name| remove(&folder.join(name)));
-        self.files(PART)?.iter().for_each(|(_, interrupted)| remove(interrupted));
-        Ok(())
+        self.retention.expired(self.plan.keep).for_each(|name| self.remove(name));
     }
 
-    /// The files with this node's prefix and this suffix, sorted by name.
-    fn files(&self, suffix: &str) -> io::Result<Vec<Dated>> {
-        let mut files = Vec::new();
-        for path in fs::list(&self.plan.folder)? {
-            let name = path.file_name().and_then(|it| it.to_str()).unwrap_or_default();
-            let time = name.strip_prefix(&self.prefix).and_then(|it| it.strip_suffix(suffix));
-            files.extend(time.and_then(time_of).map(|time| (time, path)));
-        }
-        files.sort();
-        Ok(files)
+    fn names(&self) -> io::Result<Names> {
+        Ok(self.directory.list()?.into_iter().map(|it| it.name).collect())
     }
+
+    /// The files with this node's prefix and this suffix, and the times in their names, ascending.
+    fn files<'a>(&self, names: &'a Names, suffix: &str) -> Vec<(Duration, &'a str)> {
+        let time = |name: &str| time_of(name.strip_prefix(&self.prefix)?.strip_suffix(suffix)?);
+        names.iter().filter_map(|name| Some((time(name)?, name.as_str()))).collect()
+    }
+
+    fn remove(&self, name: &str) {
+        let file = self.directory.join(name);
+        if let Err(error) = file.remove() {
+            tracing::warn!(%file, %error, "an old backup cannot be deleted");
+        }
+    }
+}
+
+/// Tries one host after the other. Returns the group's position and whether it is in use, or each
+/// host's error. The outer error is the file's.
+async fn save_group(
+    node: &Handle,
+    group: GroupId,
+    hosts: &[Option<NodeId>],
+    writer: &mut Writer<Destination>,
+) -> io::Result<Result<(Position, bool), Vec<String>>> {
+    let (consistency, mut errors) = (Consistency::Linearizable, Vec::new());
+    for host in hosts {
+        let saving = match *host {
+            None => node.save(group, consistency).await.map_err(|error| error.to_string()),
+            Some(peer) => node.save_from(peer, group, consistency).await,
+        };
+        let written = match saving {
+            Ok(it) => writer.group(it.export)?.map(|_| (it.position, it.is_used)),
+            Err(error) => Err(error),
+        };
+        match (written, host) {
+            (Ok(saved), _) => return Ok(Ok(saved)),
+            (Err(error), None) => errors.push(error),
+            (Err(error), Some(peer)) => errors.push(format!("node {peer}: {error}")),
+        }
+    }
+    Ok(Err(errors))
 }
 
 /// Reads `20260131T235900Z`. The name counts, since a copy of a file has another time.
@@ -230,12 +298,6 @@ fn time_of(name: &str) -> Option<Duration> {
         .ok()?
         .duration_since(UNIX_EPOCH)
         .ok()
-}
-
-fn remove(file: &Path) {
-    if let Err(error) = fs::remove_file(file) {
-        tracing::warn!(file = %file.display(), %error, "an old backup cannot be deleted");
-    }
 }
 
 #[cfg(test)]

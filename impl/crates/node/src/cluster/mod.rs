@@ -13,10 +13,12 @@ mod agent;
 mod client;
 mod controller;
 mod copy;
+mod current;
 mod journal;
 mod local;
 mod message;
 mod poller;
+pub(crate) mod restored;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -87,7 +87,7 @@ fn explain(group: GroupId, file: Option<&Path>) -> String {
     )
 }
 
-/// The inverse of [`super::file_name`].
+/// The inverse of [`super::file_name`]. Release 0.3 also wrote `.state` files.
 fn group_of(file: &Path) -> Option<GroupId> {
     let name = file.file_name()?.to_str()?.strip_prefix("group-")?;
     let numbers = name.strip_suffix(".backup").or_else(|| name.strip_suffix(".state"))?;

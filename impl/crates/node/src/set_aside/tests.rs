@@ -2,13 +2,15 @@ use super::*;
 use crate::tests::{
     DEADLINE, assert_says, id, member, on_disk, raft, run, scripted, start, try_open,
 };
+use roadstead_backup::Source;
+use roadstead_kv::{self as kv, Request};
 use tokio::sync::mpsc;
 
 #[test]
 fn the_file_holds_the_data_of_the_group() {
     run(async {
         let dir = tempfile::tempdir().unwrap();
-        let options = || on_disk(dir.path(), &[raft(5, "text", &[1]), raft(6, KV, &[1])]);
+        let options = || on_disk(dir.path(), &[raft(5, "text", &[1]), raft(6, "kv", &[1])]);
         let node = start(options()).await;
         member(&node, 5).write("ab").await.answer().unwrap();
         member(&node, 6)
@@ -28,7 +30,17 @@ fn the_file_holds_the_data_of_the_group() {
             assert!(matches!(done.recv().await, Some(Internal::SetAside { written: Ok(_), .. })));
         }
         let read = |name| fs::read(dir.path().join("set-aside").join(name)).unwrap();
-        assert_eq!(read("group-5.1.state"), b"roadstead state 1\n\x04\0\0\0text\x02\0\0\0ab");
+        let (file, mut items) = (dir.path().join("set-aside/group-5.1.backup"), Vec::new());
+        let source = Source::open(&file, true).unwrap();
+        let mut collect = |key, value| {
+            items.push([key, value]);
+            Ok(())
+        };
+        source.scan(0, &mut collect).unwrap();
+        assert_eq!(items, [["text", "ab"]]);
+        assert_eq!(source.parts[0].service(), "text");
+        // As release 0.3 named it.
+        fs::rename(&file, file.with_extension("state")).unwrap();
         assert_says(read("group-6.2.backup").escape_ascii(), "precious");
 
         let raised = || Alarms::load(&options().data).unwrap();

@@ -1,5 +1,6 @@
 use super::*;
 use crate::tests::{DEADLINE, assert_says, member, on_disk, options, raft, run, start, until};
+use std::{fs, path::Path};
 
 fn plan(dir: &Path, interval: Duration) -> BackupSchedule {
     let mut plan = BackupSchedule::new(dir, interval, 2.try_into().unwrap());
@@ -13,7 +14,9 @@ fn schedule(dir: &Path, data: Data) -> Schedule {
 
 /// The times of the good backups, and the number of incomplete ones.
 fn kept(dir: &Path) -> (Vec<u64>, usize) {
-    let files = |suffix| schedule(dir, Data::Memory).files(suffix).unwrap();
+    let schedule = schedule(dir, Data::Memory);
+    let names = schedule.names().unwrap();
+    let files = |suffix| schedule.files(&names, suffix);
     (
         files(GOOD).iter().map(|it| it.0.as_secs()).collect(),
         files(INCOMPLETE).len() + files(PART).len(),

@@ -1,0 +1,197 @@
+//! Fetches an export from a peer, one chunk at a time. The calls travel as surveys.
+//!
+//! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
+
+use super::{Saving, lock, retention::Position, stream::STALL_MAX};
+use crate::{Handle, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question};
+use bytes::{Buf, Bytes};
+use futures_util::future::join_all;
+use roadstead_backup::{
+    Export, Fault,
+    file::{Header, Provenance},
+};
+use roadstead_base::{
+    env::{channel, random},
+    response::{Rejection, Response},
+};
+use roadstead_rt::{time::Instant, worker::Executor};
+use roadstead_shard::{Hop, Operation, ReplyTo};
+use roadstead_spec::{
+    GroupId, NodeId,
+    wire::body::{Consistency, Relay, RelayKind},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use std::{collections::BTreeMap, io, time::Duration};
+use tokio::sync::mpsc;
+
+/// The backup format that peers exchange.
+const FORMAT: u32 = 2;
+
+/// Each response is a `Result` with an error message. Variants are only ever added at the end.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum Call {
+    /// Returns an optional [`super::duty::Report`].
+    Duty,
+    /// Returns [`Opened`].
+    Open(GroupId, Consistency),
+    /// Returns the next chunk of a transfer, or an empty one at its end.
+    Read(u64),
+    Close(u64),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Opened {
+    transfer: u64,
+    header: Header,
+    provenance: Option<Provenance>,
+    position: Position,
+    is_used: bool,
+}
+
+/// The exports that peers are reading, and when each was last read.
+pub(super) type Transfers = BTreeMap<u64, (Instant, mpsc::Receiver<Bytes>)>;
+
+/// Begins to serve a peer's call. False if it is malformed.
+pub(crate) fn serve(node: &Handle, to: ReplyTo, call: &[u8]) -> bool {
+    let (node, Ok(call)) = (node.clone(), postcard::from_bytes(call)) else { return false };
+    roadstead_rt::spawn(async move {
+        let response = match call {
+            Call::Duty => encode(Ok(lock(&node.backups.duty).as_ref().map(|it| it.report()))),
+            Call::Open(group, consistency) => encode(open(&node, group, consistency).await),
+            Call::Read(transfer) => encode(read(&node, transfer).await),
+            Call::Close(transfer) => {
+                lock(&node.backups.transfers).remove(&transfer);
+                encode(Ok(()))
+            }
+        };
+        let _ = node.commands.send(Command::Cluster(ClusterCommand::Reply(to, response))).await;
+    });
+    true
+}
+
+fn encode(response: Result<impl Serialize, String>) -> Bytes {
+    postcard::to_allocvec(&response).unwrap_or_default().into()
+}
+
+async fn open(node: &Handle, group: GroupId, consistency: Consistency) -> Result<Opened, String> {
+    let saving = node.save(group, consistency).await.map_err(|error| error.to_string())?;
+    let opened = Opened {
+        transfer: random::seed(),
+        header: saving.export.header.clone(),
+        provenance: saving.export.provenance.clone(),
+        position: saving.position,
+        is_used: saving.is_used,
+    };
+    let chunks = saving.stream(FORMAT).map_err(|error| error.to_string())?;
+    let mut transfers = lock(&node.backups.transfers);
+    transfers.retain(|_, (read, _)| read.elapsed() < STALL_MAX);
+    transfers.insert(opened.transfer, (Instant::now(), chunks));
+    Ok(opened)
+}
+
+async fn read(node: &Handle, transfer: u64) -> Result<Bytes, String> {
+    let taken = lock(&node.backups.transfers).remove(&transfer);
+    let (_, mut chunks) = taken.ok_or("the transfer has expired")?;
+    let Some(chunk) = chunks.recv().await else { return Ok(Bytes::new()) };
+    lock(&node.backups.transfers).insert(transfer, (Instant::now(), chunks));
+    Ok(chunk)
+}
+
+impl Call {
+    pub(super) async fn send<T: DeserializeOwned>(
+        self,
+        node: &Handle,
+        peer: NodeId,
+    ) -> Result<T, String> {
+        let seconds = if matches!(self, Self::Open(..) | Self::Read(_)) { 20 } else { 2 };
+        let bytes = postcard::to_allocvec(&(Question::Backup, self)).unwrap_or_default().into();
+        let query = Operation::Query { bytes, consistency: Consistency::Stale };
+        let hop = Some(Hop::new(peer, RelayKind::Survey));
+        let mut retry = Retry::within(Duration::from_secs(seconds));
+        let error = loop {
+            match node.request_as_node(hop, Relay::USERS, query.clone(), retry.left()).await {
+                Response::Answered { answer, .. } => match postcard::from_bytes(&answer) {
+                    Ok(response) => return response,
+                    Err(_) => break "its response is malformed",
+                },
+                Response::Rejected(Rejection::Busy(_)) if retry.pause().await => {}
+                Response::Rejected(Rejection::Malformed(_)) => break "it runs an earlier release",
+                _ => break "it does not respond",
+            }
+        };
+        Err(error.to_owned())
+    }
+}
+
+impl Handle {
+    /// Like [`Self::save`], but fetches a group without a local replica from a peer.
+    #[doc(hidden)]
+    pub async fn save_anywhere(
+        &self,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<Saving, Fault> {
+        if self.group(group).await.is_some() {
+            return self.save(group, consistency).await;
+        }
+        let peers = self.connected_peers().await;
+        let reports = join_all(peers.iter().map(|it| self.member_report(Some(*it), group))).await;
+        let hosts = peers.into_iter().zip(reports).filter_map(|(peer, report)| {
+            let summary = report.ok()??.summary;
+            Some((summary.generation, summary.applied, peer))
+        });
+        let mut hosts = Vec::from_iter(hosts);
+        hosts.sort_unstable_by(|a, b| b.cmp(a));
+        let mut error = format!("group {group}: no connected node hosts it");
+        for &(.., peer) in hosts.iter().filter(|it| it.0 == hosts[0].0) {
+            match self.save_from(peer, group, consistency).await {
+                Ok(saving) => return Ok(saving),
+                Err(why) => error = format!("node {peer}: {why}"),
+            }
+        }
+        Err(Fault::Transient(error))
+    }
+
+    pub(super) async fn save_from(
+        &self,
+        peer: NodeId,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<Saving, String> {
+        let Opened { transfer, header, provenance, position, is_used } =
+            Call::Open(group, consistency).send(self, peer).await?;
+        if header.group != group.get() {
+            return Err("it has sent another group".to_owned());
+        }
+        // Scanning blocks the caller's thread, so the calls need another one.
+        let (node, (sender, chunks)) = (self.clone(), channel::bounded(2));
+        let fetch = async move || {
+            while let Ok(chunk) = Call::Read(transfer).send::<Bytes>(&node, peer).await
+                && !chunk.is_empty()
+                && sender.send(chunk).is_ok()
+            {}
+            drop(sender);
+            let _ = Call::Close(transfer).send::<()>(&node, peer).await;
+        };
+        Executor::new("backup").spawn(fetch).map(drop).map_err(|error| error.to_string())?;
+        let export = Export::new(header, |visit| {
+            let received = Export::receive(Incoming { chunks, left: Bytes::new() });
+            received.map_or_else(|error| Ok(Err(error)), |it| it.scan(visit))
+        });
+        Ok(Saving { export: export.with_provenance(provenance), is_used, position })
+    }
+}
+
+struct Incoming {
+    chunks: channel::Receiver<Bytes>,
+    left: Bytes,
+}
+
+impl io::Read for Incoming {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.left.is_empty() {
+            self.left = self.chunks.recv().unwrap_or_default();
+        }
+        (&mut self.left).reader().read(buffer)
+    }
+}

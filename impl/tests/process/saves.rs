@@ -1,0 +1,180 @@
+//! Saving: what a backup knows about its cluster, and what a save survives.
+
+use crate::cluster::{Cluster, roadstead, until};
+use roadstead::GroupId;
+use roadstead_backup::{Format, Source};
+use std::{
+    fs,
+    io::Read,
+    path::Path,
+    process::{Child, Command, Stdio},
+};
+
+const SCHEDULE: &str = "[backup]\nfolder = \"saved\"\ninterval_seconds = 1\nkeep = 1000\n";
+
+fn file(cluster: &Cluster, name: &str) -> String {
+    cluster.nodes[0].folder.join(name).display().to_string()
+}
+
+fn groups(source: &Source) -> Vec<i32> {
+    source.parts.iter().map(|it| it.group).collect()
+}
+
+/// Each value has 100 kB.
+fn fill(cluster: &Cluster, group: i32, keys: u32) {
+    for key in 0..keys {
+        cluster.does(&format!("kv put k{key} {} --group {group}", "v".repeat(100_000)));
+    }
+}
+
+fn add(cluster: &Cluster, group: i32, members: &str) {
+    cluster.does(&format!("group add {group} --members {members} --consensus-protocol raft"));
+    cluster.does(&format!("kv put key kept --group {group}"));
+}
+
+fn spawn(cluster: &Cluster, words: &[&str]) -> Child {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
+    command.args(words).args(["--endpoints", cluster.endpoint(1), "--timeout", "60"]);
+    command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
+}
+
+/// A node's scheduled backups with this suffix, oldest first.
+fn scheduled(cluster: &Cluster, node: usize, suffix: &str) -> Vec<String> {
+    let entries = fs::read_dir(cluster.nodes[node - 1].folder.join("saved")).unwrap();
+    let names = entries.map(|it| it.unwrap().path().display().to_string());
+    let mut names = Vec::from_iter(names.filter(|it| it.ends_with(suffix)));
+    names.sort();
+    names
+}
+
+#[track_caller]
+fn wait_for_backup(
+    cluster: &Cluster,
+    node: usize,
+    suffix: &str,
+    is_wanted: impl Fn(&Source) -> bool,
+) -> String {
+    until("the backup", || {
+        let name = scheduled(cluster, node, suffix).pop()?;
+        is_wanted(&Source::open(name.as_str(), true).ok()?).then_some(name)
+    })
+}
+
+fn verify(files: &[&str]) -> Result<String, String> {
+    let output = roadstead(&[&["backup", "verify"], files].concat());
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+#[test]
+fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
+    let mut cluster = Cluster::start(&[], SCHEDULE);
+    add(&cluster, 1, "1");
+    add(&cluster, 2, "2");
+    let lacks_2 = |it: &Source| it.gaps == ["it lacks groups that other nodes host: 2"];
+    let first = wait_for_backup(&cluster, 1, ".backup", lacks_2);
+    assert!(verify(&[&first]).unwrap_err().contains("incomplete"));
+
+    cluster.node(2).terminate();
+    wait_for_backup(&cluster, 1, ".backup", |it| it.gaps.concat().contains("node 2 does not"));
+    let second = file(&cluster, "second");
+    let save = |node: usize| {
+        format!("backup save {second} --data-dir {}", cluster.nodes[node - 1].data().display())
+    };
+    assert!(!cluster.command(&save(1)).0, "node 1 is running");
+    cluster.does(&save(2));
+    assert!(verify(&[&second]).unwrap_err().contains("may have other groups"));
+    assert!(verify(&[&first, &second]).unwrap().contains("intact and complete; groups: 2"));
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn with_a_catalog_one_node_saves_the_cluster_and_another_takes_over() {
+    let mut cluster = Cluster::new(&[], "");
+    for node in &cluster.nodes[1..] {
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + SCHEDULE).unwrap();
+    }
+    cluster.start_all();
+    cluster.wait_until_connected();
+    add(&cluster, 1, "1");
+    fill(&cluster, 1, 5);
+    add(&cluster, 2, "3");
+    cluster.does("cluster adopt --yes");
+    let is_whole = |it: &Source| groups(it) == [1, 2] && it.gaps.is_empty();
+    let whole = wait_for_backup(&cluster, 2, ".backup", is_whole);
+    let catalog = Source::open(whole.as_str(), true).unwrap().catalog.unwrap();
+    let record = &catalog.intent.groups()[&GroupId::new(2).unwrap()];
+    assert_eq!((record.replicas, record.is_public), (1, true));
+
+    let counts = || [2, 3].map(|node| scheduled(&cluster, node, ".backup").len());
+    let mut before = counts();
+    until("three backups of node 2 in a row", || {
+        let now = counts();
+        if now[1] > before[1] {
+            before = now;
+        }
+        (now[0] >= before[0] + 3).then_some(())
+    });
+
+    cluster.node(2).kill();
+    let is_later = |it: &Source| !it.manifest().unwrap().surveyed.contains(&2);
+    wait_for_backup(&cluster, 3, ".backup", |it| is_whole(it) && is_later(it));
+    let save = format!("backup save {}", file(&cluster, "all"));
+    until("a save that needs no --without-node", || cluster.command(&save).0.then_some(()));
+    cluster.node(1).kill();
+    let lacks_1 = |it: &Source| it.gaps.concat().contains("group 1 of the catalog");
+    wait_for_backup(&cluster, 3, ".incomplete", lacks_1);
+}
+
+#[test]
+fn a_killed_save_keeps_the_old_file_and_a_lone_survivor_replaces_it() {
+    let mut cluster = Cluster::start(&[2], "");
+    add(&cluster, 1, "1");
+    fill(&cluster, 1, 1);
+    let (good, part) = (file(&cluster, "all"), file(&cluster, "all.part"));
+    cluster.does(&format!("backup save {good}"));
+    let before = fs::read(&good).unwrap();
+    cluster.node(2).kill();
+    cluster.node(3).kill();
+
+    // It has written group 1, and waits for the quorum of group 2.
+    let mut save = spawn(&cluster, &["backup", "save", &good]);
+    until("the first group", || (fs::metadata(&part).ok()?.len() > 100_000).then_some(()));
+    save.kill().unwrap();
+    save.wait().unwrap();
+    assert!(fs::read(&good).unwrap() == before);
+    assert!(verify(&[&part]).unwrap_err().contains("ends too early"));
+
+    cluster.does(&format!("backup save {good} --consistency stale --without-node 2,3"));
+    assert!(verify(&[&good]).unwrap().contains("intact and complete; groups: 2"));
+    assert!(fs::read(&good).unwrap() != before && !Path::new(&part).exists());
+}
+
+#[test]
+fn kv_save_survives_a_compaction_and_reports_a_full_target() {
+    let cluster = Cluster::start(&[], "");
+    add(&cluster, 1, "2");
+    fill(&cluster, 1, 12);
+    // The command blocks on its pipe, at a node that does not host the group.
+    let mut save = spawn(&cluster, &["kv", "save", "-", "--group", "1"]);
+    let (mut pipe, mut bytes) = (save.stdout.take().unwrap(), vec![0; 1_000]);
+    pipe.read_exact(&mut bytes).unwrap();
+    cluster.does("kv del k11 --group 1");
+    cluster.does("kv compact 15 --group 1");
+    pipe.read_to_end(&mut bytes).unwrap();
+    assert!(save.wait().unwrap().success());
+
+    let good = file(&cluster, "keys");
+    fs::write(&good, &bytes).unwrap();
+    assert_eq!(Source::open(good.as_str(), true).unwrap().format, Format::Backup);
+    assert_eq!(
+        cluster.does(&format!("backup restore {good} --to 9")),
+        "restored group 9: 13 items\n"
+    );
+
+    let script = "trap '' XFSZ; ulimit -f 100; exec $0 kv save $1 --group 1 --endpoints $2";
+    let words = ["-c", script, env!("CARGO_BIN_EXE_roadstead"), &good, cluster.endpoint(2)];
+    let full = Command::new("sh").args(words).output().unwrap();
+    assert!(String::from_utf8_lossy(&full.stderr).contains("keys: File too large"), "{full:?}");
+    assert!(fs::read(&good).unwrap() == bytes && !Path::new(&format!("{good}.part")).exists());
+}
