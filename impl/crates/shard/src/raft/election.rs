@@ -77,6 +77,8 @@ pub(super) struct ElectionTimer {
     is_overdue: bool,
     /// Timeouts that it has let pass because its priority is 0, since a leader last committed.
     skipped: u8,
+    /// It has stepped down so that another voter leads, and none has yet.
+    has_resigned: bool,
 }
 
 impl ElectionTimer {
@@ -87,12 +89,19 @@ impl ElectionTimer {
             led_in: term,
             is_overdue: false,
             skipped: 0,
+            has_resigned: false,
         }
     }
 
     /// Whether the leader that the core names has been silent for a whole timeout.
     pub(super) const fn is_overdue(&self) -> bool {
         self.is_overdue
+    }
+
+    /// Counts as priority 0 until there is a leader. With its later timeouts, a member with a full
+    /// disk then comes after voters of priority 0. Otherwise it would win and resign forever.
+    pub(super) const fn resign(&mut self) {
+        (self.has_resigned, self.skipped) = (true, 0);
     }
 
     pub(super) fn reset(&mut self, ctx: &mut Context, core: &Core) {
@@ -178,7 +187,8 @@ impl ElectionTimer {
     /// Whether a voter of priority 0 leaves this election to the others. It still votes, since its
     /// minimum timeout has ended. One that recovers needs its timeouts to ask again.
     fn defers(&self, leadership: &Leadership, core: &Core) -> bool {
-        !priority::may_campaign(leadership.priorities.own.of(core.group), self.skipped)
+        let own = if self.has_resigned { 0 } else { leadership.priorities.own.of(core.group) };
+        !priority::may_campaign(own, self.skipped)
             && !matches!(core.state.role, Role::Recovering(_))
             && core.config().voters().any(|voter| voter != core.state.id)
     }
@@ -203,6 +213,7 @@ impl ElectionTimer {
         is_new_role: bool,
     ) {
         self.is_overdue &= matches!(core.state.role, Role::Follower { heard: false, .. });
+        self.has_resigned &= core.state.leader().is_none();
         // A recovering member raises its term without having lost an election.
         if core.state.leader().is_some() || matches!(core.state.role, Role::Recovering(_)) {
             self.led_in = core.state.hard.term;

@@ -153,8 +153,10 @@ impl Member for Replica {
             self.step(ctx, Event::DiskStalled);
         }
         self.replication.waiting().into_iter().for_each(|peer| self.sender().pump(ctx, peer));
-        let step_down = space::step_down(ctx, &self.core);
-        self.step(ctx, step_down);
+        if let Some(step_down) = space::step_down(ctx, &self.core) {
+            self.step(ctx, step_down);
+            self.election.resign();
+        }
         let transfer = self.slow_leader.tick(ctx, &self.core, &self.apply);
         self.step(ctx, transfer);
         self.measure_lag(ctx);

@@ -127,6 +127,17 @@ fn a_leader_without_room_gives_way_to_a_quorum_that_has_some() {
 }
 
 #[test]
+fn a_leader_without_room_gives_way_to_voters_of_priority_0() {
+    let mut group = Group::new(Kind::Raft);
+    let leader = group.leader;
+    [group.follower, group.third].into_iter().for_each(|node| group.set_priority(node, 0));
+    group.set_room(leader, Room::Full);
+    group.within(16_000, |group| group.leads().is_some_and(|next| next != leader));
+    group.pass(30_000);
+    assert_eq!(group.status(leader).epoch, 2);
+}
+
+#[test]
 fn pbft_reads_on_full_disks_write_nothing() {
     let mut group = Group::new(Kind::Pbft).upgraded();
     group.fill(1, 10);
