@@ -36,6 +36,8 @@ pub(super) use rpc;
 pub(super) enum User {
     /// Logs in whenever that is necessary.
     Root,
+    /// The `root` of a group that has its own users. It logs in on each connection.
+    RootOf(i32),
     /// Keeps its token, if it has one. The caller judges whether it is refused.
     Guest(Option<HeaderValue>),
 }
@@ -128,7 +130,7 @@ impl Session<'_> {
             Error::NoSpace => etcd.had_alarm.get() || conditions::disk_was_full(),
             Error::Corrupt => etcd.had_alarm.get(),
             Error::Unauthenticated => etcd.swarm.authentication,
-            Error::Denied => !is_root,
+            Error::Denied => matches!(self.user, User::Guest(_)),
             _ => false,
         };
         check(Check::EtcdError, is_explained || expected.contains(&error), || {
@@ -181,6 +183,10 @@ impl Session<'_> {
         let token = match &self.user {
             User::Guest(token) => token.clone(),
             User::Root => self.log_in(&channel).await.ok()?,
+            User::RootOf(group) => {
+                channel.metadata.insert("roadstead-group", (*group).into());
+                authenticate(&channel).await.ok()?
+            }
         };
         token.map(|it| channel.metadata.insert("token", it));
         Some(channel)
@@ -189,15 +195,22 @@ impl Session<'_> {
     /// Most sessions share a token, and so keep working while the default group is down.
     async fn log_in(&self, channel: &Channel) -> tonic::Result<Option<HeaderValue>> {
         let Etcd { token, swarm, .. } = self.etcd;
-        if swarm.authentication && (token.borrow().is_none() || chance(8)) {
-            let login = AuthenticateRequest { name: ROOT.into(), password: PASSWORD.into() };
-            match AuthClient::new(channel.clone()).authenticate(login).await {
-                Ok(response) => *token.borrow_mut() = response.into_inner().token.parse().ok(),
-                // Authentication is not enabled.
-                Err(status) if Error::of(&status) == PRECONDITION => {}
-                Err(status) => return Err(status),
-            }
+        if swarm.authentication
+            && (token.borrow().is_none() || chance(8))
+            && let Some(new) = authenticate(channel).await?
+        {
+            token.replace(Some(new));
         }
         Ok(token.borrow().clone())
+    }
+}
+
+/// Logs in as `root`. `None` if authentication is not enabled.
+async fn authenticate(channel: &Channel) -> tonic::Result<Option<HeaderValue>> {
+    let login = AuthenticateRequest { name: ROOT.into(), password: PASSWORD.into() };
+    match AuthClient::new(channel.clone()).authenticate(login).await {
+        Ok(response) => Ok(response.into_inner().token.parse().ok()),
+        Err(status) if Error::of(&status) == PRECONDITION => Ok(None),
+        Err(status) => Err(status),
     }
 }

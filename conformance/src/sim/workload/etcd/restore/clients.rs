@@ -45,6 +45,9 @@ impl<'a> Group<'a> {
 
     pub(super) fn address(&self, mut session: Session<'a>) -> Session<'a> {
         session.group = (self.is_copy() || chance(2)).then_some(self.id());
+        if self.is_copy() && self.etcd.swarm.authentication {
+            session.user = User::RootOf(self.id());
+        }
         session
     }
 
@@ -69,7 +72,7 @@ impl<'a> Group<'a> {
             return;
         }
         loop {
-            think(1000).await;
+            think(if self.is_restoring.get() { 400 } else { 2000 }).await;
             let mut guest = self.session().with_user(&User::Guest(None));
             let result = self.send(&mut guest, read(below(self.prefix))).await;
             self.check(Check::EtcdPermission, result.is_err(), || {
