@@ -5,7 +5,7 @@ mod ports;
 mod tool;
 
 pub use ports::{free_address, free_ports};
-pub use tool::{Tool, etcd, require};
+pub use tool::{Tool, etcd, require, restore_for_etcd};
 
 /// States what a scenario achieves on an idle machine: a latency, or that no election happens.
 ///

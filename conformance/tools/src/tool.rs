@@ -5,6 +5,7 @@
 use std::{
     collections::BTreeMap,
     env, fmt,
+    path::Path,
     process::{Command, Stdio},
     sync::{Mutex, PoisonError},
 };
@@ -128,4 +129,21 @@ pub fn require(tool: Tool) {
 /// The etcd server to compare with: the program that `ETCD` names, or else the one in `PATH`.
 pub fn etcd() -> Command {
     Command::new(env::var_os("ETCD").unwrap_or_else(|| "etcd".into()))
+}
+
+/// Checks a snapshot with the tools of that etcd, and restores it as a cluster of one member.
+#[track_caller]
+pub fn restore_for_etcd(snapshot: &Path, data_dir: &Path, name: &str, peer_url: &str) {
+    let beside = |program| Command::new(Path::new(etcd().get_program()).with_file_name(program));
+    // Before 3.5, these commands were part of etcdctl.
+    let program = if beside("etcdutl").output().is_ok() { "etcdutl" } else { "etcdctl" };
+    let (mut status, mut restore) = (beside(program), beside(program));
+    status.args(["snapshot", "status"]);
+    restore.args(["snapshot", "restore", "--name", name, "--data-dir"]).arg(data_dir);
+    restore.args(["--initial-cluster", &format!("{name}={peer_url}")]);
+    restore.args(["--initial-advertise-peer-urls", peer_url]);
+    for mut command in [status, restore] {
+        let ended = command.arg(snapshot).output();
+        assert!(ended.as_ref().is_ok_and(|it| it.status.success()), "{command:?}: {ended:?}");
+    }
 }

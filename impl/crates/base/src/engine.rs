@@ -6,6 +6,7 @@ use bytes::Bytes;
 use std::{
     fmt::Debug,
     ops::{ControlFlow, Range},
+    sync::Arc,
     time::Duration,
 };
 
@@ -102,7 +103,12 @@ pub type Cursor = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> +
 /// Trades a view for a cursor over one range. Whoever reads at the pace of a network must do so:
 /// while a view exists, an engine may keep all later writes in memory.
 #[doc(hidden)]
-pub fn cursor(view: Box<dyn Read + Send + Sync>, space: Space, range: Range<&[u8]>) -> Cursor {
+pub fn cursor(
+    view: impl Into<Arc<dyn Read + Send + Sync>>,
+    space: Space,
+    range: Range<&[u8]>,
+) -> Cursor {
+    let view = view.into();
     if let Some(cursor) = view.detach(space, range.clone()) {
         return cursor;
     }

@@ -7,7 +7,7 @@ use super::{
     asked::{Asked, left},
     copies::needs_key,
     error,
-    routed::SHORT_WAIT,
+    routed::{QUORUM_WAIT, SHORT_WAIT},
     shared::Answered,
     unrouted::ON_DEMAND,
 };
@@ -168,6 +168,15 @@ impl Etcd {
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
+        // Root needs a token to save what is left of a cluster. A stale replica may not know the
+        // newest password, so it rejects nobody; and current members reject a token for an old one.
+        if name == kv::ROOT
+            && let Some((header, answer)) = self.login_without_quorum(asked, group, &request).await
+            && let Some(login) = answer.login
+            && self.0.passwords.is_right(by, password.clone(), login.password).await?
+        {
+            return Ok((header, self.token(name, answer.users_revision, login.token)?));
+        }
         let before = self.replace_key_if_due(asked, group).await?;
         let (header, answer) =
             answer(&self.0.query_anywhere(asked, group, &request, false).await?)?;
@@ -180,14 +189,32 @@ impl Etcd {
             let _ = self.announce_users(answer.users_revision, Retry::within(SHORT_WAIT)).await;
         }
         self.hurry_copies(asked, before, answer.users_revision).await;
-        let Some(jwt) = &self.0.policy.jwt else { return Ok((header, login.token)) };
-        let token = jwt.sign(name, answer.users_revision).ok_or_else(|| {
+        Ok((header, self.token(name, answer.users_revision, login.token)?))
+    }
+
+    /// The local replica's response to a login, if no quorum responds.
+    async fn login_without_quorum(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        login: &Request,
+    ) -> Option<(Option<pb::ResponseHeader>, AuthResponse)> {
+        self.0.member(group).filter(|_| !asked.require_leader)?;
+        let asked = &Asked { timeout: asked.timeout.min(QUORUM_WAIT), ..asked.clone() };
+        self.users_version(asked, group, false).await.err()?;
+        self.users_version(asked, group, true).await.ok().filter(|it| !needs_key(*it))?;
+        answer(&self.0.query_here(asked, group, login).await.ok()?).ok()
+    }
+
+    /// A JWT if the node uses them, or else the group's `own` token.
+    fn token(&self, name: String, revision: u64, own: String) -> Result<String, Status> {
+        let Some(jwt) = &self.0.policy.jwt else { return Ok(own) };
+        jwt.sign(name, revision).ok_or_else(|| {
             Status::failed_precondition(
                 "roadstead: this node checks tokens and signs none; get one from their issuer, or \
                  add private_key to [jwt]",
             )
-        })?;
-        Ok((header, token))
+        })
     }
 }
 

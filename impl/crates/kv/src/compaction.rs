@@ -20,7 +20,7 @@ use super::{
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 
 /// Key of the meta item; it sorts before all items.
-const META_KEY: &[u8] = b"\0compaction";
+pub(super) const META_KEY: &[u8] = b"\0compaction";
 
 /// Every so many entries of the log, a command makes a step. The place in the log decides, because
 /// that is the same on all members; a step at every command would double the writes while a sweep

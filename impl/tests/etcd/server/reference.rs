@@ -3,9 +3,10 @@
 use crate::support::{connect, until as eventually};
 use roadstead_harness::cluster::until;
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_client::MaintenanceClient};
-use roadstead_tools::{Tool, etcd, free_address, require};
+use roadstead_tools::{Tool, etcd, free_address, require, restore_for_etcd};
 use std::{
     net::{SocketAddr, TcpStream},
+    path::Path,
     process::{Child, Stdio},
 };
 use tempfile::TempDir;
@@ -24,13 +25,19 @@ impl Etcd {
     }
 
     pub(crate) fn with(options: &[&str]) -> Self {
-        Self::members(1, options).remove(0)
+        Self::members(1, options, None).remove(0)
+    }
+
+    /// A single member, with the data of a snapshot if there is one.
+    pub(crate) fn restored(snapshot: Option<&Path>) -> Self {
+        let fast = ["--heartbeat-interval", "20", "--election-timeout", "200"];
+        Self::members(1, &fast, snapshot).remove(0)
     }
 
     /// Three members; the leader comes last.
     pub(crate) async fn cluster() -> Vec<Self> {
         // A busy machine must not depose the leader.
-        let mut members = Self::members(3, &["--election-timeout", "3000"]);
+        let mut members = Self::members(3, &["--election-timeout", "3000"], None);
         let client = MaintenanceClient::new(connect(members[0].address).await);
         let leader = eventually("etcd to have a leader", || async {
             let status = client.clone().status(pb::StatusRequest {}).await.ok()?.into_inner();
@@ -48,7 +55,7 @@ impl Etcd {
         members
     }
 
-    fn members(count: usize, options: &[&str]) -> Vec<Self> {
+    fn members(count: usize, options: &[&str], snapshot: Option<&Path>) -> Vec<Self> {
         require(Tool::Etcd);
         let peers: Vec<_> = (0..count).map(|_| format!("http://{}", free_address())).collect();
         let named = peers.iter().enumerate().map(|(number, peer)| format!("m{number}={peer}"));
@@ -56,10 +63,14 @@ impl Etcd {
         let spawn = |(number, peer): (usize, &String)| {
             let (folder, address) = (TempDir::new().unwrap(), free_address());
             let client = format!("http://{address}");
+            let (name, data) = (format!("m{number}"), folder.path().join("data"));
+            if let Some(snapshot) = snapshot {
+                restore_for_etcd(snapshot, &data, &name, peer);
+            }
             let process = etcd()
                 .arg("--data-dir")
-                .arg(folder.path())
-                .args(["--name", &format!("m{number}"), "--initial-cluster", &all])
+                .arg(data)
+                .args(["--name", &name, "--initial-cluster", &all])
                 .args(["--logger", "zap", "--log-level", "error"])
                 .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
                 .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])

@@ -12,7 +12,8 @@ use crate::sim::{
 };
 use bytes::{Buf, Bytes};
 use futures_util::{TryStreamExt, future::join_all};
-use roadstead::service::kv;
+use roadstead::service::kv::export::Record as Stored;
+use roadstead_backup::file::{Reader, Record};
 use roadstead_proto::{
     etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
     health::{
@@ -42,7 +43,7 @@ impl Session<'_> {
             let blobs: Vec<_> = pieces.into_inner().map_ok(|it| it.blob).try_collect().await?;
             Ok(tonic::Response::new(blobs.concat().into()))
         };
-        self.call("snapshot", &[Error::Compacted], download).await
+        self.call("snapshot", &[], download).await
     }
 }
 
@@ -130,41 +131,64 @@ impl Etcd {
         Ok(())
     }
 
-    /// A snapshot has each group's keys at one revision, which is not stale.
+    /// A snapshot has each group's keys at one revision. Only a fault can make it stale, and then it
+    /// says so.
     async fn check_snapshot(&self) -> Result<(), Error> {
-        let floors = self.spaces.each_ref().map(Space::highest);
-        let pages = pages(self.session().snapshot().await?).unwrap_or_default();
+        let (floors, begun) = (self.spaces.each_ref().map(Space::highest), now());
+        let mut groups = saved_groups(&self.session().snapshot().await?).unwrap_or_default();
         for (space, floor) in self.spaces.iter().zip(floors) {
-            let own = pages.iter().filter(|it| it.0 == space.group).map(|it| &it.1);
-            let revision = own.clone().next().map_or(0, |it| it.revision);
-            // The item of a put begins with 0, and ends with its key and value.
-            let items = own.flat_map(|it| &it.items).map(|it| it.1.clone());
-            let puts = Vec::from_iter(items.filter(|it| it.starts_with(&[0])));
-            let what = format!("a snapshot of {} keys after revision {floor}", puts.len());
+            let Saved { is_stale, revision, keys } =
+                groups.remove(&space.group).unwrap_or_default();
+            let floor = if is_stale && !self.is_calm(begun) { EMPTY } else { floor.max(EMPTY) };
+            let what = format!("a snapshot of {} keys after revision {floor}", keys.len());
             space.claim_at(revision, Check::EtcdStatus, what, move |store| {
-                let mut ends = store.values().map(|it| [&it.key[..], &it.value].concat());
-                revision >= floor.max(EMPTY)
-                    && puts.len() == store.keys.len()
-                    && ends.all(|end| puts.iter().any(|it| it.ends_with(&end)))
+                revision >= floor
+                    && keys.len() == store.keys.len()
+                    && store.values().all(|it| keys.get(&it.key) == Some(&it.value))
             });
         }
         Ok(())
     }
 }
 
-/// A snapshot is a line of text, and then pages with their group and length.
-fn pages(mut file: Bytes) -> Option<Vec<(i32, kv::ExportResponse)>> {
-    file.advance(file.iter().position(|it| *it == b'\n')? + 1);
-    let mut pages = Vec::new();
-    while let group @ 0.. = file.try_get_i32_le().ok()? {
-        let length = file.try_get_u32_le().ok()? as usize;
-        let kv::Response::Export(page) =
-            kv::decode::<kv::Answer>(file.get(..length)?).ok()?.ok()?
-        else {
-            return None;
-        };
-        pages.push((group, page));
-        file.advance(length);
+#[derive(Default)]
+struct Saved {
+    is_stale: bool,
+    revision: i64,
+    keys: BTreeMap<Bytes, Bytes>,
+}
+
+impl Saved {
+    fn replay(&mut self, mut items: Bytes) -> Option<()> {
+        let next = |items: &mut Bytes| items.try_get_u64().ok().map(|it| items.split_to(it as _));
+        while let Some(key) = next(&mut items) {
+            let value = next(&mut items)?;
+            if let Stored::Change { kv, is_deletion, .. } = Stored::decode(&key, &value).ok()? {
+                self.revision = kv.mod_revision;
+                if is_deletion {
+                    self.keys.remove(kv.key);
+                } else {
+                    self.keys.insert(value.slice_ref(kv.key), value.slice_ref(kv.value));
+                }
+            }
+        }
+        Some(())
     }
-    Some(pages)
+}
+
+/// With routes, a snapshot is a backup file.
+fn saved_groups(file: &[u8]) -> Option<BTreeMap<i32, Saved>> {
+    let (mut reader, mut groups, mut is_stale) = (Reader::new(file).ok()?, Vec::new(), false);
+    while let Some(record) = reader.record().ok()? {
+        match record {
+            Record::Provenance(provenance) => is_stale = provenance.is_stale,
+            Record::Group(header) => {
+                groups
+                    .push((header.group, Saved { is_stale, revision: EMPTY, ..Saved::default() }));
+            }
+            Record::Items(items) => groups.last_mut()?.1.replay(items)?,
+            _ => {}
+        }
+    }
+    Some(BTreeMap::from_iter(groups))
 }

@@ -5,20 +5,22 @@
 
 use crate::{Error, damaged};
 use bytes::Bytes;
-use roadstead_base::env::fs::File;
+use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
 
 /// At byte 16 of a meta page, followed by the version.
 pub(super) const MAGIC: [u8; 4] = 0xed0c_daed_u32.to_le_bytes();
-const VERSION: u64 = 2;
+pub(super) const VERSION: u64 = 2;
 /// Id u64, flags u16, count of elements u16, count of further pages u32.
-const HEADER: usize = 16;
-const ELEMENT: usize = 16;
-const BRANCH: u64 = 1;
-const LEAF: u64 = 2;
+pub(super) const HEADER: usize = 16;
+pub(super) const ELEMENT: usize = 16;
+pub(super) const BRANCH: u64 = 1;
+pub(super) const LEAF: u64 = 2;
 /// The fields of a meta page end here; their checksum follows.
 const META_END: usize = 72;
+/// Eight bytes in the unused part of a meta page. bbolt zeroes them when it writes the page.
+pub(super) const NOTE_AT: usize = 256;
 /// A page with all its further ones. bbolt puts up to four items into one whatever their size.
-const PAGE_BYTES_MAX: u64 = 64 << 20;
+const PAGE_BYTES_MAX: u64 = 5 * VALUE_BYTES_MAX as u64;
 /// Each level has at least twice the pages of the one above.
 const DEPTH_MAX: usize = 48;
 
@@ -31,12 +33,20 @@ pub(super) struct Database {
     page_bytes: u64,
     pages: u64,
     root: u64,
+    /// The bytes at [`NOTE_AT`].
+    pub(super) note: u64,
 }
 
 /// A little-endian number of so many bytes.
 fn number(page: &[u8], at: usize, bytes: usize) -> Result<u64, Error> {
     let digits = page.get(at..at + bytes).ok_or_else(outside)?;
     Ok(digits.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+}
+
+/// FNV-1a of a meta page's fields.
+pub(super) fn checksum(fields: &[u8]) -> [u8; 8] {
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    fields.iter().fold(0xcbf2_9ce4_8422_2325, step).to_le_bytes()
 }
 
 fn outside() -> Error {
@@ -47,16 +57,13 @@ impl Database {
     /// Of the two meta pages the newer one counts, if it is intact.
     pub(super) fn open(file: File) -> Result<Self, Error> {
         let meta = |at| {
-            let mut page = [0; META_END + 8];
+            let mut page = [0; NOTE_AT + 8];
             file.read_exact_at(&mut page, at).map(|()| page)
         };
         let first = meta(0)?;
         let page_bytes = number(&first, 24, 4)?;
-        let is_intact = |page: &&[u8; META_END + 8]| {
-            let fnv =
-                |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-            page[META_END..]
-                == page[HEADER..META_END].iter().fold(0xcbf2_9ce4_8422_2325, fnv).to_le_bytes()
+        let is_intact = |page: &&[u8; NOTE_AT + 8]| {
+            page[META_END..].starts_with(&checksum(&page[HEADER..META_END]))
         };
         let both = [first, meta(page_bytes)?];
         let newest = both.iter().filter(is_intact).max_by_key(|page| number(&page[..], 64, 8).ok());
@@ -72,7 +79,7 @@ impl Database {
         if pages.saturating_mul(page_bytes) > file.size()? {
             return Err(Error::Cut);
         }
-        Ok(Self { file, page_bytes, pages, root })
+        Ok(Self { file, page_bytes, pages, root, note: number(meta, NOTE_AT, 8)? })
     }
 
     /// Visits all of a bucket, in the order of its keys. Says whether there is such a bucket.

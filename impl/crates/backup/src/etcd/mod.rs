@@ -1,23 +1,26 @@
-//! Reads a file of `etcdctl snapshot save` as groups of keys. Source: etcd's
+//! Reads an etcd snapshot as groups of keys; [`encoder`] writes one. Source: etcd's
 //! `server/storage/schema`, and `restore` in `server/storage/mvcc/kvstore.go`.
 
 mod bolt;
+mod bolt_writer;
+mod encoder;
 mod membership;
 mod stored_plan;
+mod wal;
 
+pub use self::encoder::{EtcdInput, write_etcd_snapshot};
 pub use self::membership::{EtcdMember, EtcdMembership};
+pub use self::wal::EtcdBootstrap;
 
 use self::bolt::Database;
 use super::{
     Error, Routes, damaged,
     source::{Event, Sink},
+    trailer::{BLOCK, HASH_BYTES},
 };
 use bytes::Bytes;
 use prost::Message;
-use roadstead_base::{
-    env::fs::{self, Mode},
-    state_machine::VALUE_BYTES_MAX,
-};
+use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
 use sha2::{Digest, Sha256};
@@ -25,12 +28,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io::Read,
     ops::Bound,
-    path::Path,
 };
 
-/// A snapshot is a multiple of this, and then its SHA-256.
-const BLOCK: u64 = 512;
-const HASH_BYTES: u64 = 32;
+/// Marks a database's note as the id of the group that a node has saved.
+const GROUP_NOTE: u64 = u64::from_le_bytes(*b"\0\0\0\0road");
+
+fn note_of(group: Option<i32>) -> u64 {
+    group.map_or(0, |it| GROUP_NOTE | it as u64)
+}
 
 /// Whether a file that begins so is a database of bbolt.
 pub(super) fn is_database(start: &[u8]) -> bool {
@@ -40,6 +45,7 @@ pub(super) fn is_database(start: &[u8]) -> bool {
 #[derive(Debug)]
 pub(super) struct Snapshot {
     database: Database,
+    /// Identifies the data. Members that import it must agree on this.
     pub(super) sha256: [u8; 32],
     /// The group that grants leases, and where keys go; `None`: all goes to one group.
     pub(super) routes: Option<(i32, Routes)>,
@@ -68,9 +74,24 @@ fn revision(key: &[u8]) -> Result<(i64, u32, bool), Error> {
     parse().ok_or_else(|| damaged("a revision cannot be read"))
 }
 
+/// For a database from a data directory. `etcdutl snapshot restore` gives all members the same
+/// content, but may place it in different pages.
+fn content_hash(database: &Database) -> Result<[u8; 32], Error> {
+    let mut hash = Sha256::new();
+    for bucket in ["key", "lease", "auth", "authUsers", "authRoles"] {
+        database.scan(bucket, &mut |key, value| {
+            for part in [key, value] {
+                hash.update((part.len() as u64).to_le_bytes());
+                hash.update(part);
+            }
+            Ok(())
+        })?;
+    }
+    Ok(hash.finalize().into())
+}
+
 impl Snapshot {
-    pub(super) fn open(path: &Path, needs_hash: bool) -> Result<Self, Error> {
-        let mut file = fs::open(path, Mode::Read)?;
+    pub(super) fn open(mut file: File, needs_hash: bool) -> Result<Self, Error> {
         let bytes = file.size()?;
         let has_hash = bytes % BLOCK == HASH_BYTES;
         let mut hashed = file.by_ref().take(if has_hash { bytes - HASH_BYTES } else { bytes });
@@ -87,12 +108,18 @@ impl Snapshot {
         if needs_hash && !has_hash {
             return Err(Error::Unfit(
                 "the file does not end with a hash, so it is not whole, or was copied from etcd's \
-                 data folder; take a snapshot with `etcdctl snapshot save`, or add \
+                 data directory; take a snapshot with `etcdctl snapshot save`, or add \
                  --skip-hash-check"
                     .to_owned(),
             ));
         }
+        let sha256 = if has_hash { sha256 } else { content_hash(&database)? };
         Ok(Self { database, sha256, routes: None })
+    }
+
+    /// The group that it was saved from; `None` if etcd or `backup export` has written it.
+    pub(super) fn group(&self) -> Option<i32> {
+        (self.database.note ^ GROUP_NOTE).try_into().ok()
     }
 
     fn small_bucket(&self, name: &str) -> Result<BTreeMap<Bytes, Bytes>, Error> {
@@ -128,9 +155,13 @@ impl Snapshot {
         let (mut newest, mut borrowed) = (1, BTreeSet::new());
         let has_keys = self.database.scan("key", &mut |key, value| {
             let (main, sub, is_deletion) = revision(&key)?;
+            newest = newest.max(main);
+            // `etcdutl snapshot restore --bump-revision` leaves a record with only a revision.
+            if value.is_empty() {
+                return Ok(());
+            }
             let mvccpb::KeyValue { key, create_revision, version, value, lease, .. } =
                 decode("a key", value)?;
-            newest = newest.max(main);
             let group = self.group_of(&key)?.or(first);
             let Some(&part) = group.and_then(|it| parts.get(&it)) else { return Ok(()) };
             if group != first
@@ -146,9 +177,10 @@ impl Snapshot {
                 item.ok_or_else(|| damaged(format!("revision {main} contradicts itself")))?;
             if value.len() > VALUE_BYTES_MAX {
                 return Err(Error::Unfit(format!(
-                    "{} has more than 8 MiB at revision {main}; delete it in etcd, compact, and \
+                    "{} has more than {} MiB at revision {main}; delete it in etcd, compact, and \
                      take a new snapshot",
-                    shown(&kv.key)
+                    shown(&kv.key),
+                    VALUE_BYTES_MAX >> 20
                 )));
             }
             sink(part, Event::Item(key, value))
@@ -221,4 +253,31 @@ impl Snapshot {
 
 fn shown(key: &[u8]) -> String {
     format!("the key \"{}\"", key[..key.len().min(64)].escape_ascii())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        bolt_writer::{Layout, Pages},
+        *,
+    };
+    use roadstead_base::env::fs::{self, Mode};
+    use std::io::{self, Write};
+
+    fn identity(buckets: [&str; 2], value: u8) -> [u8; 32] {
+        let write = |to: &mut dyn Write, layout| {
+            let mut pages = Pages::begin(to, layout, 0).unwrap();
+            let roots = buckets.map(|it| (it, pages.bucket([(it, vec![value])]).unwrap()));
+            pages.finish(roots.into()).unwrap()
+        };
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        write(&mut file, write(&mut io::sink(), Layout::default()));
+        Snapshot::open(fs::open(file.path(), Mode::Read).unwrap(), false).unwrap().sha256
+    }
+
+    #[test]
+    fn a_restored_database_is_identified_by_its_content_and_not_its_layout() {
+        assert_eq!(identity(["key", "auth"], 1), identity(["auth", "key"], 1));
+        assert_ne!(identity(["key", "auth"], 1), identity(["key", "auth"], 2));
+    }
 }

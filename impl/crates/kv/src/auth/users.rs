@@ -81,6 +81,19 @@ impl Users {
         imported.encode().map(|_| imported)
     }
 
+    /// For another system.
+    #[doc(hidden)]
+    pub fn into_accounts(self) -> crate::export::Accounts {
+        let user = |(name, it): (_, User)| (name, it.password, Vec::from_iter(it.roles));
+        let permission = |((key, range_end), access)| Permission { access, key, range_end };
+        let role = |(name, Role(all))| (name, all.into_iter().map(permission).collect());
+        crate::export::Accounts {
+            is_enabled: self.enabled,
+            users: self.users.into_iter().map(user).collect(),
+            roles: self.roles.into_iter().map(role).collect(),
+        }
+    }
+
     pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
         self.users.get(name).ok_or(AuthError::UserNotFound)
     }

@@ -1,0 +1,69 @@
+//! Decodes the stored keys and values of a group, for conversion to another system's format. This
+//! is the inverse of [`restore`].
+
+use super::{
+    KeyValue, Malformed, Permission, Users, auth, codec,
+    compaction::{self, Compaction},
+    item::Change,
+    leases, restore,
+};
+
+/// The meaning of a stored key and its value.
+#[derive(Debug)]
+pub enum Record<'a> {
+    /// Change number `sub` of the revision `kv.mod_revision`. A deletion has only that and its key.
+    Change { kv: KeyValue<&'a [u8]>, sub: u32, is_deletion: bool },
+    /// A granted or borrowed lease, with its TTL in seconds.
+    Lease { id: i64, ttl: i64 },
+    /// All users and roles.
+    Users(Box<Users>),
+    /// The oldest readable revision, and whether obsolete changes are still stored.
+    Compaction { revision: i64, is_pending: bool },
+    /// The revision that a restore has raised the group to.
+    Revision(i64),
+    /// Meaningful only in its own cluster, such as an alarm or a member's name.
+    Local,
+}
+
+impl<'a> Record<'a> {
+    /// Decodes a stored key and its value.
+    pub fn decode(key: &[u8], value: &'a [u8]) -> Result<Self, Malformed> {
+        Ok(match key {
+            _ if restore::is_item(key) => {
+                let (revision, item) = restore::sound(key, value).ok_or(Malformed)?;
+                let deleted =
+                    KeyValue { key: item.key, mod_revision: revision.main, ..KeyValue::default() };
+                let kv = match item.change {
+                    Change::Put { create, version, lease, value } => {
+                        KeyValue { create_revision: create, version, lease, value, ..deleted }
+                    }
+                    Change::Tombstone => deleted,
+                };
+                Self::Change {
+                    kv,
+                    sub: revision.sub,
+                    is_deletion: item.change == Change::Tombstone,
+                }
+            }
+            auth::RECORD => Self::Users(codec::whole(value)?),
+            compaction::META_KEY => {
+                let stored: Compaction = codec::whole(value)?;
+                Self::Compaction { revision: stored.revision(), is_pending: stored.is_pending() }
+            }
+            restore::REVISION => {
+                Self::Revision(i64::from_be_bytes(value.try_into().map_err(|_| Malformed)?))
+            }
+            _ => {
+                leases::decode(key, value)?.map_or(Self::Local, |(id, ttl)| Self::Lease { id, ttl })
+            }
+        })
+    }
+}
+
+/// Users and roles, each sorted by name. The key that signs tokens is not exported.
+#[derive(Debug)]
+pub struct Accounts {
+    pub is_enabled: bool,
+    pub users: Vec<restore::User>,
+    pub roles: Vec<(String, Vec<Permission>)>,
+}
