@@ -108,7 +108,7 @@ fn newest<'a>(dir: &Location, rows: &'a [Row], output: Output) -> Result<&'a Row
     if clusters.len() > 1 {
         let choices = clusters.iter().map(|(id, date)| format!("--prefix {id} (until {date})"));
         return Err(Failure::Usage(format!(
-            "{dir} has backups of several clusters, or from before and after a restore; add {}",
+            "{dir} has backups of several clusters; add {}",
             Vec::from_iter(choices).join(" or ")
         )));
     }
