@@ -70,6 +70,8 @@ SIMULATIONS = {
     "--liveness": 100,
     "--etcd": 100,
     "--library": 100,
+    "--restore": 100,
+    "--restore --beside-pbft": 20,
     "--admin": 100,
     "--admin --beside-pbft": 50,
     "--bounds": 100,
@@ -203,7 +205,9 @@ ALWAYS = [
         "sim-short",
         "some seeds of the simulation",
         f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}; "
-        + "; ".join(simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--admin", "--controller")),
+        + "; ".join(
+            simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--restore", "--admin", "--controller")
+        ),
         10,
         BUILT,
         beside=True,
@@ -348,7 +352,18 @@ PARTS = {
         sessions("programs-guarded", "guarded", "with TLS, users and routes"),
     ],
     "installs": [
-        light("move", "Kubernetes moves from etcd by the manual", f"{AS_BUILT} conformance/kubernetes/move", BUILT),
+        light(
+            "move",
+            "Kubernetes moves from etcd and back by the manual",
+            f"{AS_BUILT} conformance/kubernetes/move",
+            BUILT,
+        ),
+        light(
+            "runbooks",
+            "the steps that installers take against etcd work",
+            f"{AS_BUILT} conformance/kubernetes/runbooks",
+            BUILT,
+        ),
         light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
         light("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", BUILT),
         Step("packages", "each way to install gives a program that serves", "packaging/check deb image git crates", 75),
@@ -357,6 +372,15 @@ PARTS = {
             "no request takes a tenth more instructions than recorded",
             "cargo build --release -p roadstead; benches/compare/instructions",
             45,
+        ),
+    ],
+    "recovery": [
+        Step(
+            "drill",
+            "five nodes with 100 groups are destroyed, and restored from S3 by the manual",
+            f"{AS_BUILT} conformance/drill/run",
+            15,
+            BUILT,
         ),
     ],
     "searches": [
@@ -433,7 +457,7 @@ PARTS = {
             f"export {COMPARE} BENCH_OPTIONS=--allow-load; {CHECKED}/embedded --writers 8 --seconds 1; "
             f"python3 conformance/releases/catch_up.py {CHECKED}/roadstead --groups 16 --rates 12 --seconds 2; "
             "cd benches/compare; ./etcd; ./port-sharing; ./protocols; ./numbers; KEYS=1000 ./epochs; "
-            "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams",
+            "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams; KEYS=10000 ./backup numbers",
             15,
             OPTIMIZED,
         ),

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [short, systems, timing, etcd, installs, searches, seeds, bugs, upgrades, mutants]
+        part: [short, systems, timing, etcd, installs, recovery, searches, seeds, bugs, upgrades, mutants]
     uses: ./.github/workflows/checks.yml
     with:
       arguments: --full ${{ matrix.part }}
