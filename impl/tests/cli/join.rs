@@ -115,6 +115,45 @@ fn a_node_joins_with_its_certificate_and_recovers_a_lost_disk_without_the_catalo
 }
 
 #[test]
+#[ignore = "step slow-tests"]
+fn a_cluster_that_has_grown_is_restored_offline_with_unchanged_files() {
+    let site = Site::new(3, false);
+    let founders = [1, 2, 3].map(|id| site.founder(id));
+    site.expect(1, "kv put order paid", "OK");
+    let [_, seed, _, own, _] = &site.addresses;
+    let admin = "[admin]\ntoken_file = 'cluster/admin.token'";
+    fs::write(site.path("new.toml"), format!("join = '{seed}'\nadvertise = '{own}'\n{admin}"))
+        .unwrap();
+    let joined = site.spawn(4, "new.toml");
+    site.expect(4, "kv get order", "paid");
+    site.expect(1, &format!("group add 2 --members 2,4 --consensus-protocol raft {TOKEN}"), "");
+    site.expect(1, "kv put stock counted --group 2", "OK");
+    site.expect(1, &format!("group members 1 replace 1 4 {TOKEN}"), "");
+    site.expect(1, &format!("backup save all.backup {TOKEN}"), "");
+    drop((founders, joined));
+
+    for dir in ["cluster/n1/data", "cluster/n2/data", "cluster/n3/data", "roadstead-data"] {
+        fs::remove_dir_all(site.path(dir)).unwrap();
+    }
+    let restore = |node: &str| site.run(&format!("backup restore all.backup {node}"));
+    assert!(restore("--config new.toml").unwrap_err().contains("--id"));
+    restore("--data-dir roadstead-data --id 4").unwrap();
+    let _founders = [1, 2].map(|id| {
+        restore(&format!("--config cluster/n{id}/node.toml")).unwrap();
+        site.founder(id)
+    });
+    let _joined = site.spawn(4, "new.toml");
+    for id in [1, 4] {
+        assert!(site.expect(id, "kv get order", "").contains("paid"));
+        assert!(site.expect(id, "kv get stock --group 2", "").contains("counted"));
+    }
+    let _empty = site.founder(3);
+    site.expect(3, "kv get order --consistency stale", "paid");
+    site.expect(1, &format!("group add 3 --members 1,3,4 --consensus-protocol raft {TOKEN}"), "");
+    site.expect(1, "status", "");
+}
+
+#[test]
 fn a_refused_join_changes_nothing() {
     let site = Site::new(1, false);
     let _founder = site.founder(1);

@@ -15,7 +15,10 @@ use roadstead_store::{
 use crate::{failure::Failure, logging, members, output::Output};
 
 /// Runs a node to its end. The last two arguments are `--trace` and `--exit-with-stdin`.
-pub(crate) type Serve = fn(NodeConfig, Extras, Option<PathBuf>, bool) -> Result<(), Failure>;
+pub(crate) type Serve =
+    fn(NodeConfig, Extras, Option<Prepare<'_>>, Option<PathBuf>, bool) -> Result<(), Failure>;
+/// Slow work before the start, during which the node's addresses respond to probes.
+type Prepare<'a> = &'a dyn Fn(&mut NodeConfig, &mut Extras) -> Result<(), Failure>;
 
 const AFTER_HELP: &str = "\
 Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
@@ -72,14 +75,16 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
         format: args.log.unwrap_or(log.format),
         level: args.log_level.unwrap_or(log.level),
     });
-    let sources = sources.map_err(|error| Failure::logged(2, &error))?;
+    let mut sources = sources.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
+    roadstead_join::follow_restore(&mut sources)?;
     let (config, extras) = roadstead_join::configure(&sources, &args.joining)?;
     replace_folder(&config, args.replaces)?;
+    replace_folder(&config, roadstead_join::missed_restore(&config, &extras))?;
     if let Some(store) = extras.store {
         prepare_directory(&config, store)?;
     }
-    serve(config, extras, args.trace.clone(), args.exit_with_stdin)
+    serve(config, extras, None, args.trace.clone(), args.exit_with_stdin)
 }
 
 /// For a node whose data directory `cluster init` has created.

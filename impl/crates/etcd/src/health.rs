@@ -17,6 +17,8 @@ use tonic::{Response, Status, async_trait};
 
 /// How long the read of a health check may take. Source: etcd.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Bounds the whole check, which reads the alarms of any number of groups.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[async_trait]
 impl health_server::Health for Etcd {
@@ -43,6 +45,11 @@ impl Etcd {
     /// linearizable read. As etcd's, the query of the path may leave out an alarm
     /// (`exclude=NOSPACE`), or ask for this member alone (`serializable=true`).
     async fn ill(&self, query: &str) -> Option<String> {
+        let checked = roadstead_rt::time::timeout(PROBE_TIMEOUT, self.find_problem(query)).await;
+        checked.unwrap_or_else(|_| Some("etcdserver: request timed out".to_owned()))
+    }
+
+    async fn find_problem(&self, query: &str) -> Option<String> {
         let asks = |name: &str, value: &str| {
             query.split('&').any(|part| part.split_once('=') == Some((name, value)))
         };

@@ -1,6 +1,6 @@
 //! Gets a node admitted. Everything is checked before the cluster records it.
 
-use super::{Joiner, ask, ask_any, directory};
+use super::{Joiner, ask, ask_any, directory, restored::random_store};
 use futures_util::future::join_all;
 use roadstead_base::{api_types::ErrorCode, env::random};
 use roadstead_command::{
@@ -171,6 +171,10 @@ impl Joiner<'_> {
                 let stores = || responses.values().filter_map(|it| it.store.as_ref());
                 let commonest = stores().max_by_key(|one| stores().filter(|it| it == one).count());
                 admission.store = commonest.cloned().or(admission.store);
+                if config.cluster.is_restored() && self.identity.is_none() {
+                    // Nobody may have met it since the restore, but it has lost its replicas.
+                    admission.store.get_or_insert_with(|| format!("{:032x}", random_store()));
+                }
                 if admission.store.is_none() && self.is_founder() {
                     self.check_never_started(&responses).await?;
                 }

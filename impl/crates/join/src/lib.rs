@@ -10,8 +10,10 @@
 mod directory;
 mod first_start;
 mod flags;
+mod restored;
 
 pub use flags::Flags;
+pub use restored::{follow_restore, missed_restore};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -118,8 +120,10 @@ impl Joiner<'_> {
             }
             Ok(_) => {}
             Err(errors) => {
-                let excludes = |it: &AdminError| {
-                    matches!(it.code(), Some(ErrorCode::AlreadyRegistered | ErrorCode::Removed))
+                let excludes = |it: &AdminError| match it.code() {
+                    // A node that still has its old directory must not keep restored ones down.
+                    Some(ErrorCode::AlreadyRegistered) => !cluster.is_restored(),
+                    code => code == Some(ErrorCode::Removed),
                 };
                 errors.into_iter().find(excludes).map_or(Ok(()), Err)?;
             }
@@ -136,8 +140,11 @@ impl Joiner<'_> {
     }
 
     fn client(&self, timeout: Duration) -> Result<Admin, Failure> {
-        let tls =
-            self.config.tls.as_ref().map(|it| ClientTls::load(&it.ca, Some((&it.cert, &it.key))));
+        let tls = self
+            .config
+            .tls
+            .as_ref()
+            .map(|it| ClientTls::of_node(it, &self.extras.listeners.policy));
         let tls = tls.transpose().map_err(|error| Failure::Usage(error.to_string()))?;
         let basic = self.flags.user.credentials()?.map(|it| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))

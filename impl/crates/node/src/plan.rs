@@ -79,10 +79,17 @@ pub(crate) fn plan_group(
     if registry.groups().len() >= limit {
         return Err(GroupError::TooMany { group: group.group, limit });
     }
-    let new = NewGroup {
+    let planned = registry.plan_create(new_group(group, options.cluster));
+    let (record, change) =
+        planned.map_err(|reason| GroupError::Registry { group: group.group, reason })?;
+    Ok((record, if group.is_new { change.of_new_group() } else { change }))
+}
+
+pub(crate) fn new_group(group: &GroupOptions, cluster: u128) -> NewGroup {
+    NewGroup {
         group: group.group,
         generation: group.generation,
-        incarnation: group.incarnation(options.cluster),
+        incarnation: group.incarnation(cluster),
         service: group.service.clone(),
         protocol: match group.protocol {
             Protocol::Raft => store::Protocol::Raft,
@@ -90,11 +97,7 @@ pub(crate) fn plan_group(
         },
         members: sorted(&group.members),
         genesis: group.genesis.clone(),
-    };
-    let planned = registry.plan_create(new);
-    let (record, change) =
-        planned.map_err(|reason| GroupError::Registry { group: group.group, reason })?;
-    Ok((record, if group.is_new { change.of_new_group() } else { change }))
+    }
 }
 
 /// Whether a peer that speaks version 0, which carries no incarnation, could take this group for
@@ -138,7 +141,7 @@ fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), Grou
 }
 
 /// Members of a pbft group sign what they say.
-fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
+pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
     let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
     if let Err(bad) = pbft::Params::new(&group.members, pbft::Limits::default()) {
         return refuse(bad.to_string());

@@ -1,11 +1,11 @@
-//! Loads the snapshot that `roadstead etcd import` has put into a node's folder. Every member has
-//! the same pieces, and the leader sends them. Clients wait until the group has all.
+//! Finishes an import that release 0.3 has prepared. Other members may have loaded part of it, so it
+//! must go through the log, unlike an offline restore. The leader sends the pieces.
 
 use roadstead_backup::{Fault, Plan, persist};
 use roadstead_base::{api_types::Role, env::fs, restore::Progress};
 use roadstead_command::failure::Failure;
 use roadstead_config::Extras;
-use roadstead_node::{Handle, Restoring};
+use roadstead_node::{Data, Handle, NodeOptions, Restoring, reserve_group};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use std::{
@@ -14,7 +14,6 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::sync::watch;
 
 /// How long a step is tried before the log says what it waits for.
 const RETRY_TIME: Duration = Duration::from_secs(10);
@@ -22,30 +21,27 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Time between two looks at the progress of another member.
 const POLL: Duration = Duration::from_millis(100);
 
-/// The files of a snapshot with its plan, if there is one; and what lets clients in.
-pub(crate) struct Import(Option<([PathBuf; 2], Arc<Plan>)>, watch::Sender<bool>);
+/// The files of a snapshot with its plan, if there is one.
+pub(crate) struct Import(Option<([PathBuf; 2], Arc<Plan>)>);
 
 impl Import {
-    /// Reads the file that `extras` name, and makes the addresses of clients wait for it.
-    pub(crate) fn of(mut extras: Extras) -> Result<(Self, Extras), Failure> {
-        let (opens, is_open) = watch::channel(false);
-        let Some(files) = extras.etcd.import.take() else { return Ok((Self(None, opens), extras)) };
+    /// Reads the files that `extras` name, and closes the group until it has loaded them.
+    pub(crate) fn of(options: &NodeOptions, extras: &Extras) -> Result<Self, Failure> {
+        let Some(files) = extras.etcd.import.clone() else { return Ok(Self(None)) };
         let failure = |file: &Path, error: &dyn Display| {
             Failure::logged(1, &format!("{}: {error}", file.display()))
         };
         let [snapshot, plan] = &files;
         let stored = fs::read(plan).map_err(|error| failure(plan, &error))?;
         let plan = Plan::of_stored(snapshot, &stored).map_err(|error| failure(snapshot, &error))?;
-        let of_peers = extras.listeners.terms;
-        for listener in extras.listeners.further.iter_mut().filter(|it| Some(it.terms) != of_peers)
-        {
-            listener.is_open = Some(is_open.clone());
+        if let (Data::Folder(dir), Some(it)) = (&options.data, options.groups.first()) {
+            reserve_group(dir, it.group, it.generation).map_err(|error| failure(dir, &error))?;
         }
-        Ok((Self(Some((files, Arc::new(plan))), opens), extras))
+        Ok(Self(Some((files, Arc::new(plan)))))
     }
 
     pub(crate) async fn run(self, handle: Handle) -> Result<(), Failure> {
-        let Self(Some((files, plan)), opens) = self else { return Ok(()) };
+        let Self(Some((files, plan))) = self else { return Ok(()) };
         let group = plan
             .parts()
             .first()
@@ -53,7 +49,7 @@ impl Import {
             .unwrap_or(GroupId::DEFAULT);
         let target = Restoring { handle, group, service: roadstead_services::DEFAULT.to_owned() };
         let file = files[0].display();
-        tracing::info!(%file, "importing the snapshot; clients wait until then");
+        tracing::info!(%file, "importing the snapshot; clients are rejected until then");
         let mut said = None;
         loop {
             match load(&plan, &target).await {
@@ -62,14 +58,12 @@ impl Import {
                 Err(why) if said.replace(why.clone()).as_ref() == Some(&why) => {}
                 Err(why) => tracing::warn!(
                     %why,
-                    "the import waits for all members. Start those that are down. One that runs \
-                     without this snapshot has another cluster id: stop it, delete its folder, and \
-                     run `roadstead etcd import` there"
+                    "the import waits for other members; start those that are down. If the cluster \
+                     has never served, you can also repeat `roadstead etcd import` on all members"
                 ),
             }
             sleep(PAUSE).await;
         }
-        opens.send_replace(true);
         tracing::info!(items = plan.items(0), "the snapshot is imported");
         // The next start would find the import done, and try this again.
         if let Err(error) = files.iter().try_for_each(fs::remove_file) {
@@ -98,7 +92,7 @@ async fn load(plan: &Arc<Plan>, target: &Restoring) -> Result<(), Fault> {
     if !matches!(progress[0], Progress::Done | Progress::Changed) {
         plan.load(targets, &mut progress, RETRY_TIME, || ()).await?;
     }
-    // A member that lags must not show the empty group to a serializable read.
+    // The files stay until this member has applied all pieces.
     target.handle.save(target.group, Consistency::Linearizable).await.map(drop)
 }
 

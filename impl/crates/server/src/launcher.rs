@@ -341,6 +341,7 @@ async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Resul
 async fn open(
     LauncherBuilder { mut options, mut extras, nuraft, probe }: LauncherBuilder,
 ) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
+    node::offline::use_restored_cluster_id(&mut options);
     if let Some(bytes) = extras.memory_bytes {
         let fitted =
             roadstead_base::memory::fit(&options.limits, options.peers.len() as u64, bytes);

@@ -35,7 +35,10 @@ mod log_size;
 pub mod memory;
 mod meta;
 mod migration;
+#[doc(hidden)]
+pub mod offline;
 pub mod open;
+mod overlay;
 pub mod prefix;
 mod progress;
 pub mod provision;

@@ -163,7 +163,7 @@ impl Engines {
         self.sizes = sizes;
     }
 
-    fn open(&self, path: &Path, kind: Kind) -> Result<Arc<dyn Engine>, EngineError> {
+    pub(crate) fn open(&self, path: &Path, kind: Kind) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = match env::simulator() {
             Some(simulator) => simulator.open_database(path),
             None => Arc::new(FjallEngine::open_with(path, kind, self.sizes)?),
@@ -238,6 +238,16 @@ impl Store {
     ) -> Result<Self, OpenError> {
         private_folder(dir).map_err(FormatError::io("create", dir))?;
         let lock = FolderLock::take(dir)?;
+        super::offline::mark_used(dir)?;
+        Ok(Self { lock: Some(lock), ..Self::open_locked(dir, expected, engines)? })
+    }
+
+    /// The caller holds the directory's lock.
+    pub(crate) fn open_locked(
+        dir: &Path,
+        expected: Expected,
+        engines: &Engines,
+    ) -> Result<Self, OpenError> {
         let folder = Folder(dir);
         let mut identity = match format::read_identity(dir)? {
             Some(identity) => identity,
@@ -258,10 +268,7 @@ impl Store {
         }
         journal::cut_state(&folder.state())?;
         let state = engines.open(&folder.state(), Kind::State)?;
-        Ok(Self {
-            lock: Some(lock),
-            ..Self::recover(identity, log, state, witness, random()? as u64)?
-        })
+        Self::recover(identity, log, state, witness, random()? as u64)
     }
 
     /// Makes a folder in the place of one that is lost, or of which nobody can say what it has

@@ -1,7 +1,11 @@
 //! `roadstead etcd`, and snapshots of a real etcd.
 #![cfg(feature = "etcd")]
 
+mod limits;
+mod recovery;
 mod security;
+mod sockets;
+mod way_back;
 
 use roadstead_harness::{
     admin,
@@ -161,22 +165,12 @@ fn a_snapshot_of_etcd_moves_in_whole() {
         fs::write(&bad, content).unwrap();
         assert_eq!((import(&bad).status.code(), member.data.exists()), (Some(1), false));
     }
-    for name in ["import.db", "import.plan"] {
+    for name in ["import", "import.json"] {
         assert!(import(&file).status.success());
-        let mut staged = fs::read(member.data.join(name)).unwrap();
-        staged[30] ^= 1;
-        fs::write(member.data.join(name), staged).unwrap();
-        let refuses = |why: &str| {
-            let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
-            let said = String::from_utf8_lossy(&refused.stderr);
-            assert!(
-                said.contains(why) && said.contains("repeat `roadstead etcd import`"),
-                "{said}"
-            );
-        };
-        refuses("has changed");
-        fs::remove_file(member.data.join(name)).unwrap();
-        refuses("is not whole");
+        fs::rename(member.data.join(name), dir.path().join(name)).unwrap();
+        let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(said.contains("is not whole; repeat `roadstead etcd import`"), "{said}");
     }
     assert!(import(&file).status.success());
     for _start in 0..2 {

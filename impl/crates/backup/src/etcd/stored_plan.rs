@@ -1,4 +1,4 @@
-//! The plan of a snapshot as a file, so that a node need not hash the snapshot again at its start.
+//! Reads the plan that `roadstead etcd import` of release 0.3 stored beside its snapshot.
 //!
 //! ```text
 //! the snapshot's SHA-256, the raise of its revision and its chains, in postcard
@@ -26,14 +26,6 @@ fn checksum(snapshot: &Path, stored: &[u8]) -> Result<[u8; 4], Error> {
 }
 
 impl Plan {
-    /// The plan of a snapshot of etcd that becomes one group, for [`Plan::of_stored`].
-    pub fn stored(&self) -> Result<Vec<u8>, Error> {
-        let stored: Stored = (self.source.etcd_cluster()?.1, self.bump, self.chains.clone());
-        let mut bytes = postcard::to_extend(&stored, Vec::new()).map_err(std::io::Error::other)?;
-        bytes.extend(checksum(&self.source.path, &bytes)?);
-        Ok(bytes)
-    }
-
     /// The plan again, if neither it nor its snapshot has changed.
     pub fn of_stored(snapshot: &Path, stored: &[u8]) -> Result<Self, Error> {
         let changed = || {

@@ -2,6 +2,10 @@
 
 use std::{fmt, str::FromStr};
 
+/// See [`ClusterId::restored`]. Both are part of the stored format.
+const RESTORED: u128 = 0xba_c0_ff;
+const INHERITED: u128 = (1 << 48) - 1;
+
 /// What tells one cluster from another: nodes of different clusters refuse each other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
@@ -29,6 +33,26 @@ impl ClusterId {
         const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
         const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
         Self(name.bytes().fold(OFFSET, |hash, byte| (hash ^ u128::from(byte)).wrapping_mul(PRIME)))
+    }
+
+    /// The id that this cluster gets in an offline restore: 24 fixed bits, 56 of `restore`, and its
+    /// own low 48. Nodes can thus match it with the `cluster` in their files.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn restored(self, restore: u64) -> Self {
+        Self(RESTORED << 104 | (restore as u128 >> 8) << 48 | self.0 & INHERITED)
+    }
+
+    /// Whether an offline restore has assigned this id.
+    #[doc(hidden)]
+    pub const fn is_restored(self) -> bool {
+        self.0 >> 104 == RESTORED
+    }
+
+    /// Whether this is the `configured` id, or one that restores have derived from the same id.
+    #[doc(hidden)]
+    pub const fn matches(self, configured: Self) -> bool {
+        self.0 == configured.0 || (self.is_restored() && (self.0 ^ configured.0) & INHERITED == 0)
     }
 }
 

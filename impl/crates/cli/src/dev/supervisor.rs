@@ -8,6 +8,7 @@ use std::{
 use rustix::process::Signal;
 
 use roadstead_base::settings::HostPort;
+use roadstead_config::ClusterId;
 use roadstead_net::tls::ClientTls;
 
 use super::{
@@ -47,7 +48,7 @@ struct Supervisor {
     nodes: Vec<(Place, Process)>,
     endpoints: Vec<HostPort>,
     /// As the nodes' status spells it.
-    cluster: String,
+    cluster: ClusterId,
     admin: Admin,
     watch: Watch,
     screen: Screen,
@@ -61,7 +62,7 @@ pub(super) async fn run(program: &Path, layout: Layout, screen: Screen) -> Resul
     let mut supervisor = Supervisor {
         nodes: Vec::new(),
         endpoints: layout.nodes.iter().map(|place| place.endpoint.clone()).collect(),
-        cluster: layout.cluster.to_string(),
+        cluster: layout.cluster,
         admin: Admin::with(
             ANSWER_TIMEOUT + ANSWER_TIMEOUT_PER_GROUP * layout.groups.len() as u32,
             None,
@@ -160,7 +161,9 @@ impl Supervisor {
     fn recognise(&mut self, answers: &[NodeAnswer]) {
         for ((place, process), node) in self.nodes.iter_mut().zip(answers) {
             let Ok((status, _)) = &node.answer else { continue };
-            if status.node == place.id && status.cluster == self.cluster {
+            if status.node == place.id
+                && ClusterId::parse(&status.cluster).is_some_and(|it| it.matches(self.cluster))
+            {
                 // A pid file that cannot be written makes `kill $(cat pid)` fail, and nothing else.
                 let _ = process.recognise(status.pid, place);
             }

@@ -4,17 +4,21 @@
 //! member.json   which node this is; written at the first start
 //! member        a dangling link, which keeps etcd from starting here
 //! roadstead/    the node's data folder
-//! import.json   what `roadstead etcd import` has found
-//! import.db     its snapshot, until the group has loaded it
-//! import.plan   the hashes of that snapshot's pieces, for as long
+//! import/       a restored store, which the first start renames to roadstead/
+//! import.json   its cluster; written last
+//! member.etcd/  what `etcdutl snapshot restore` had written, once it is imported
+//! import.db     instead of import/, release 0.3 kept the snapshot until the group had loaded it,
+//! import.plan   and the hashes of its pieces
 //! ```
 
 use super::member::Member;
-use roadstead_backup::Destination;
+use roadstead_backup::{Destination, EtcdBootstrap};
+use roadstead_spec::NodeId;
+use roadstead_store::offline;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, File},
-    io::{self, Write},
+    io,
     os::unix::fs::{DirBuilderExt, symlink},
     path::{Path, PathBuf},
 };
@@ -24,12 +28,14 @@ const MEMBER: &str = "member.json";
 const ETCD_DIR: &str = "member";
 /// What the link in its place points to. `ls -l` shows it to whoever looks into etcd's error.
 const MARKER: &str = "this-directory-belongs-to-roadstead-not-etcd";
+const ETCD_KEPT: &str = "member.etcd";
+const STORE: &str = "import";
 const IMPORTED: &str = "import.json";
 const SNAPSHOT: &str = "import.db";
 const PLAN: &str = "import.plan";
 
 /// The content of `import.json`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Imported {
     pub(super) sha256: String,
     /// Where the founders of the new cluster reach each other.
@@ -37,6 +43,10 @@ pub(super) struct Imported {
     /// Whether `peers` was checked, or given by the operator. 0.3 does not write this.
     #[serde(default)]
     pub(super) is_checked: bool,
+    /// The id of the restored cluster. 0.3 derived it from `sha256`.
+    pub(super) cluster: Option<String>,
+    /// The founder that this directory is for, if `etcdutl` has decided that.
+    pub(super) own: Option<String>,
 }
 
 #[derive(Debug)]
@@ -46,18 +56,11 @@ impl Folder {
     /// Writes nothing, and refuses a folder of another kind.
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         let shown = dir.display();
-        let has_etcd = dir.join(ETCD_DIR).symlink_metadata().is_ok() && !is_marked(dir);
-        if has_etcd && dir.join(MEMBER).exists() {
+        if has_etcd(dir) && dir.join(MEMBER).exists() {
             return Err(format!(
                 "{shown} has data of both Roadstead and etcd. To go on with Roadstead's, move \
-                 {shown}/{ETCD_DIR} elsewhere; it has whatever clients wrote to etcd"
-            ));
-        }
-        if has_etcd {
-            return Err(format!(
-                "{shown} is a data folder of etcd, and is not touched. Save a \
-                                snapshot, move the folder aside, and run `roadstead etcd import \
-                                SNAPSHOT --data-dir {shown}` (docs/operate/from-etcd.md)"
+                 {shown}/{ETCD_DIR} elsewhere; it has whatever clients wrote to etcd. To start \
+                 from a restored snapshot, move everything else out of the directory"
             ));
         }
         if dir.join("identity").exists() {
@@ -69,11 +72,43 @@ impl Folder {
         Ok(Self(dir.to_owned()))
     }
 
+    pub(super) fn refuse_etcd(&self) -> Result<(), String> {
+        if !has_etcd(&self.0) {
+            return Ok(());
+        }
+        let shown = self.0.display();
+        Err(format!(
+            "{shown} is a data folder of etcd, and is not touched. Save a snapshot, move the \
+             folder aside, and run `roadstead etcd import SNAPSHOT --data-dir {shown}` \
+             (docs/operate/from-etcd.md)"
+        ))
+    }
+
+    /// Describes a directory fresh from `etcdutl snapshot restore`, and refuses any other of etcd.
+    pub(super) fn etcd_bootstrap(&self) -> Result<Option<EtcdBootstrap>, String> {
+        let dir = self.0.join(ETCD_DIR);
+        let read = if dir.is_dir() { EtcdBootstrap::read(&dir) } else { Ok(None) };
+        match read.map_err(|error| format!("{}: {error}", dir.display()))? {
+            None => self.refuse_etcd().map(|()| None),
+            fresh => Ok(fresh),
+        }
+    }
+
+    pub(super) fn etcd_database(&self) -> PathBuf {
+        self.0.join(ETCD_DIR).join("snap/db")
+    }
+
+    /// Otherwise etcd could start here, and serve the snapshot without the later writes.
+    pub(super) fn set_etcd_aside(&self) -> Result<PathBuf, String> {
+        let kept = self.0.join(ETCD_KEPT);
+        self.rename(ETCD_DIR, &kept).and_then(|()| self.lock_out_etcd()).map(|()| kept)
+    }
+
     /// etcd ignores files that it does not know, and would serve an empty store from here. It stops
     /// if it cannot create its own directory. 0.3 would take anything of that name for etcd's data,
     /// except a dangling link.
     pub(super) fn lock_out_etcd(&self) -> Result<(), String> {
-        if is_marked(&self.0) {
+        if is_marked(&self.0) || has_etcd(&self.0) {
             return Ok(());
         }
         let marker = self.0.join(ETCD_DIR);
@@ -88,7 +123,7 @@ impl Folder {
         self.0.join("roadstead")
     }
 
-    /// The snapshot that is still to be loaded, and its plan.
+    /// The snapshot that release 0.3 has left to be loaded, and its plan.
     pub(super) fn snapshot(&self) -> Option<[PathBuf; 2]> {
         Some([SNAPSHOT, PLAN].map(|name| self.0.join(name))).filter(|[file, _]| file.exists())
     }
@@ -107,10 +142,18 @@ impl Folder {
 
     /// An import that has broken off must not pass for an empty cluster.
     pub(super) fn imported(&self) -> Result<Option<Imported>, String> {
-        let imported = self.read(IMPORTED)?;
-        let is_whole =
-            [SNAPSHOT, PLAN].iter().all(|it| self.0.join(it).exists() == imported.is_some())
-                && !self.0.join("import.db.part").exists();
+        let (imported, store) = (self.read::<Imported>(IMPORTED)?, self.0.join(STORE));
+        let has = |name: &str| self.0.join(name).exists();
+        let is_whole = match &imported {
+            Some(Imported { cluster: Some(_), .. }) => {
+                has(STORE) && offline::check_finished(&store).is_ok()
+            }
+            of_0_3 => {
+                [SNAPSHOT, PLAN].iter().all(|it| has(it) == of_0_3.is_some())
+                    && !has("import.db.part")
+                    && !has(STORE)
+            }
+        };
         if !is_whole && !self.data().exists() {
             return Err(format!(
                 "the import into {} is not whole; repeat `roadstead etcd import`",
@@ -124,12 +167,8 @@ impl Folder {
         self.write(MEMBER, |to| Ok(serde_json::to_writer_pretty(to, member)?))
     }
 
-    pub(super) fn stage(
-        &self,
-        snapshot: &Path,
-        plan: &[u8],
-        imported: &Imported,
-    ) -> Result<(), String> {
+    /// Where an import restores its store.
+    pub(super) fn import_target(&self) -> Result<PathBuf, String> {
         if self.data().exists() {
             return Err(format!(
                 "a node has run in {}, and nothing was written; move the folder aside, or name \
@@ -137,13 +176,36 @@ impl Folder {
                 self.0.display()
             ));
         }
-        // What an earlier import or a failed start has left does not fit the new snapshot.
-        for name in [MEMBER, IMPORTED] {
-            let _ = fs::remove_file(self.0.join(name));
-        }
-        self.write(SNAPSHOT, |to| io::copy(&mut File::open(snapshot)?, to).map(drop))?;
-        self.write(PLAN, |to| to.write_all(plan))?;
+        Ok(self.0.join(STORE))
+    }
+
+    /// Removes what an earlier import or a failed start has left.
+    pub(super) fn begin_import(&self) -> Result<(), String> {
+        self.lock_out_etcd()?;
+        let files = [MEMBER, IMPORTED, SNAPSHOT, PLAN].map(|name| self.0.join(name));
+        self.synced(files.iter().filter(|it| it.exists()).try_for_each(fs::remove_file))
+    }
+
+    pub(super) fn finish_import(&self, imported: &Imported) -> Result<(), String> {
         self.write(IMPORTED, |to| Ok(serde_json::to_writer_pretty(to, imported)?))
+    }
+
+    /// Makes the imported store that of this node.
+    pub(super) fn use_import(&self, node: NodeId) -> Result<(), String> {
+        offline::assign(&self.0.join(STORE), node)
+            .map_err(|error| format!("{error}; or repeat `roadstead etcd import`"))?;
+        self.rename(STORE, &self.data())
+    }
+
+    fn rename(&self, name: &str, to: &Path) -> Result<(), String> {
+        let renamed = fs::rename(self.0.join(name), to);
+        renamed.map_err(|error| format!("{}: {error}", to.display()))?;
+        self.synced(Ok(()))
+    }
+
+    fn synced(&self, changed: io::Result<()>) -> Result<(), String> {
+        let synced = changed.and_then(|()| File::open(&self.0)?.sync_all());
+        synced.map_err(|error| format!("{}: {error}", self.0.display()))
     }
 
     fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, String> {
@@ -170,6 +232,10 @@ impl Folder {
         };
         write().map_err(|error| format!("{}: {error}", file.display()))
     }
+}
+
+fn has_etcd(dir: &Path) -> bool {
+    dir.join(ETCD_DIR).symlink_metadata().is_ok() && !is_marked(dir)
 }
 
 fn is_marked(dir: &Path) -> bool {

@@ -9,8 +9,7 @@ use super::{
     folder::{Folder, Imported},
     member, node,
 };
-use roadstead_backup::{EtcdMembership, Source};
-use roadstead_base::{input, settings::HostPort};
+use roadstead_backup::{EtcdBootstrap, EtcdMembership, Source};
 use std::collections::BTreeSet;
 
 const REPEAT: &str = "run `roadstead etcd import` on every member with the same --initial-cluster \
@@ -18,7 +17,7 @@ const REPEAT: &str = "run `roadstead etcd import` on every member with the same 
 
 /// The peer addresses of the founders, for `import`.
 pub(super) fn founders(
-    stored: &EtcdMembership,
+    stored: Option<&EtcdMembership>,
     initial_cluster: Option<&str>,
 ) -> Result<Vec<String>, String> {
     if let Some(text) = initial_cluster {
@@ -26,6 +25,9 @@ pub(super) fn founders(
             member::initial_cluster(text).map_err(|why| format!("--initial-cluster: {why}"))?;
         return Ok(members.values().map(ToString::to_string).collect());
     }
+    let Some(stored) = stored.filter(|it| !it.members.is_empty()) else {
+        return Err(format!("the file has no peer URLs; {REPEAT}"));
+    };
     let voters = voters(stored);
     let has_urls = BTreeSet::from_iter(voters.iter().flatten()).len() == voters.len();
     let doubt = stored.doubt.or((!has_urls).then_some("has a duplicate or unsupported peer URL"));
@@ -39,13 +41,25 @@ pub(super) fn founders(
     ))
 }
 
+/// The same for a directory from `etcdutl snapshot restore`, in the order of its members.
+pub(super) fn of_bootstrap(etcd: &EtcdBootstrap) -> Result<Vec<String>, String> {
+    let peers = etcd.members.iter().filter_map(|it| address(it.peer_urls.iter().min()?));
+    let peers = Vec::from_iter(peers);
+    if BTreeSet::from_iter(&peers).len() < etcd.members.len() {
+        return Err("a restored member has a duplicate or unsupported peer URL; correct \
+                    --initial-cluster of `etcdutl snapshot restore`"
+            .to_owned());
+    }
+    Ok(peers)
+}
+
 fn voters(stored: &EtcdMembership) -> Vec<Option<String>> {
     let voters = stored.members.iter().filter(|it| !it.is_learner);
     voters.map(|it| address(it.peer_urls.first()?)).collect()
 }
 
 fn address(url: &str) -> Option<String> {
-    input::url(url).0.parse::<HostPort>().ok().map(|it| it.to_string())
+    super::url::peer(url).map(|it| it.to_string())
 }
 
 /// This member's address and those of all founders, for the first start.
@@ -63,7 +77,18 @@ pub(super) fn cluster(
         }
     }
     let founders = BTreeSet::from_iter(imported.peers.iter().cloned());
-    Ok((own_address(flags, &founders)?, founders))
+    let Some(own) = &imported.own else { return Ok((own_address(flags, &founders)?, founders)) };
+    // As in etcd, the flags do not count, unless `etcdutl` was given no members.
+    if imported.peers != ["localhost:2380"] {
+        return Ok((own.clone(), founders));
+    }
+    let (own, all) = member::of_flags(flags)?;
+    if all.len() > 1 {
+        let why = "the snapshot was restored for a single member, so these would become separate \
+                   clusters; list only this member, or restore it again with --initial-cluster";
+        return Err(flags.refuse("initial-cluster", why));
+    }
+    Ok((own, all))
 }
 
 /// 0.3 took the snapshot's voters unchecked.
@@ -73,7 +98,7 @@ fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), Str
         .and_then(|source| source.etcd_cluster())
         .map_err(|error| format!("{}: {error}; repeat `roadstead etcd import`", file.display()))?;
     if voters(&stored).iter().flatten().eq(&imported.peers) {
-        founders(&stored, None)?;
+        founders(Some(&stored), None)?;
     }
     Ok(())
 }
@@ -115,7 +140,7 @@ mod tests {
         let folder = Folder::open(dir.path()).unwrap();
         let start = |peers: &str, arguments| {
             let peers = Vec::from_iter(peers.split(' ').map(String::from));
-            let imported = Imported { sha256: String::new(), peers, is_checked: true };
+            let imported = Imported { peers, is_checked: true, ..Imported::default() };
             let (own, all) = cluster(&read(arguments, &[])?, &folder, &imported)?;
             assert_eq!(Vec::from_iter(all), imported.peers);
             Ok::<_, String>(own)

@@ -1,7 +1,7 @@
 //! Which node of which cluster this is. etcd's flags have names and URLs, and a node needs ids. As in
 //! etcd, the flags `--initial-*` count at the first start alone.
 
-use super::{flags::Flags, folder::Folder, imported, node};
+use super::{flags::Flags, folder::Folder, imported, node, url};
 use crate::{
     admin::{Admin, AdminError},
     block_on,
@@ -11,8 +11,9 @@ use roadstead_base::{
     input,
     settings::{ClusterId, HostPort},
 };
+use roadstead_command::connector::Connector;
 use roadstead_config::{Extras, GroupConfig, NodeConfig, Protocol};
-use roadstead_net::tls::{ClientTls, Role, TlsOptions};
+use roadstead_net::tls::Role;
 use roadstead_spec::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -22,10 +23,10 @@ use std::{
 use tokio::task::JoinSet;
 
 /// The group that has all keys.
-const GROUP: i32 = 1;
+pub(super) const GROUP: GroupId = GroupId::new(1).unwrap();
 /// How long a member that was added looks for itself at the others.
 const JOIN_TIME: Duration = Duration::from_secs(10);
-const ANSWER_TIME: Duration = Duration::from_secs(2);
+pub(super) const ANSWER_TIME: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(200);
 
 /// The content of `member.json`.
@@ -43,27 +44,30 @@ pub(super) struct Member {
 pub(super) fn find(
     flags: &Flags,
     folder: &Folder,
-    tls: Option<&TlsOptions>,
+    connector: &Connector,
 ) -> Result<Member, String> {
     if let Some(member) = folder.member()?.filter(|_| folder.data().exists()) {
         return folder.lock_out_etcd().map(|()| member);
     }
-    let (own, cluster) = of_flags(flags)?;
     let token = flags.text("initial-cluster-token").unwrap_or("etcd-cluster");
     let state = flags.parsed("initial-cluster-state", "new or existing", |it| {
         ["new", "existing"].into_iter().find(|known| *known == it)
     })?;
-    let member = match folder.imported()? {
-        Some(import) => {
-            let (own, founders) = imported::cluster(flags, folder, &import)?;
-            Member::founder(&own, founders, &import.sha256)
-        }
-        None if state == Some("existing") => join(&own, &cluster, tls)?,
-        None => {
-            let answers = ask(&own, &cluster, tls)?;
-            let member = Member::founder(&own, cluster, token);
-            refuse_other_cluster(&member, answers).map(|()| member)?
-        }
+    if let Some(import) = folder.imported()? {
+        let (own, founders) = imported::cluster(flags, folder, &import)?;
+        let member = Member::founder(&own, founders, &import.sha256);
+        let Some(cluster) = import.cluster else { return folder.record(&member).map(|()| member) };
+        let member = Member { cluster, ..member };
+        folder.record(&member)?;
+        return folder.use_import(NodeId(member.node)).map(|()| member);
+    }
+    let (own, cluster) = of_flags(flags)?;
+    let member = if state == Some("existing") {
+        join(&own, &cluster, connector)?
+    } else {
+        let answers = ask(&own, &cluster, connector)?;
+        let member = Member::founder(&own, cluster, token);
+        refuse_other_cluster(&member, answers).map(|()| member)?
     };
     folder.record(&member).map(|()| member)
 }
@@ -74,9 +78,7 @@ pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, 
     let mut sorted = Vec::from_iter(input::list(text));
     sorted.sort_unstable();
     for member in sorted {
-        let parsed = member
-            .split_once('=')
-            .and_then(|(name, url)| Some((name, input::url(url).0.parse().ok()?)));
+        let parsed = member.split_once('=').and_then(|(name, url)| Some((name, url::peer(url)?)));
         let (name, address) =
             parsed.ok_or_else(|| format!("{member:?} is not NAME=http://HOST:PORT"))?;
         members.entry(name.to_owned()).or_insert(address);
@@ -108,7 +110,7 @@ pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), Stri
         .ok_or_else(|| refuse(&format!("it has no member {name:?}; add it, or correct --name")))?;
     let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
     let named = flags.list("initial-advertise-peer-urls");
-    if !named.is_empty() && !named.iter().any(|url| input::url(url).0.parse().as_ref() == Ok(own)) {
+    if !named.is_empty() && !named.iter().any(|url| url::peer(url).as_ref() == Some(own)) {
         return Err(refuse(&format!(
             "it has {name} at {own}, which is not in --initial-advertise-peer-urls"
         )));
@@ -144,7 +146,7 @@ impl Member {
             .map(ClusterId)
             .map_err(|_| damaged())?;
         (config.node, config.data, config.etcd.default_group) =
-            (NodeId(self.node), folder.data(), GroupId::new(GROUP));
+            (NodeId(self.node), folder.data(), Some(GROUP));
         let group = config.etcd.default_group.filter(|_| self.is_founder).map(|id| GroupConfig {
             id,
             generation: 1,
@@ -170,16 +172,12 @@ impl Member {
 fn ask(
     own: &str,
     cluster: &BTreeSet<String>,
-    tls: Option<&TlsOptions>,
+    connector: &Connector,
 ) -> Result<Vec<Answer>, String> {
-    let tls = tls
-        .map(|it| ClientTls::load(&it.ca, Some((&it.cert, &it.key))))
-        .transpose()
-        .map_err(|error| error.to_string())?;
     let others =
         cluster.iter().filter(|it| *it != own).filter_map(|it| it.parse::<HostPort>().ok());
     let asking = async {
-        let admin = Admin::with(ANSWER_TIME, None, tls)?;
+        let admin = Admin::with_connector(ANSWER_TIME, None, connector.clone())?;
         let questions = others.map(|address| {
             let admin = admin.clone();
             async move { admin.get(&address, "/v1/status").await.map(|status| (address, status)) }
@@ -205,7 +203,7 @@ fn refuse_other_cluster(member: &Member, answers: Vec<Answer>) -> Result<(), Str
 }
 
 /// Asks the others which id `etcdctl member add` has given to this address.
-fn join(own: &str, cluster: &BTreeSet<String>, tls: Option<&TlsOptions>) -> Result<Member, String> {
+fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<Member, String> {
     if cluster.len() < 2 {
         return Err("--initial-cluster-state existing needs the other members in \
                     --initial-cluster"
@@ -215,7 +213,7 @@ fn join(own: &str, cluster: &BTreeSet<String>, tls: Option<&TlsOptions>) -> Resu
     let begun = Instant::now();
     loop {
         let (mut found, mut reasons) = (Vec::new(), Vec::new());
-        for answer in ask(own, cluster, tls)? {
+        for answer in ask(own, cluster, connector)? {
             match answer.map(|(address, status)| (seen_by(status, &address, own), address)) {
                 Ok((Some(member), _)) => found.push(member),
                 Ok((None, address)) => reasons.push(format!("{address} knows no member at {own}")),

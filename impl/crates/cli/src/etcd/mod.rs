@@ -3,30 +3,33 @@
 //! [`flags`] reads what the user has written, [`known`] says what becomes of each flag, [`member`]
 //! finds out which node this is, and [`node`] makes its configuration.
 
+mod auto_tls;
 mod file;
 mod flags;
 mod folder;
+mod import;
 mod imported;
 mod known;
 mod member;
 mod node;
 mod security;
+mod url;
+pub(crate) mod version;
 mod yaml;
 
 use self::{flags::Flags, folder::Folder};
 use crate::{
-    backup::load::Reading,
     failure::Failure,
     logging,
     node::{Serve, prepare_process, replace_folder, store_id, variables},
     output::Output,
 };
-use std::path::PathBuf;
+use roadstead_config::{Extras, NodeConfig};
 
 const AFTER_HELP: &str = "\
 Takes etcd's flags, its ETCD_* variables and its --config-file. A flag that has no meaning here \
-is named once in the log, and one whose promise cannot be kept is refused. A data folder of \
-etcd's is never touched: import a snapshot into a new one.
+is named once in the log, and one whose promise cannot be kept is refused. A directory from \
+`etcdutl snapshot restore` is imported; one in which etcd has run is refused, and not touched.
 
 Examples:
   roadstead etcd
@@ -35,8 +38,8 @@ Examples:
     --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,c=http://10.0.0.3:2380";
 
 const IMPORT_HELP: &str = "\
-Checks the snapshot, and puts it into a new data folder. Do so on every member, with the same \
-file. They load it when `roadstead etcd` starts, and clients wait until then.
+Run it on every member, with the same file and options. The cluster serves once a quorum has \
+started. If the command is interrupted, run it again. SNAPSHOT is a path or s3://BUCKET/KEY.
 
 Example:
   roadstead etcd import snapshot.db --data-dir /var/lib/etcd";
@@ -54,28 +57,14 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Prepare a data folder with a snapshot of etcd
+    /// Restore a snapshot or a backup into a new data directory
     #[command(after_help = IMPORT_HELP)]
-    Import(Import),
-}
-
-#[derive(clap::Args, Debug)]
-struct Import {
-    /// A file of `etcdctl snapshot save`, of etcd 3.4 to 3.6
-    snapshot: PathBuf,
-    /// The new data folder
-    #[arg(long, value_name = "DIR", env = "ETCD_DATA_DIR")]
-    data_dir: PathBuf,
-    /// All voters of the new cluster (default: those in the snapshot)
-    #[arg(long, value_name = "NAME=URL,…")]
-    initial_cluster: Option<String>,
-    #[command(flatten)]
-    reading: Reading,
+    Import(import::Args),
 }
 
 pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failure> {
     if let Some(Command::Import(args)) = &args.command {
-        return import(args, output);
+        return import::run(args, output);
     }
     let flags = Flags::read(&args.flags, variables());
     logging::init(flags.as_ref().map(node::log).unwrap_or_default());
@@ -93,34 +82,40 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
             flags.unknown.join(", ")
         );
     }
-    node::check_files(&flags, &config, &extras).map_err(usage)?;
     let replaces = flags.parsed("replaces", "a store id", |it| store_id(it).ok()).map_err(usage)?;
     let folder = Folder::open(&node::data_dir(&flags)).map_err(usage)?;
-    let member = member::find(&flags, &folder, config.tls.as_ref()).map_err(usage)?;
-    member.configure(&folder, &mut config, &mut extras).map_err(usage)?;
-    replace_folder(&config, replaces)?;
-    serve(config, extras, None, false)
+    let bootstrap = folder.etcd_bootstrap().map_err(usage)?;
+    auto_tls::generate(&flags).map_err(usage)?;
+    node::check_files(&flags, &config, &extras).map_err(usage)?;
+    let connector = node::peer_connector(&config, &extras).map_err(usage)?;
+    let is_forced = flags.is_set("force-new-cluster").map_err(usage)?;
+    config.etcd.default_group = Some(member::GROUP);
+    let prepare = |config: &mut NodeConfig, extras: &mut Extras| {
+        if let Some(bootstrap) = &bootstrap {
+            import::convert(&folder, bootstrap)?;
+        }
+        let member = member::find(&flags, &folder, &connector).map_err(usage)?;
+        member.configure(&folder, config, extras).map_err(usage)?;
+        // As in etcd, the flag has no effect on an empty directory.
+        if is_forced && folder.data().exists() {
+            force_new_cluster(config)?;
+        }
+        replace_folder(config, replaces)
+    };
+    if bootstrap.is_some() {
+        return serve(config, extras, Some(&prepare), None, false);
+    }
+    prepare(&mut config, &mut extras)?;
+    serve(config, extras, None, None, false)
 }
 
-fn import(
-    Import { snapshot, data_dir, initial_cluster, reading }: &Import,
-    output: Output,
-) -> Result<(), Failure> {
-    let folder = Folder::open(data_dir).map_err(Failure::Usage)?;
-    let source = reading.open(snapshot)?;
-    let (membership, sha256) =
-        source.etcd_cluster().map_err(|error| Failure::of_file(snapshot, &error))?;
-    let peers =
-        imported::founders(&membership, initial_cluster.as_deref()).map_err(Failure::Usage)?;
-    let plan = reading.plan(snapshot, source)?;
-    let (items, stored) = (plan.items(0), plan.stored());
-    let stored = stored.map_err(|error| Failure::of_file(snapshot, &error))?;
-    let imported =
-        folder::Imported { sha256: roadstead_base::hex::encode(&sha256), peers, is_checked: true };
-    folder.stage(snapshot, &stored, &imported).map_err(Failure::failed)?;
-    output.answer(
-        || serde_json::json!({ "items": items, "peers": imported.peers, "sha256": imported.sha256 }),
-        || format!("{}: {items} items, for the members {}; `roadstead etcd` loads \
-                    them\n", data_dir.display(), imported.peers.join(", ")).into_bytes(),
-    )
+fn force_new_cluster(config: &NodeConfig) -> Result<(), Failure> {
+    let forced = roadstead_node::offline::force_new_cluster(&config.clone().into());
+    if forced.map_err(|error| Failure::logged(1, &format!("--force-new-cluster: {error}")))? {
+        tracing::warn!("all other members are removed; writes that only they had are lost");
+    }
+    tracing::warn!(
+        "remove --force-new-cluster, or the next start removes the members that you add"
+    );
+    Ok(())
 }

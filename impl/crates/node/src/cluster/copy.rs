@@ -100,7 +100,7 @@ impl LocalCopy {
         Ok(returned)
     }
 
-    fn save(&self, directory: &Path) -> io::Result<()> {
+    pub(super) fn save(&self, directory: &Path) -> io::Result<()> {
         let mut unsaved = lock(&self.unsaved);
         let lines = std::mem::take(&mut unsaved.lines);
         if unsaved.room.is_some() {

@@ -181,6 +181,11 @@ pub(super) async fn write(
     Ok(head)
 }
 
+/// One command that fills an empty catalog. It may be too large for a log entry.
+pub(super) fn first_write(lineage: Lineage, records: impl Iterator<Item = Record>) -> Bytes {
+    encode(&Write { after: Head::default(), lineage, rows: records.map(|it| row(&it)).collect() })
+}
+
 fn row(record: &Record) -> (String, String) {
     (record.subject(), serde_json::to_string(record).unwrap_or_default())
 }

@@ -32,6 +32,8 @@ mod quiet;
 mod read_index;
 mod receive;
 mod record;
+#[doc(hidden)]
+pub mod restored;
 mod send;
 mod sha256;
 pub mod signer;
@@ -120,9 +122,10 @@ impl Replica {
         let new_salt = (hard != HardState::new(hard.term, hard.vote)).then_some(ctx.salt);
         let membership =
             Membership::recover(recovered.kept.members.as_deref(), keys, record, new_salt)?;
-        let signer = Arc::new(membership.signer(keys, node, u64::MAX));
+        let signer = membership.signer(keys, node, u64::MAX);
         let params = params(&signer.epoch().members)?;
         let log = Log::recover(key, &recovered, size, applied.index, signer.epoch().number)?;
+        let signer = Arc::new(signer.behind(log.record.base));
         let state = recover(node, hard, &log, signer.epoch())?;
         // Only after the last error: a group that fails to start releases nothing.
         ctx.quotas.tail_bytes += log.tail.bytes();

@@ -36,6 +36,9 @@ pub(super) struct Record {
     /// a view change take it away after a restart.
     #[serde(skip)]
     pub(super) ended: Option<Position>,
+    /// Where the log of epoch 0 begins: behind the state of an offline restore, or else at zero.
+    #[serde(skip)]
+    pub(super) base: Position,
     /// Release 0.2 would sign as a founder, with the node's key, and must not open the group.
     #[serde(skip)]
     pub(super) bars_0_2: bool,
@@ -54,7 +57,7 @@ impl Record {
     pub(super) fn to_bytes(&self) -> Bytes {
         let bar = if self.bars_0_2 { BAR.to_vec() } else { Vec::new() };
         // Numbers and bytes always encode.
-        postcard::to_extend(&(self, &self.evidence, &self.commits, self.ended), bar)
+        postcard::to_extend(&(self, &self.evidence, &self.commits, self.ended, self.base), bar)
             .unwrap_or_default()
             .into()
     }
@@ -63,8 +66,9 @@ impl Record {
         let barred = bytes.strip_prefix(&BAR);
         let read = postcard::take_from_bytes(barred.unwrap_or(bytes)).and_then(|(record, rest)| {
             let (evidence, rest) = take_or_default(rest)?;
-            let ((commits, ended), _) = take_or_default(rest)?;
-            Ok(Self { evidence, commits, ended, bars_0_2: barred.is_some(), ..record })
+            let ((commits, ended), rest) = take_or_default(rest)?;
+            let (base, _) = take_or_default(rest)?;
+            Ok(Self { evidence, commits, ended, base, bars_0_2: barred.is_some(), ..record })
         });
         read.map_err(|error| {
             format!(

@@ -176,6 +176,8 @@ pub struct Signer {
     /// Digest of the group, its members and their keys: members that were configured differently
     /// reject each other's signatures.
     genesis: [u8; 32],
+    /// The log with which the epoch begins. A lock on it needs no signatures.
+    pub(super) base: Position,
 }
 
 impl Signer {
@@ -207,7 +209,12 @@ impl Signer {
         let member = |it: &Seat| Some((it.node, PublicKey::from_bytes(&it.key)?));
         let members = epoch.members.seats().iter().filter_map(member).collect();
         let seat = Seat { node, key: *own.public().as_bytes() };
-        Self { keys: Arc::clone(keys), own, seat, epoch, members, genesis }
+        Self { keys: Arc::clone(keys), own, seat, base: epoch.base, epoch, members, genesis }
+    }
+
+    /// For a group whose epoch 0 begins with this log.
+    pub(super) fn behind(self, base: Position) -> Self {
+        if self.epoch.number == 0 { Self { base, ..self } } else { self }
     }
 
     /// The same key in the next epoch, if this is a valid certificate of the present one.

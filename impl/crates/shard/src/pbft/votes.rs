@@ -125,7 +125,7 @@ pub(super) fn is_proved(signer: &Signer, quorum: usize, signed: &Signed) -> bool
     let Signed { by, message, signature, lock: votes, changes: signatures } = signed;
     let is_locked = |lock: Certificate| {
         let prepare = Message::Prepare { view: lock.view, at: lock.at };
-        let first = epoch::first(signer.epoch().number, signer.epoch().base);
+        let first = epoch::first(signer.epoch().number, signer.base);
         lock == first.lock || signer.count(&Statement::of(&prepare), votes) >= quorum
     };
     if !signer.has_signed(*by, &Statement::of(message), signature) {

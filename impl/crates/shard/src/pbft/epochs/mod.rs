@@ -133,7 +133,7 @@ impl Replica {
         let signer = self.membership.signer(self.core.signer.keys(), self.core.state.id, u64::MAX);
         self.core.params =
             params(&signer.epoch().members).unwrap_or_else(|_| self.core.params.clone());
-        self.core.signer = Arc::new(signer);
+        self.core.signer = Arc::new(signer.behind(self.log.record.base));
         self.checkpoints.forget_votes();
         self.trace_entered(ctx);
     }

@@ -1,0 +1,192 @@
+//! `backup restore` into a data directory, and the directory that `backup save` reads.
+
+use super::{intent::When, load::Restored, restore};
+use crate::{
+    endpoints::items,
+    failure::Failure,
+    node::{prepare_process, variables},
+    output::Output,
+};
+use bytes::Bytes;
+use roadstead_backup::{Format, Location, Routes, Source};
+use roadstead_config::{ClusterId, EtcdConfig, Extras, Protocol, Sources};
+use roadstead_kv::prefix_end;
+use roadstead_node::{
+    Data, NodeOptions, Services,
+    offline::{self, RestoreOptions, Stopped},
+};
+use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::offline::Reservation;
+use std::{
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+};
+
+#[derive(clap::Args, Debug)]
+#[group(skip)]
+#[command(group = clap::ArgGroup::new("offline").multiple(true).conflicts_with_all(["in_place", "start_over"]))]
+pub(super) struct Args {
+    /// Restore offline, into the empty data directory of the node with this configuration
+    #[arg(long, value_name = "FILE", group = "offline")]
+    config: Option<PathBuf>,
+    /// Restore offline into this directory, for a node that is started with --join
+    #[arg(long, value_name = "DIR", group = "offline")]
+    data_dir: Option<PathBuf>,
+    /// That node's id, unless its configuration has it
+    #[arg(long, value_name = "ID", requires = "offline", value_parser = clap::value_parser!(u32).range(1..1 << 31))]
+    id: Option<u32>,
+    /// Any new text, the same on all nodes, if this backup was restored offline before
+    #[arg(long, value_name = "TEXT", requires = "offline")]
+    cluster_token: Option<String>,
+}
+
+/// A node, as far as it is known without its cluster.
+struct Node {
+    dir: PathBuf,
+    options: NodeOptions,
+    extras: Extras,
+    cluster: Option<u128>,
+    has_joined: bool,
+}
+
+impl Args {
+    pub(super) const fn is_set(&self) -> bool {
+        self.config.is_some() || self.data_dir.is_some()
+    }
+
+    fn node(&self) -> Result<Node, Failure> {
+        let needs_id = || {
+            let why = "pass --id with the id that this node had; `roadstead backup show` lists the members";
+            Failure::Usage(why.to_owned())
+        };
+        let Some(file) = &self.config else {
+            let (id, dir) = self.id.zip(self.data_dir.clone()).ok_or_else(needs_id)?;
+            let options = NodeOptions::new(NodeId(id), (Ipv4Addr::LOCALHOST, 0).into(), &dir);
+            return Ok(Node {
+                dir,
+                options,
+                extras: Extras::default(),
+                cluster: None,
+                has_joined: true,
+            });
+        };
+        let mut sources = Sources::read(Some(file), variables())?;
+        self.id.iter().for_each(|id| sources.set("--id", "node", &id.to_string()));
+        let (config, extras) = sources.load(None)?;
+        let join = extras.join.as_ref();
+        if join.is_some_and(|it| it.node.is_none()) {
+            return Err(needs_id());
+        }
+        let cluster = join.map_or(Some(config.cluster), |it| it.cluster).map(|it| it.0);
+        let has_joined = join.is_some_and(|it| !it.is_complete);
+        let dir = self.data_dir.clone().unwrap_or_else(|| config.data.clone());
+        let options = NodeOptions { data: Data::Folder(dir.clone()), ..config.into() };
+        Ok(Node { dir, options, extras, cluster, has_joined })
+    }
+}
+
+pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
+    let Node { dir, options: mut node, extras, cluster, has_joined } = args.offline.node()?;
+    let reservation = reserve(&dir)?;
+    let mut source = open(args, &extras)?;
+    node.cluster = cluster.or(source.cluster).ok_or_else(|| {
+        Failure::Usage(
+            "the file does not name its cluster; pass --config with a file that sets `cluster`"
+                .to_owned(),
+        )
+    })?;
+    assign_groups(&mut source, args.to, &node)?;
+    let plan = args.reading.plan(&args.files[0], source)?;
+
+    let mut options = RestoreOptions::default();
+    let members = Vec::from_iter(items(&args.members).into_iter().map(NodeId));
+    options.members = Some(members).filter(|it| !it.is_empty());
+    options.protocol = [Protocol::Raft, Protocol::Pbft].into_iter().find(|it| {
+        args.consensus_protocol.as_ref().is_some_and(|name| name.eq_ignore_ascii_case(it.name()))
+    });
+    (options.generation, options.allow_incomplete) = (args.generation, args.allow_incomplete);
+    options.token = args.offline.cluster_token.clone().unwrap_or_default();
+    (options.store, options.catalog_founders) = (extras.store, extras.catalog.founders);
+    options.has_joined = has_joined;
+    let restored = offline::restore(reservation, &node, &plan, &options).map_err(failure)?;
+
+    let (id, cluster) = (node.node.0, ClusterId(restored.cluster).to_string());
+    let groups =
+        Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored { group, items }));
+    let lines =
+        groups.iter().map(|it| format!("restored group {}: {} items\n", it.group, it.items));
+    let last = format!("{} is ready for node {id} of cluster {cluster}\n", dir.display());
+    output.answer(
+        || serde_json::json!({ "groups": groups, "node": id, "cluster": cluster }),
+        || String::from_iter(lines.chain([last])).into_bytes(),
+    )
+}
+
+fn open(args: &restore::Args, extras: &Extras) -> Result<Source, Failure> {
+    let sources = args.files.iter().map(|file| {
+        let location = match &extras.backup {
+            Some(schedule) => Location::from(file).with_s3(&schedule.s3),
+            None => Location::from(file),
+        };
+        Source::open(location, !args.reading.skip_hash_check)
+            .map_err(|error| Failure::of_file(file, &error))
+    });
+    let merged = Source::merge(sources.collect::<Result<_, _>>()?).map_err(Failure::refused)?;
+    let was_selection = merged.is_selection;
+    let mut source = restore::select(args, merged)?;
+    match args.catalog {
+        When::Always => source.is_selection = was_selection,
+        When::Auto if args.to.is_none() => {}
+        When::Auto | When::Never => source.catalog = None,
+    }
+    Ok(source)
+}
+
+/// Comes before the backup is read, so that a node cannot start empty if the command is killed.
+pub(crate) fn reserve(dir: &Path) -> Result<Reservation, Failure> {
+    prepare_process();
+    Reservation::take(dir).map_err(Failure::refused)
+}
+
+pub(crate) fn failure(error: offline::Error) -> Failure {
+    match error {
+        offline::Error::Refused(why) => Failure::Usage(why),
+        error => Failure::failed(error.to_string()),
+    }
+}
+
+/// A snapshot of etcd has no groups, so its keys go where the node would route them.
+fn assign_groups(source: &mut Source, to: Option<i32>, node: &NodeOptions) -> Result<(), Failure> {
+    if let Some(to) = to {
+        source.parts.iter_mut().for_each(|part| part.group = to);
+    } else if source.format == Format::Etcd {
+        let mut kv = node.groups.iter().filter(|it| it.service == roadstead_services::DEFAULT);
+        let only = kv.next().filter(|_| kv.next().is_none()).map(|it| it.group);
+        let default = node.etcd.default_group.or(only);
+        let first =
+            default.or(node.etcd.routes.iter().map(|it| it.group).min()).ok_or_else(|| {
+                Failure::Usage(
+                    "the keys have no group; set `[etcd] default_group`, or pass --to".to_owned(),
+                )
+            })?;
+        source.split(first.get(), &routes(&node.etcd, default));
+    }
+    Ok(())
+}
+
+fn routes(EtcdConfig { routes, .. }: &EtcdConfig, default: Option<GroupId>) -> Routes {
+    let prefixes = routes.iter().map(|it| Bytes::from(it.prefix.clone()));
+    let starts = prefixes.flat_map(|it| [prefix_end(&it), it]).chain([Bytes::new()]);
+    let routed = starts.map(|start| {
+        let matching = routes.iter().filter(|it| start.starts_with(it.prefix.as_bytes()));
+        let group = matching.max_by_key(|it| it.prefix.len()).map(|it| it.group).or(default);
+        (start, group.map(GroupId::get))
+    });
+    routed.collect()
+}
+
+/// Opens the data directory of `roadstead node`, or the `--data-dir` of `roadstead etcd`.
+pub(crate) fn stopped(dir: &Path) -> Result<Stopped, Failure> {
+    let inner = Some(dir.join("roadstead")).filter(|_| dir.join("member.json").exists());
+    Stopped::open(inner.as_deref().unwrap_or(dir), Services::default()).map_err(failure)
+}
