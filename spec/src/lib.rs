@@ -22,6 +22,7 @@
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
 //! - [`clock`]: which wall-clock time may enter the log.
 //! - [`sessions`]: which commands were executed before.
+//! - [`restore`]: the stages of an in-place restore and of its undo.
 //! - [`nuraft`]: what a learner takes from a NuRaft leader, and when its group takes over.
 //! - [`invariants`]: every local invariant as a named function.
 //! - [`trace`]: the records of a run.
@@ -51,6 +52,7 @@ pub mod priority;
 pub mod quiet;
 pub mod raft;
 pub mod reach;
+pub mod restore;
 pub mod roll_call;
 pub mod sessions;
 pub mod trace;

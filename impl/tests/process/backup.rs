@@ -13,7 +13,7 @@ use roadstead::{
     node::Services,
 };
 use roadstead_backup::{Fault, Plan, Source, Target};
-use roadstead_base::restore::{Asked, Begin, Message, Progress, Reached};
+use roadstead_base::restore::{Asked, Begin, Message, Order, OrderRequest, Progress, Reached};
 use serde_json::{Value, json};
 use std::{cell::Cell, fs, path::Path, process, sync::Arc, time::Duration};
 
@@ -140,6 +140,91 @@ async fn neither_a_client_nor_two_members_replace_the_data_of_a_pbft_group() {
     until("the digest of the backup", || (digest(&cluster, 4, 9) == wanted).then_some(()));
 }
 
+/// Rolls group 1 back and forth while a follower is down.
+fn restore_in_place(mut cluster: Cluster) {
+    let file = file(&cluster, "all.backup");
+    let restore = format!("backup restore {file} --in-place");
+    cluster.does("kv put a saved");
+    cluster.does(&format!("backup save {file}"));
+    cluster.does("kv put a live");
+    cluster.refuses(&restore, "--yes");
+    cluster.refuses("backup undo --group 1", "no in-place restore");
+    let (follower, mut revision) = (cluster.follower(1), 3);
+    cluster.node(follower).kill();
+    for (command, value, moves) in [
+        (&*format!("{restore} --yes"), "saved", true),
+        (&format!("{restore} --yes"), "saved", false),
+        ("backup undo --group 1", "live", true),
+        ("backup undo --group 1", "live", false),
+        ("backup undo --group 1 --redo", "saved", true),
+        ("backup undo --group 1 --discard --yes", "saved", false),
+    ] {
+        cluster.does(command);
+        assert_eq!(cluster.does("kv get a --value-only").trim(), value, "{command}");
+        let read: Value = serde_json::from_str(&cluster.does("kv get a --json")).unwrap();
+        revision += if moves { 2 } else { 0 };
+        assert_eq!(read["revision"], revision, "{command}");
+    }
+    cluster.refuses("backup undo --group 1", "no in-place restore");
+}
+
+#[test]
+fn a_raft_group_is_restored_in_place_by_a_quorum() {
+    restore_in_place(Cluster::new(&[1], "").start_steady());
+}
+
+#[test]
+fn a_pbft_group_is_restored_in_place_only_by_three_owners() {
+    let cluster = Cluster::pbft(&[1], "").start_steady();
+    let order = Order::Replace { run: 1, begin: Begin { first: [1; 32], origin: None } };
+    let request = json!(OrderRequest { service: "kv".to_owned(), order });
+    for node in [1, 2, 2] {
+        let post = |to| {
+            admin::send(
+                cluster.endpoint(node),
+                "POST",
+                &format!("/v1/groups/1/restore/{to}"),
+                &request,
+            )
+        };
+        assert!(post("orders").unwrap_err().to_string().contains("owner must approve"));
+        assert_eq!(post("approvals").unwrap()["stage"], "idle");
+    }
+    restore_in_place(cluster);
+}
+
+#[test]
+fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
+    let mut cluster = Cluster::new(&[1], "").start_steady();
+    let file = file(&cluster, "all.backup");
+    cluster.does("kv put a saved");
+    cluster.does(&format!("backup save {file}"));
+    let spec = json!({ "id": 9, "members": [1, 2, 3], "consensus_protocol": "raft" });
+    for node in [1, 2] {
+        admin::send(cluster.endpoint(node), "POST", "/v1/groups?closed=true", &spec).unwrap();
+    }
+    cluster.kill_all();
+    cluster.start_all();
+    until("a refusal that names the restore", || {
+        let words = [
+            "kv",
+            "put",
+            "a",
+            "early",
+            "--group=9",
+            "--timeout=1",
+            "--endpoints",
+            cluster.endpoint(1),
+        ];
+        let refused = roadstead(&words);
+        assert!(!refused.status.success(), "{refused:?}");
+        String::from_utf8_lossy(&refused.stderr).contains("being restored").then_some(())
+    });
+    cluster.wait_until_connected();
+    cluster.does(&format!("backup restore {file} --to 9"));
+    assert_eq!(cluster.does("kv get a --group 9 --value-only"), "saved\n");
+}
+
 #[test]
 fn what_is_wrong_is_refused_before_anything_is_written() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
@@ -150,7 +235,7 @@ fn what_is_wrong_is_refused_before_anything_is_written() {
     for (content, why) in [
         (&whole[..whole.len() - 1], "ends too early"),
         (&flipped, "wrong checksum"),
-        (b"roadstead backup 2\n", "has format 2"),
+        (b"roadstead backup 3\n", "has format 3"),
         (b"\x1f\x8b\x08 and so on", "unpack it"),
     ] {
         fs::write(&bad, content).unwrap();

@@ -123,6 +123,24 @@ fn a_lost_catalog_is_rebuilt_from_the_copies() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
+fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
+    let (mut cluster, _) = adopted();
+    let file = cluster.nodes[0].folder.join("backup").display().to_string();
+    cluster.does("group add 2 --replicas 3 --public");
+    cluster.does("operator add olga --certificate");
+    cluster.does(&format!("backup save {file}"));
+    cluster.kill_all();
+    cluster.nodes.iter().for_each(|it| std::fs::remove_dir_all(it.data()).unwrap());
+    cluster.start_all();
+    cluster.wait_until_connected();
+    cluster.does(&format!("backup restore {file}"));
+    assert!(cluster.does("group show 2").contains("placed on 1, 2, 3; public"));
+    assert!(cluster.does("operator list").contains("olga"));
+    assert_kept(&cluster, &[1]);
+}
+
+#[test]
 fn a_catalog_from_an_old_backup_reports_newer_groups() {
     let (cluster, catalog) = adopted();
     let file = cluster.nodes[0].folder.join("backup").display().to_string();

@@ -69,6 +69,9 @@ fn slice(
     let (mut hash, mut next, mut cost) = (Sha256::new(), Vec::new(), 0);
     view.scan(Space::State, &prefix.key(from)..&prefix.end(), &mut |key, value| {
         let key = prefix.strip(key).unwrap_or(key);
+        if super::kept::is_page(key) {
+            return ControlFlow::Break(());
+        }
         hash_item(&mut hash, key, &value);
         cost += (key.len() + value.len()) as u64 + ITEM_COST;
         if cost < cost_max {

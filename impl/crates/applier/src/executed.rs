@@ -5,7 +5,7 @@
 //! A node's bundles are executed in the order of their numbers. One that is ordered after a later
 //! one is skipped: its node sees that, and submits the commands again under a new number.
 
-use super::{failure::Failure, job::StateEpoch, restore::Restore};
+use super::{failure::Failure, job::StateEpoch, replacement::Replacement, restore::Restore};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
@@ -48,6 +48,7 @@ enum Record {
     Bundles,
     Horizon,
     Restore,
+    Replacement,
     Session(Client),
 }
 
@@ -56,6 +57,7 @@ const BUNDLES: &[u8] = b"executed";
 const HORIZON: &[u8] = b"horizon";
 /// Release 0.2 knows no such key, and does not open the group either.
 const RESTORE: &[u8] = b"restore";
+const REPLACEMENT: &[u8] = b"replacement";
 const SESSION: u8 = b's';
 
 impl Executed {
@@ -63,12 +65,13 @@ impl Executed {
     pub(super) fn read(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Self, Failure> {
         let prefix = prefix::state_applied(local, epoch.0);
         let (mut bundles, mut horizon, mut sessions) = (BTreeMap::new(), Index(0), BTreeMap::new());
-        let mut restore = Restore::default();
+        let (mut restore, mut replacement) = (Restore::default(), Replacement::default());
         let mut take = |key: &[u8], value: &[u8]| {
             match key.strip_prefix(prefix.as_slice()) {
                 Some(BUNDLES) => bundles = record::decode(key, value)?,
                 Some(HORIZON) => horizon = record::decode(key, value)?,
                 Some(RESTORE) => restore = record::decode(key, value)?,
+                Some(REPLACEMENT) => replacement = record::decode(key, value)?,
                 Some([SESSION, client @ ..]) => {
                     let client = postcard::from_bytes(client).map_err(|_| RecordError::Content)?;
                     sessions.insert(client, record::decode(key, value)?);
@@ -84,6 +87,7 @@ impl Executed {
         })
         .map_err(|error| Failure::Unreadable(error.to_string()))?;
         taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        restore.replacement = replacement;
         Ok(Self { bundles, clients: Table::new(horizon, sessions), restore, ..Self::default() })
     }
 
@@ -91,6 +95,9 @@ impl Executed {
     pub(super) fn to_bytes(&self) -> Option<Vec<u8>> {
         let (horizon, sessions) = (self.clients.horizon(), self.clients.sessions());
         let table = postcard::to_stdvec(&(&self.bundles, horizon, sessions)).ok()?;
+        if self.restore.replacement != Replacement::default() {
+            return postcard::to_extend(&(&self.restore, &self.restore.replacement), table).ok();
+        }
         if self.restore != Restore::default() {
             return postcard::to_extend(&self.restore, table).ok();
         }
@@ -100,8 +107,14 @@ impl Executed {
     /// What came with a snapshot, to be written.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let ((bundles, horizon, sessions), rest) = postcard::take_from_bytes(bytes).ok()?;
-        let restore =
-            if rest.is_empty() { Restore::default() } else { postcard::from_bytes(rest).ok()? };
+        let (mut restore, rest) = if rest.is_empty() {
+            (Restore::default(), rest)
+        } else {
+            postcard::take_from_bytes(rest).ok()?
+        };
+        if !rest.is_empty() {
+            restore.replacement = postcard::from_bytes(rest).ok()?;
+        }
         let clients = Table::new(horizon, sessions);
         let mut executed = Self { bundles, clients, restore, ..Self::default() };
         executed.change_all();
@@ -111,12 +124,17 @@ impl Executed {
     /// The next [`Executed::put`] writes every record: they go to a store that lacks them.
     pub(super) fn change_all(&mut self) {
         let sessions = self.clients.sessions().keys().copied().map(Record::Session);
-        self.changed.extend(sessions.chain([Record::Bundles, Record::Horizon, Record::Restore]));
+        self.changed.extend(sessions.chain([
+            Record::Bundles,
+            Record::Horizon,
+            Record::Restore,
+            Record::Replacement,
+        ]));
     }
 
     /// The record of restores, to be changed.
     pub(super) fn restore_mut(&mut self) -> &mut Restore {
-        self.changed.insert(Record::Restore);
+        self.changed.extend([Record::Restore, Record::Replacement]);
         &mut self.restore
     }
 
@@ -199,6 +217,7 @@ impl Executed {
                 Record::Bundles => prefix.key(BUNDLES),
                 Record::Horizon => prefix.key(HORIZON),
                 Record::Restore => prefix.key(RESTORE),
+                Record::Replacement => prefix.key(REPLACEMENT),
                 Record::Session(of) => {
                     prefix.key(&postcard::to_stdvec(&(SESSION, of)).unwrap_or_default())
                 }
@@ -208,6 +227,8 @@ impl Executed {
                 Record::Horizon => Some(record::encode(&key, &self.clients.horizon())),
                 Record::Restore => (self.restore != Restore::default())
                     .then(|| record::encode(&key, &self.restore)),
+                Record::Replacement => (self.restore.replacement != Replacement::default())
+                    .then(|| record::encode(&key, &self.restore.replacement)),
                 Record::Session(of) => {
                     self.clients.sessions().get(&of).map(|it| record::encode(&key, it))
                 }

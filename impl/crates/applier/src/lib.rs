@@ -39,10 +39,12 @@ mod failure;
 mod group;
 mod host;
 mod job;
+mod kept;
 mod machine;
 mod nuraft;
 mod queries;
 mod recent;
+mod replacement;
 mod restore;
 mod run;
 mod sending;
@@ -65,6 +67,8 @@ pub use host::Applier;
 pub use job::{
     Done, Gone, GroupKey, Job, JobName, Outcome, QueryId, Refusal, StateEpoch, TransferId, Work,
 };
+#[doc(hidden)]
+pub use kept::data_end;
 #[doc(hidden)]
 pub use machine::panic_text;
 #[doc(hidden)]

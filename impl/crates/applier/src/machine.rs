@@ -17,16 +17,23 @@ use roadstead_base::{
 
 /// A machine behind a fence. After a failure it must not be called again: its memory may be half
 /// changed.
-pub(super) struct Fenced(Box<dyn StateMachine>);
+pub(super) struct Fenced {
+    machine: Box<dyn StateMachine>,
+    has_database: bool,
+}
 
 impl Fenced {
-    pub(super) fn new(machine: Box<dyn StateMachine>) -> Self {
-        Self(machine)
+    pub(super) fn new(mut machine: Box<dyn StateMachine>) -> Self {
+        Self { has_database: DatabaseMachine::of(&mut *machine).is_some(), machine }
+    }
+
+    pub(super) const fn has_database(&self) -> bool {
+        self.has_database
     }
 
     /// The machine, if it runs a database of its own.
     pub(super) fn as_database(&mut self) -> Option<&mut DatabaseMachine> {
-        DatabaseMachine::of(&mut *self.0)
+        DatabaseMachine::of(&mut *self.machine)
     }
 
     pub(super) fn database<T>(
@@ -49,18 +56,44 @@ impl Fenced {
         fence("open its data", applied, || {
             if let Some(Origin { incarnation, genesis }) = origin {
                 let genesis = Genesis { incarnation: Incarnation(*incarnation), text: genesis };
-                self.0.genesis(&genesis).map_err(StateMachineError::Corrupt)?;
+                self.machine.genesis(&genesis).map_err(StateMachineError::Corrupt)?;
             }
-            self.0.open(view)
+            self.machine.open(view)
         })
     }
 
     pub(super) fn changes(&self, view: &dyn StateRead, applied: EntryId) -> Result<u64, Failure> {
-        fence("count its changes", applied, || self.0.changes(view))
+        fence("count its changes", applied, || self.machine.changes(view))
     }
 
     pub(super) fn outlasts_restore(&self, key: &[u8]) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.outlasts_restore(key))).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| self.machine.outlasts_restore(key))).unwrap_or(false)
+    }
+
+    pub(super) fn seal(
+        &mut self,
+        state: &mut Transaction<'_>,
+        applied: EntryId,
+    ) -> Result<Bytes, Failure> {
+        fence("seal its data", applied, || Ok(self.machine.seal_for_restore(state)))
+    }
+
+    pub(super) fn resume(
+        &mut self,
+        seal: &[u8],
+        state: &mut Transaction<'_>,
+        applied: EntryId,
+    ) -> Result<(), Failure> {
+        fence("open its data", applied, || self.machine.resume_after_restore(seal, state))
+    }
+
+    pub(super) fn query_users(
+        &self,
+        query: &[u8],
+        view: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<Bytes, Failure> {
+        fence("answer a query", applied, || self.machine.query_users(query, view))
     }
 
     pub(super) fn query(
@@ -69,12 +102,12 @@ impl Fenced {
         view: &dyn StateRead,
         applied: EntryId,
     ) -> Result<Bytes, Failure> {
-        fence("answer a query", applied, || self.0.query(query, view))
+        fence("answer a query", applied, || self.machine.query(query, view))
     }
 
     /// A machine that panics over this will do so again when it answers, and fail then.
     pub(super) fn takes_long(&self, query: &[u8], view: &dyn StateRead) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.takes_long(query, view))).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| self.machine.takes_long(query, view))).unwrap_or(false)
     }
 
     pub(super) fn oversized_answer(
@@ -83,19 +116,20 @@ impl Fenced {
         view: &dyn StateRead,
         bytes_max: Option<u64>,
     ) -> Option<u64> {
-        catch_unwind(AssertUnwindSafe(|| self.0.oversized_answer(query, view, bytes_max?))).ok()?
+        catch_unwind(AssertUnwindSafe(|| self.machine.oversized_answer(query, view, bytes_max?)))
+            .ok()?
     }
 
     pub(super) fn is_slow(&self) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.is_slow())).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| self.machine.is_slow())).unwrap_or(false)
     }
 
     pub(super) fn waits_for_time(&self) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.waits_for_time())).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| self.machine.waits_for_time())).unwrap_or(false)
     }
 
     pub(super) fn has_background_work(&self) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.has_background_work())).unwrap_or(false)
+        catch_unwind(AssertUnwindSafe(|| self.machine.has_background_work())).unwrap_or(false)
     }
 
     pub(super) fn time_passed(
@@ -106,9 +140,9 @@ impl Fenced {
     ) -> Result<Vec<Bytes>, Failure> {
         fence("hear of the time", applied, || {
             if new_leader {
-                self.0.leader_changed();
+                self.machine.leader_changed();
             }
-            Ok(self.0.time_passed(elapsed))
+            Ok(self.machine.time_passed(elapsed))
         })
     }
 
@@ -120,7 +154,7 @@ impl Fenced {
         answers: &mut Vec<Bytes>,
         applied: EntryId,
     ) -> Result<(), Failure> {
-        fence("apply commands", applied, || self.0.apply(commands, transaction, answers))?;
+        fence("apply commands", applied, || self.machine.apply(commands, transaction, answers))?;
         if let Some((key_bytes, value_bytes)) = transaction.too_large() {
             return Err(Failure::ItemTooLarge { key_bytes, value_bytes, applied });
         }
@@ -134,7 +168,7 @@ impl Fenced {
     /// Drops the machine, whose destructor is foreign code too.
     pub(super) fn discard(self) {
         // There is nothing left to fail: the group is closed or has failed already.
-        let _ = catch_unwind(AssertUnwindSafe(|| drop(self.0)));
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(self.machine)));
     }
 }
 

@@ -10,6 +10,7 @@ use super::{
     host::Applier,
     job::{Outcome, StateEpoch},
     machine::Fenced,
+    replacement::Replacement,
     transaction::{Transaction, fits},
 };
 use bytes::Bytes;
@@ -17,19 +18,22 @@ use roadstead_base::{
     engine::Read,
     env::batch_size,
     nuraft::{Answer, Following, Step},
-    restore::{Begin, Body, Closure, Hash, Message, Origin, Progress, link},
+    restore::{Begin, Body, Closure, Hash, Message, Order, Origin, Progress, Status, link},
     state_machine::{Command, StateMachineError, StateRead, StateWrite},
 };
-use roadstead_spec::{EntryId, Index, NodeId};
+use roadstead_spec::{
+    EntryId, Index, NodeId,
+    restore::{self as stages, Event},
+};
 use roadstead_store::prefix::Local;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, ops::ControlFlow};
 
-/// Members of a PBFT group that must send the same `Begin`. Of seven, the most that a group has,
+/// Members of a PBFT group that must send the same order. Of seven, the most that a group has,
 /// two may lie; and of four, three are a quorum.
 const CONSENTS_MIN: usize = 3;
-/// Keys that one `Begin` looks at, to delete them.
+/// Keys that one message looks at, to delete them.
 const CLEARED_KEYS_MAX: usize = 10_000;
 
 /// What a group knows of restores. It is replicated, and its encoding is part of the stored format.
@@ -40,6 +44,9 @@ pub(super) struct Restore {
     /// The last one that has begun.
     last: Option<(Hash, Stage)>,
     pub(super) origin: Option<Origin>,
+    /// Stored separately, so that release 0.3 can read the rest.
+    #[serde(skip)]
+    pub(super) replacement: Replacement,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,8 +85,15 @@ impl Restore {
         }
     }
 
+    const fn has_begun(&self) -> bool {
+        self.last.is_some() || self.replacement.run > 0
+    }
+
     /// Why the commands of clients are refused.
     pub(super) fn closure(&self) -> Option<Closure> {
+        if self.replacement.stage.is_closed() {
+            return Some(Closure::Restore);
+        }
         match self.last.as_ref()?.1 {
             Stage::Clearing { .. } | Stage::Loading { .. } => Some(Closure::Restore),
             Stage::NuRaft(following) if !following.has_taken_over => Some(Closure::NuRaft),
@@ -97,11 +111,29 @@ impl Restore {
     ) -> Result<Bytes, Failure> {
         Ok(match (Message::decode(query), &self.last) {
             (Some(Message::Ask { id }), _) => self.progress(id, machine, state, applied)?.encode(),
+            (Some(Message::Status { id }), _) => self.status(id, machine, state, applied)?,
+            (Some(Message::Users(query)), _) => machine.query_users(&query, state, applied)?,
             (Some(Message::NuRaft(_)), Some((_, Stage::NuRaft(it)))) => {
                 Answer::Ignored(*it).encode()
             }
             _ => Bytes::new(),
         })
+    }
+
+    fn status(
+        &self,
+        id: Hash,
+        machine: &Fenced,
+        state: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<Bytes, Failure> {
+        let Replacement { stage, run, is_undone, .. } = self.replacement;
+        let mut status = Status::from(self.progress(id, machine, state, applied)?);
+        (status.stage, status.run, status.is_undone) = (stage, run, is_undone);
+        status.has_begun = self.has_begun();
+        status.is_closed = self.closure() == Some(Closure::Restore);
+        status.has_database = machine.has_database();
+        Ok(status.encode())
     }
 
     fn progress(
@@ -114,10 +146,14 @@ impl Restore {
         let changes = || machine.changes(state, applied);
         Ok(match self.last.as_ref().filter(|(last, _)| *last == id).map(|(_, stage)| stage) {
             Some(Stage::Clearing { .. }) => Progress::Clearing,
+            Some(Stage::Loading { .. }) if self.replacement.stage.work().is_some() => {
+                Progress::Clearing
+            }
             Some(Stage::Loading { pieces, .. }) => Progress::Loading(*pieces),
             Some(Stage::Done { changes: then }) if *then == changes()? => Progress::Done,
             Some(Stage::Done { .. }) => Progress::Changed,
             None if self.closure() == Some(Closure::NuRaft) => Progress::InUse,
+            None if self.replacement.stage != stages::Stage::Idle => Progress::InUse,
             None if self.is_closed() || changes()? == 0 => Progress::NotBegun,
             None | Some(Stage::NuRaft(_)) => Progress::InUse,
         })
@@ -130,7 +166,16 @@ impl Restore {
         at: &mut Place<'_, '_>,
     ) -> Result<Bytes, Failure> {
         let id = match Message::decode(command) {
-            None => return Ok(Bytes::new()),
+            None | Some(Message::Status { .. } | Message::Users(_)) => return Ok(Bytes::new()),
+            Some(Message::Advance { id }) => {
+                self.replacement.advance(self.origin.as_ref(), at)?;
+                return self.status(id, at.machine, at.state, at.entry);
+            }
+            Some(Message::Order { order, founding }) => {
+                self.order(&order, founding, Sha256::digest(command).into(), at)?;
+                let id = order.begin().map(Begin::id).unwrap_or_default();
+                return self.status(id, at.machine, at.state, at.entry);
+            }
             Some(Message::Ask { id }) => id,
             Some(Message::NuRaft(step)) => {
                 return Ok(self.follow(step, at)?.encode());
@@ -157,22 +202,66 @@ impl Restore {
         }
     }
 
+    /// Counts a PBFT member's consent. Returns whether enough members want the same.
+    fn is_agreed(&mut self, wanted: Hash, by: Option<NodeId>) -> bool {
+        if let Some(member) = by {
+            self.consents.insert(member, wanted);
+            if self.consents.values().filter(|it| **it == wanted).count() < CONSENTS_MIN {
+                return false;
+            }
+        }
+        self.consents.clear();
+        true
+    }
+
+    fn order(
+        &mut self,
+        order: &Order,
+        founding: Option<Origin>,
+        digest: Hash,
+        at: &mut Place<'_, '_>,
+    ) -> Result<(), Failure> {
+        let (event, run) = match *order {
+            Order::Begin(ref begin) => return self.begin(begin, at),
+            Order::Replace { run, .. } => (Event::Replace, run),
+            Order::Undo { run } => (Event::Undo, run),
+            Order::Discard { run } => (Event::Discard, run),
+        };
+        let is_sealed = self.replacement.stage.is_closed();
+        let has_data_to_keep =
+            !at.machine.has_database() && (is_sealed || self.closure().is_none());
+        if !(has_data_to_keep
+            && self.replacement.accepts(event, run)
+            && self.is_agreed(digest, at.by))
+        {
+            return Ok(());
+        }
+        if let Some(begin) = order.begin() {
+            if !is_sealed {
+                self.replacement.origin = self.origin.take().or(founding);
+            }
+            self.origin = begin.origin.clone().or_else(|| self.replacement.origin.clone());
+            self.last = Some((begin.id(), Stage::Loading { pieces: 0, next: begin.first }));
+        } else if event == Event::Undo {
+            std::mem::swap(&mut self.origin, &mut self.replacement.origin);
+            self.last = None;
+        }
+        self.replacement.start(event, run, at)
+    }
+
     fn begin(&mut self, begin: &Begin, at: &mut Place<'_, '_>) -> Result<(), Failure> {
         let id = begin.id();
         if self.progress(id, at.machine, at.state, at.entry)? == Progress::NotBegun {
-            if let Some(member) = at.by {
-                self.consents.insert(member, id);
-                if self.consents.values().filter(|it| **it == id).count() < CONSENTS_MIN {
-                    return Ok(());
-                }
+            if !self.is_agreed(id, at.by) {
+                return Ok(());
             }
-            let last = Some((id, Stage::Clearing { from: Vec::new() }));
-            *self = Self { consents: BTreeMap::new(), last, origin: begin.origin.clone() };
+            self.last = Some((id, Stage::Clearing { from: Vec::new() }));
+            self.origin.clone_from(&begin.origin);
         }
         if let Some((_, stage)) = self.last.as_mut().filter(|(last, _)| *last == id)
             && let Stage::Clearing { from } = stage
         {
-            *stage = match clear(from, at).map_err(unreadable)? {
+            *stage = match take_items(from, usize::MAX, at, |_, _| ())? {
                 Some(from) => Stage::Clearing { from },
                 None => Stage::Loading { pieces: 0, next: begin.first },
             };
@@ -190,12 +279,25 @@ impl Restore {
             return Ok(());
         };
         let Stage::Loading { pieces, next: wanted } = *stage else { return Ok(()) };
-        if link(&Sha256::digest(body).into(), &next) != wanted {
+        if self.replacement.stage.work().is_some()
+            || link(&Sha256::digest(body).into(), &next) != wanted
+        {
             return Ok(());
         }
         match postcard::from_bytes(body) {
             Ok(Body::Items { continues, items }) => {
                 store(continues, items, at)?;
+                *stage = Stage::Loading { pieces: pieces + 1, next };
+            }
+            Ok(Body::Join { key, parts }) => {
+                let mut value = Vec::new();
+                for part in parts {
+                    value.extend_from_slice(
+                        &at.state.get(&part).map_err(unreadable)?.unwrap_or_default(),
+                    );
+                    at.state.delete(part);
+                }
+                store(false, vec![(key, value.into())], at)?;
                 *stage = Stage::Loading { pieces: pieces + 1, next };
             }
             Ok(Body::Open(commands)) => {
@@ -204,6 +306,7 @@ impl Restore {
                     let command = Command { id: at.entry, payload, awaited: false };
                     at.machine.apply(&[command], at.state, &mut Vec::new(), at.entry)?;
                 }
+                self.replacement.enter_next(Event::Finished, at)?;
                 *stage = Stage::Done { changes: at.machine.changes(at.state, at.entry)? };
             }
             Err(_) => {}
@@ -212,17 +315,32 @@ impl Restore {
     }
 }
 
-/// Deletes some keys from this one on. Returns where to go on, unless they were the last.
-fn clear(from: &[u8], at: &mut Place<'_, '_>) -> Result<Option<Vec<u8>>, StateMachineError> {
-    let (mut keys, keys_max) = (Vec::new(), batch_size(2, CLEARED_KEYS_MAX));
-    at.state.scan(from..&[], &mut |key, _| {
-        keys.push(Bytes::copy_from_slice(key));
-        Ok(if keys.len() > keys_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    })?;
-    let next = keys.drain(keys_max.min(keys.len())..).next();
-    keys.retain(|key| !at.machine.outlasts_restore(key));
+/// Deletes a bounded number of items, starting at `from`, and passes them to `taken`. Returns where
+/// to continue, unless they were the last.
+pub(super) fn take_items(
+    from: &[u8],
+    bytes_max: usize,
+    at: &mut Place<'_, '_>,
+    mut taken: impl FnMut(Bytes, Bytes),
+) -> Result<Option<Vec<u8>>, Failure> {
+    let (mut keys, mut next, mut bytes) = (Vec::new(), None, 0);
+    let mut keys_left = batch_size(2, CLEARED_KEYS_MAX);
+    let scanned = at.state.scan(from..&[], &mut |key, value| {
+        if keys_left == 0 || bytes >= bytes_max {
+            next = Some(key.to_vec());
+            return Ok(ControlFlow::Break(()));
+        }
+        (keys_left, bytes) = (keys_left - 1, bytes + key.len() + value.len());
+        if !at.machine.outlasts_restore(key) {
+            let key = Bytes::copy_from_slice(key);
+            keys.push(key.clone());
+            taken(key, value);
+        }
+        Ok(ControlFlow::Continue(()))
+    });
+    scanned.map_err(unreadable)?;
     keys.into_iter().for_each(|key| at.state.delete(key));
-    Ok(next.map(Vec::from))
+    Ok(next)
 }
 
 fn store(
@@ -269,6 +387,8 @@ pub struct Standing {
     pub applied: Index,
     /// Whether the group is being restored.
     pub is_closed: bool,
+    /// Whether any restore has ever begun in it.
+    pub has_begun: bool,
     /// What it has taken over from a backup.
     pub origin: Option<Origin>,
 }
@@ -278,5 +398,10 @@ pub struct Standing {
 pub fn standing(view: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Standing, Failure> {
     let (applied, restore) =
         (data::applied(view, local, epoch)?.index, Executed::read(view, local, epoch)?.restore);
-    Ok(Standing { applied, is_closed: restore.is_closed(), origin: restore.origin })
+    Ok(Standing {
+        applied,
+        is_closed: restore.is_closed(),
+        has_begun: restore.has_begun(),
+        origin: restore.origin,
+    })
 }

@@ -8,6 +8,7 @@ use super::{
     data,
     executed::Executed,
     job::{GroupKey, Refusal, StateEpoch, TransferId},
+    kept::is_page,
     transaction::{Overlay, fits},
 };
 use roadstead_base::engine::Batch;
@@ -73,7 +74,8 @@ impl Staging {
         }
         let prefix = prefix::state_data(group.local, self.epoch.0);
         for item in chunk.decode() {
-            let Some((key, value)) = item.filter(|(key, value)| fits(key, value)) else {
+            let Some((key, value)) = item.filter(|(key, value)| fits(key, value) || is_page(key))
+            else {
                 overlay.clear();
                 return Err(Refusal::Malformed(chunk.sequence));
             };

@@ -174,7 +174,11 @@ fn visit_relative(
     visit: VisitState<'_>,
     outcome: &mut Result<(), StateMachineError>,
 ) -> ControlFlow<()> {
-    match visit(key.get(prefix_bytes..).unwrap_or_default(), value) {
+    let key = key.get(prefix_bytes..).unwrap_or_default();
+    if super::kept::is_page(key) {
+        return ControlFlow::Break(());
+    }
+    match visit(key, value) {
         Ok(flow) => flow,
         Err(error) => {
             *outcome = Err(error);
@@ -201,6 +205,19 @@ impl<'a> Transaction<'a> {
     pub(super) fn too_large(&self) -> Option<(usize, usize)> {
         self.too_large
     }
+
+    /// Also reads keys that no state machine can have.
+    pub(super) fn get_unchecked(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        self.view.with_full_key(key, |full| match self.overlay.changes.get(full) {
+            Some(change) => Ok(change.clone()),
+            None => self.view.read.get(Space::State, full),
+        })
+    }
+
+    /// Writes or deletes such a key.
+    pub(super) fn set_unchecked(&mut self, key: &[u8], value: Option<Bytes>) {
+        self.overlay.put(self.view.keys.prefix(), key, value);
+    }
 }
 
 impl StateRead for Transaction<'_> {
@@ -208,13 +225,7 @@ impl StateRead for Transaction<'_> {
         if !fits(key, &[]) {
             return Ok(None);
         }
-        let read = |full: &[u8]| -> Result<Option<Bytes>, EngineError> {
-            match self.overlay.changes.get(full) {
-                Some(change) => Ok(change.clone()),
-                None => self.view.read.get(Space::State, full),
-            }
-        };
-        Ok(self.view.with_full_key(key, read)?)
+        Ok(self.get_unchecked(key)?)
     }
 
     fn scan(&self, range: Range<&[u8]>, visit: VisitState<'_>) -> Result<(), StateMachineError> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use roadstead_base::{
     env::Worker,
-    restore::{Begin, Message, Progress},
+    restore::{Begin, Progress},
 };
 use roadstead_rt::{
     time::{Instant, sleep},
@@ -58,6 +58,31 @@ pub async fn persist<T>(
     }
 }
 
+/// Closes and clears an unused group.
+pub(super) async fn close(
+    target: &impl Target,
+    begin: &Begin,
+    progress: &mut Progress,
+    time: Duration,
+) -> Result<(), Fault> {
+    let group = target.group();
+    while matches!(progress, Progress::NotBegun | Progress::Clearing) {
+        let begin = async || match target.begin(begin).await? {
+            Progress::NotBegun => Err(Fault::Transient(format!(
+                "group {group}: too few members have begun the restore"
+            ))),
+            further => Ok(further),
+        };
+        *progress = persist(time, begin).await?;
+    }
+    if *progress == Progress::InUse {
+        return Err(Fault::Final(format!(
+            "group {group} holds other data already; `roadstead backup restore --in-place` replaces it"
+        )));
+    }
+    Ok(())
+}
+
 impl Plan {
     /// Closes the group of each part, unless `progress` says that this has happened. They are
     /// closed before any is loaded: users that come with the first would forbid the rest.
@@ -68,23 +93,7 @@ impl Plan {
         time: Duration,
     ) -> Result<(), Fault> {
         for ((target, progress), chain) in targets.iter().zip(progress).zip(&self.chains) {
-            while matches!(progress, Progress::NotBegun | Progress::Clearing) {
-                let begin = async || match target.begin(&chain.begin).await? {
-                    Progress::NotBegun => Err(Fault::Transient(format!(
-                        "group {}: too few members have begun the restore",
-                        target.group()
-                    ))),
-                    further => Ok(further),
-                };
-                *progress = persist(time, begin).await?;
-            }
-            if *progress == Progress::InUse {
-                return Err(Fault::Final(format!(
-                    "group {} holds other data already; restore into a new group that nobody uses \
-                     yet",
-                    target.group()
-                )));
-            }
+            close(target, &chain.begin, progress, time).await?;
         }
         Ok(())
     }
@@ -95,16 +104,31 @@ impl Plan {
         targets: &[impl Target],
         progress: &mut [Progress],
         time: Duration,
+        step: impl FnMut(),
+    ) -> Result<(), Fault> {
+        self.load_ending_with(None, targets, progress, time, step).await
+    }
+
+    /// The part `last` opens only when all others are open.
+    pub(super) async fn load_ending_with(
+        self: &Arc<Self>,
+        last: Option<usize>,
+        targets: &[impl Target],
+        progress: &mut [Progress],
+        time: Duration,
         mut step: impl FnMut(),
     ) -> Result<(), Fault> {
+        let must_wait = |it: &Piece| {
+            last == Some(it.part) && it.number + 1 == self.chains[it.part].next.len() as u64
+        };
         let unread = |error: Error| Fault::Final(format!("the file cannot be read again: {error}"));
-        let mut pieces = self.read_ahead().map_err(|error| unread(error.into()))?;
+        let mut pieces = self.read_ahead(last).map_err(|error| unread(error.into()))?;
         let mut read = Vec::new();
         while pieces.recv_many(&mut read, PIECES_AT_ONCE).await > 0 {
             let together = read.drain(..).collect::<Result<Vec<_>, _>>().map_err(unread)?;
             let answers = join_all(together.iter().map(async |piece| {
                 let progress = progress[piece.part];
-                if !piece.is_lacking(progress) {
+                if !piece.is_lacking(progress) || must_wait(piece) {
                     return Ok(progress);
                 }
                 targets[piece.part].write(piece.message.clone()).await
@@ -119,19 +143,25 @@ impl Plan {
     }
 
     /// The file is read on a thread, while the pieces before are replicated.
-    fn read_ahead(self: &Arc<Self>) -> std::io::Result<mpsc::Receiver<Result<Piece, Error>>> {
+    fn read_ahead(
+        self: &Arc<Self>,
+        last: Option<usize>,
+    ) -> std::io::Result<mpsc::Receiver<Result<Piece, Error>>> {
         let (plan, (sender, pieces)) = (Arc::clone(self), mpsc::channel(PIECES_AT_ONCE));
         Worker::spawn("restore", move || {
-            let mut counts = vec![0; plan.chains.len()];
-            let mut emit = |part: usize, body| {
-                let (chain, number) = (&plan.chains[part], counts[part]);
+            // Nobody hears this error: the receiver has gone.
+            let send = |piece| blocking_send(&sender, Ok(piece)).map_err(|_| Error::Cut);
+            let (mut counts, mut held) = (vec![0; plan.chains.len()], None);
+            let read = plan.commands(&mut |part, message| {
+                let piece = Piece { part, number: counts[part], message };
                 counts[part] += 1;
-                let next = chain.next.get(number as usize).copied().unwrap_or_default();
-                let message = Message::Piece { id: chain.begin.id(), next, body }.encode();
-                // Nobody hears this error: the receiver has gone.
-                blocking_send(&sender, Ok(Piece { part, number, message })).map_err(|_| Error::Cut)
-            };
-            if let Err(error) = plan.pieces(&mut emit) {
+                if last == Some(part) && counts[part] == plan.chains[part].next.len() as u64 {
+                    held = Some(piece);
+                    return Ok(());
+                }
+                send(piece)
+            });
+            if let Err(error) = read.and_then(|()| held.map_or(Ok(()), send)) {
                 let _ = blocking_send(&sender, Err(error));
             }
         })?;
@@ -188,7 +218,7 @@ mod tests {
         Source,
         file::{Header, Record, Writer},
     };
-    use roadstead_base::restore::{Hash, Origin, link};
+    use roadstead_base::restore::{Hash, Message, Origin, link};
     use sha2::{Digest, Sha256};
     use std::cell::Cell;
 

@@ -5,10 +5,10 @@ use super::{Error, Format, Part, Source, damaged, source::Event};
 use bytes::Bytes;
 use roadstead_base::{
     env::batch_size,
-    restore::{Begin, Body, Hash, link},
+    restore::{Begin, Body, Hash, Message, link},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
-use roadstead_kv::restore::{Opening, is_item};
+use roadstead_kv::restore::{Opening, is_item, lender};
 use sha2::{Digest, Sha256};
 
 /// Bytes of a piece. With what is around it, it stays below 1 MiB.
@@ -17,6 +17,9 @@ const PIECE_BYTES: usize = 960 << 10;
 const FILLING_BYTES: usize = 16 << 20;
 /// What an item takes beside its key and value, in memory and so also in a piece.
 const ITEM_BYTES: usize = 64;
+
+/// The largest value that release 0.3 stores.
+const VALUE_BYTES_MAX_OF_0_3: usize = 8 << 20;
 
 /// All that a restore will write.
 #[derive(Debug)]
@@ -34,6 +37,9 @@ pub(super) struct Chain {
     /// For each piece, the link of the one behind it.
     pub(super) next: Vec<Hash>,
     items: u64,
+    /// Whether it has a value that release 0.3 cannot store.
+    #[serde(skip)]
+    pub(super) has_large_value: bool,
 }
 
 impl Plan {
@@ -52,10 +58,37 @@ impl Plan {
                 .rev()
                 .fold([0; 32], |behind, hash| link(&std::mem::replace(hash, behind), &behind));
             let origin = part.saved.as_ref().map(|(header, _)| header.origin.clone());
-            let items = items.ok_or_else(|| damaged(format!("group {} has no end", part.group)))?;
-            plan.chains.push(Chain { begin: Begin { first, origin }, next, items });
+            let (items, largest) =
+                items.ok_or_else(|| damaged(format!("group {} has no end", part.group)))?;
+            let has_large_value = largest > VALUE_BYTES_MAX_OF_0_3;
+            plan.chains.push(Chain {
+                begin: Begin { first, origin },
+                next,
+                items,
+                has_large_value,
+            });
         }
         Ok(plan)
+    }
+
+    /// What it restores.
+    pub const fn source(&self) -> &Source {
+        &self.source
+    }
+
+    /// Reads the source again, and emits each piece as a command, with the index of its part.
+    pub fn commands(
+        &self,
+        emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut chains =
+            Vec::from_iter(self.chains.iter().map(|it| (it.begin.id(), it.next.iter())));
+        self.pieces(&mut |part, body| {
+            let (id, links) = &mut chains[part];
+            let next = links.next().copied().unwrap_or_default();
+            emit(part, Message::Piece { id: *id, next, body }.encode())
+        })?;
+        Ok(())
     }
 
     /// What becomes groups.
@@ -83,11 +116,20 @@ impl Plan {
         self.chains.is_empty()
     }
 
-    /// Hands out each piece with the index of its part. Returns the items of each part that ended.
+    /// Whether a record borrows a lease from a group that is not restored along with it. That group may
+    /// not have the lease, and the keys would be deleted at once. So the lease becomes the part's own.
+    fn lacks_lender(&self, part: usize, key: &[u8], value: &[u8]) -> bool {
+        let (all, own) = (self.parts(), &self.parts()[part]);
+        let is_missing = |lender| lender == own.group || all.iter().all(|it| it.group != lender);
+        own.service() == "kv" && lender(key, value).is_some_and(is_missing)
+    }
+
+    /// Hands out each piece with the index of its part. For each part that ended, returns the
+    /// number of its items and the size of its largest value.
     pub(super) fn pieces(
         &self,
         emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
-    ) -> Result<Vec<Option<u64>>, Error> {
+    ) -> Result<Vec<Option<(u64, usize)>>, Error> {
         let parts = self.parts();
         let at_once = if self.source.format == Format::Etcd { parts.len().max(1) } else { 1 };
         let room = (FILLING_BYTES / at_once).clamp(2 * KEY_BYTES_MAX, PIECE_BYTES);
@@ -101,12 +143,13 @@ impl Plan {
                 {
                     Err(damaged("an item is larger than a group can hold"))
                 }
+                Event::Item(key, value) if self.lacks_lender(part, &key, &value) => Ok(()),
                 Event::Item(key, value) => {
                     filling.count += u64::from(parts[part].service() != "kv" || is_item(&key));
                     filling.add((key, value), room, &mut |body| emit(part, body))
                 }
                 Event::End(opening) => {
-                    ended[part] = Some(filling.count);
+                    ended[part] = Some((filling.count, filling.largest));
                     emit(part, filling.take(false))?;
                     let command = opening.map(|it| Opening { bump: self.bump, ..it }.command());
                     emit(part, Body::Open(Vec::from_iter(command)).encode())
@@ -124,6 +167,7 @@ struct Filling {
     continues: bool,
     bytes: usize,
     count: u64,
+    largest: usize,
 }
 
 impl Filling {
@@ -134,6 +178,10 @@ impl Filling {
         room: usize,
         emit: &mut dyn FnMut(Bytes) -> Result<(), Error>,
     ) -> Result<(), Error> {
+        self.largest = self.largest.max(value.len());
+        if value.len() > VALUE_BYTES_MAX_OF_0_3 {
+            return self.add_in_parts((key, value), room, emit);
+        }
         let around = key.len() + ITEM_BYTES;
         let room = batch_size(512, room).max(around + 1);
         if self.bytes + around + value.len() > room && !self.items.is_empty() {
@@ -146,6 +194,24 @@ impl Filling {
         self.bytes += around + value.len();
         self.items.push((key, value));
         Ok(())
+    }
+
+    /// The keys of the parts derive from the item's hash, so no other item has them.
+    fn add_in_parts(
+        &mut self,
+        (key, value): (Bytes, Bytes),
+        room: usize,
+        emit: &mut dyn FnMut(Bytes) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let hash = Sha256::new_with_prefix(&key).chain_update(&value).finalize();
+        let mut parts = Vec::new();
+        for (number, bytes) in (0_u32..).zip(value.chunks(room - 2 * ITEM_BYTES)) {
+            let part = Bytes::from([&b"\xffpart"[..], &hash, &number.to_be_bytes()].concat());
+            self.add((part.clone(), value.slice_ref(bytes)), room, emit)?;
+            parts.push(part);
+        }
+        emit(self.take(false))?;
+        emit(Body::Join { key, parts }.encode())
     }
 
     /// `is_cut`: its last value goes on in the next piece.

@@ -1,4 +1,4 @@
-//! The messages that restore a group of any service from a backup (`docs/design/backup.md`).
+//! The messages that restore a group of any service from a backup (`docs/design/restore.md`).
 //!
 //! They go through the group's log as commands do, and the applier carries them out itself. Only a
 //! node may send a [`Begin`], which names the hash of the first piece. Each piece names the hash of
@@ -7,6 +7,10 @@
 
 use crate::outcome::{self, Reason};
 use bytes::Bytes;
+use roadstead_spec::{
+    restore::Stage,
+    wire::body::{FEATURE_FORMAT_3, FEATURE_RESTORE},
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -16,7 +20,7 @@ const PREFIX: &[u8] = b"\xff\0roadstead restore 1\0\xff";
 /// A SHA-256.
 pub type Hash = [u8; 32];
 
-/// Each is answered with the [`Progress`] of its restore.
+/// The response is the [`Progress`] of the restore, unless the variant says otherwise.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +44,109 @@ pub enum Message {
     /// Command: the group gets its data from a NuRaft cluster. It has an answer of its own. As a
     /// query it is ignored, and the answer is empty unless the group follows.
     NuRaft(crate::nuraft::Step),
+    /// Query, open to all clients: returns the [`Status`].
+    Status {
+        /// [`Begin::id`].
+        id: Hash,
+    },
+    /// Command, open to all clients: does one step of the work that an [`Order`] has started, and
+    /// returns the [`Status`].
+    Advance {
+        /// [`Begin::id`].
+        id: Hash,
+    },
+    /// Command: returns the [`Status`].
+    Order {
+        /// What the operator wants.
+        order: Order,
+        /// With [`Order::Replace`]: what the group was created with. An undo may return to it.
+        founding: Option<Origin>,
+    },
+    /// Query: passes a query about users to the state machine, even if the group is closed.
+    Users(Bytes),
+}
+
+/// An operator's decision. `run` must exceed [`Status::run`], so a duplicate has no effect.
+///
+/// The order of the variants is part of the stored format: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[expect(missing_docs, reason = "the type describes the fields")]
+pub enum Order {
+    /// Returns to the kept data.
+    Undo { run: u64 },
+    /// Deletes the kept data.
+    Discard { run: u64 },
+    /// Closes a live group, keeps its data, and restores a backup in its place.
+    Replace { run: u64, begin: Begin },
+    /// Like [`Message::Begin`]. Older releases never receive it, so it needs only a quorum.
+    Begin(Begin),
+}
+
+impl Order {
+    /// The backup that it restores.
+    pub const fn begin(&self) -> Option<&Begin> {
+        match self {
+            Self::Begin(begin) | Self::Replace { begin, .. } => Some(begin),
+            Self::Undo { .. } | Self::Discard { .. } => None,
+        }
+    }
+}
+
+/// All that a command needs to know of a group to start or resume a restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Status {
+    /// Of the backup that the request named.
+    pub progress: Progress,
+    /// Of the in-place restore.
+    pub stage: Stage,
+    /// Of the last [`Order`] that took effect.
+    pub run: u64,
+    /// Whether any restore has ever begun in the group.
+    pub has_begun: bool,
+    /// Whether any restore or undo is unfinished.
+    pub is_closed: bool,
+    /// Whether the last in-place restore is undone, or being undone.
+    pub is_undone: bool,
+    /// Whether the service has a database of its own, which cannot be kept for an undo.
+    pub has_database: bool,
+}
+
+impl From<Progress> for Status {
+    fn from(progress: Progress) -> Self {
+        Self {
+            progress,
+            stage: Stage::Idle,
+            run: 0,
+            has_begun: !matches!(progress, Progress::NotBegun | Progress::InUse),
+            is_closed: matches!(progress, Progress::Clearing | Progress::Loading(_)),
+            is_undone: false,
+            has_database: false,
+        }
+    }
+}
+
+impl Status {
+    /// As a response.
+    pub fn encode(self) -> Bytes {
+        encode(PREFIX, &self)
+    }
+
+    /// `None` if an earlier release has responded.
+    pub fn decode(response: &[u8]) -> Option<Self> {
+        postcard::from_bytes(response.strip_prefix(PREFIX)?).ok()
+    }
+}
+
+/// Body of `POST /v1/groups/ID/restore/orders` and `…/approvals`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OrderRequest {
+    /// The service that the group must have.
+    pub service: String,
+    /// What the node is to propose.
+    pub order: Order,
 }
 
 /// Names all that a restore writes.
@@ -73,6 +180,14 @@ pub enum Body {
     },
     /// The last piece: the state machine opens the data, and applies these commands.
     Open(Vec<Bytes>),
+    /// Replaces earlier items by one whose value is theirs, concatenated. A value that `continues`
+    /// is rewritten with each piece, which is too slow for those that release 0.3 could not store.
+    Join {
+        /// The key of the new item.
+        key: Bytes,
+        /// The keys of its parts, in order.
+        parts: Vec<Bytes>,
+    },
 }
 
 /// How far one restore is in a group.
@@ -168,7 +283,22 @@ pub fn is_message(bytes: &[u8]) -> bool {
 /// Whether a command may be a [`Begin`], or another message that only nodes send. Its number has
 /// more than one encoding, so all that is not plainly something else counts.
 pub fn is_begin(bytes: &[u8]) -> bool {
-    bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2)))
+    bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2 | 4 | 5)))
+}
+
+/// The features that all members need to apply a message.
+pub fn required_features(bytes: &[u8]) -> u64 {
+    match bytes.strip_prefix(PREFIX) {
+        _ if !is_begin(bytes) || is_later_step(bytes) => 0,
+        Some([0 | 3, ..]) => FEATURE_RESTORE,
+        _ => FEATURE_FORMAT_3,
+    }
+}
+
+/// Whether a command is a step of an undo or a discard. These must work after a restore has filled
+/// the disk.
+pub fn may_use_reserve(bytes: &[u8]) -> bool {
+    matches!(bytes.strip_prefix(PREFIX), Some([5, ..] | [6, 0 | 1, ..]))
 }
 
 /// Whether a command is a step of a group that follows NuRaft already.
@@ -220,6 +350,28 @@ impl From<Closure> for Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn messages_are_classified_by_their_first_bytes() {
+        let (id, begin) = ([0; 32], Begin { first: [7; 32], origin: None });
+        let order = |order| Message::Order { order, founding: None };
+        for (message, expected) in [
+            (Message::Begin(begin.clone()), (true, FEATURE_RESTORE, false)),
+            (Message::Status { id }, (false, 0, false)),
+            (Message::Advance { id }, (false, 0, true)),
+            (order(Order::Undo { run: 1 }), (true, FEATURE_FORMAT_3, true)),
+            (order(Order::Discard { run: 1 }), (true, FEATURE_FORMAT_3, true)),
+            (order(Order::Replace { run: 1, begin }), (true, FEATURE_FORMAT_3, false)),
+            (Message::Users(Bytes::new()), (true, FEATURE_FORMAT_3, false)),
+        ] {
+            let it = &message.encode();
+            assert_eq!(
+                (is_begin(it), required_features(it), may_use_reserve(it)),
+                expected,
+                "{message:?}"
+            );
+        }
+    }
 
     #[test]
     fn no_spelling_of_a_begin_passes_for_something_else() {

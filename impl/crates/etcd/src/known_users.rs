@@ -1,7 +1,7 @@
 //! Keeps a node's [`KnownUsers`] current and durable, so that it can tell without any quorum whether
 //! unrouted groups are closed.
 
-use super::{Etcd, asked::Asked, routed::SHORT_WAIT, shared::Shared};
+use super::{Etcd, asked::Asked, error::Cause, routed::SHORT_WAIT, shared::Shared};
 use roadstead_base::env::fs;
 use roadstead_kv::UsersVersion;
 use roadstead_node::{
@@ -57,7 +57,11 @@ async fn poll(shared: Weak<Shared>, is_damaged: bool) {
     let mut connected = Vec::new();
     while let Some(etcd) = shared.upgrade().map(Etcd) {
         let handle = &etcd.0.handle;
-        let has_read = etcd.read_known_users(true).await.is_ok();
+        let read = etcd.read_known_users(true).await;
+        if read.as_ref().is_err_and(is_restoring) && handle.known_users().borrow().restores == 0 {
+            handle.known_users().send_modify(|it| it.restores += 1);
+        }
+        let has_read = read.is_ok();
         // A peer that returns with an empty disk does not know that it has to ask.
         let now =
             if handle.is_auth_enabled() { handle.connected_peers().await } else { Vec::new() };
@@ -77,6 +81,10 @@ async fn poll(shared: Weak<Shared>, is_damaged: bool) {
         drop(etcd);
         sleep(INTERVAL).await;
     }
+}
+
+fn is_restoring(status: &Status) -> bool {
+    Cause::of(status) == Some(Cause::Restoring)
 }
 
 async fn keep_saved(
@@ -139,6 +147,25 @@ impl Etcd {
             }
             // Only a quorum can tell a restored group from a lagging replica.
             serializable = false;
+        }
+    }
+
+    /// Whether a restored group must wait for the restore of the group that owns the users. It would
+    /// otherwise serve private data to anonymous clients.
+    pub(super) async fn awaits_restored_users(&self, group: GroupId) -> bool {
+        let handle = &self.0.handle;
+        if handle.known_users().borrow().restores == 0 || handle.is_auth_enabled() {
+            return false;
+        }
+        if handle.restore_status(group).await.is_some_and(|it| !it.has_begun) {
+            return false;
+        }
+        match self.read_known_users(false).await {
+            Ok(_) => false,
+            Err(why) => {
+                is_restoring(&why)
+                    || self.read_known_users(true).await.is_err_and(|it| is_restoring(&it))
+            }
         }
     }
 

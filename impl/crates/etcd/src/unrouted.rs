@@ -73,6 +73,9 @@ impl Etcd {
 
     /// Returns whether there was nothing to do.
     async fn prepare_step(&self, group: GroupId) -> Result<bool, Status> {
+        if self.awaits_restored_users(group).await {
+            return Err(error::waits_for_users(group));
+        }
         let Some(known) = self.known_version() else { return Ok(true) };
         let (asked, is_closed) = (&Asked::by_this_node(), self.is_closed(group).await);
         let own = match self.users_version(asked, group, true).await {

@@ -27,5 +27,6 @@ mod old_commands;
 mod operators;
 mod process;
 pub mod refusal;
+mod restore;
 pub mod routes;
 pub mod services;

@@ -3,7 +3,7 @@
 
 use super::{
     backup, catalog, cluster, console, error::ApiError, health, join, members, memory, metrics,
-    nuraft, old_commands, operators,
+    nuraft, old_commands, operators, restore,
 };
 use crate::refusal::Refusal;
 use axum::{
@@ -66,7 +66,11 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/snapshot", post(snapshot))
         .route("/v1/groups/{id}/digest", post(digest))
         .route("/v1/groups/{id}/backup", get(backup::save))
-        .route("/v1/groups/{id}/restore", post(backup::restore))
+        .route("/v1/groups/{id}/export", get(backup::export))
+        .route("/v1/catalog/backup", get(backup::catalog))
+        .route("/v1/groups/{id}/restore", post(restore::begin))
+        .route("/v1/groups/{id}/restore/orders", post(restore::order))
+        .route("/v1/groups/{id}/restore/approvals", post(restore::approve))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/approvals", get(members::approvals).post(members::approve))
@@ -151,8 +155,17 @@ async fn group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<Gro
     })
 }
 
+/// How a group is created.
+#[derive(Deserialize)]
+struct Creation {
+    /// It rejects clients until it has been restored.
+    #[serde(default)]
+    closed: bool,
+}
+
 async fn add_group(
     State(admin): State<Admin>,
+    creation: Result<Query<Creation>, axum::extract::rejection::QueryRejection>,
     spec: Result<Json<GroupSpec>, JsonRejection>,
 ) -> Answer<GroupChanged> {
     let Json(spec) =
@@ -162,7 +175,12 @@ async fn add_group(
         .map_err(|invalid| ApiError::new(ErrorCode::BadRequest, invalid.to_string()))?;
     let id = config.id;
     let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
-    let incarnation = admin.handle.add_group(options, None).await?;
+    let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
+    let incarnation = if creation.closed {
+        admin.handle.add_closed_group(options).await?
+    } else {
+        admin.handle.add_group(options, None).await?
+    };
     Ok(Json(changed(id, incarnation)))
 }
 

@@ -97,6 +97,11 @@ pub fn lease(id: i64, ttl: i64, lender: Option<i32>) -> impl Iterator<Item = Sto
     leases::stored(id, ttl, lender)
 }
 
+/// If this record marks a lease as borrowed: the group that lends it.
+pub fn lender(key: &[u8], value: &[u8]) -> Option<i32> {
+    key.starts_with(leases::LENDERS).then(|| value.try_into().ok().map(i32::from_be_bytes))?
+}
+
 /// A user of another system: name, hash of the password by bcrypt, and roles.
 pub type User = (String, Option<String>, Vec<String>);
 

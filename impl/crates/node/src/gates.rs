@@ -1,7 +1,13 @@
 //! Closes the gates of unrouted `kv` groups whenever the cluster's users or its public groups
 //! change. The etcd API prepares the groups, and so opens them again.
 
-use crate::{Handle, event_loop::EventLoop, handle::Command, relay::RelayCommand};
+use crate::{
+    Handle,
+    backup::{Reservations, Reserved},
+    event_loop::EventLoop,
+    handle::Command,
+    relay::RelayCommand,
+};
 use futures_util::future::join_all;
 use roadstead_base::catalog::Catalog;
 use roadstead_kv::UsersVersion;
@@ -24,6 +30,8 @@ pub struct KnownUsers {
     pub is_checked: bool,
     /// `None` if authentication has never been enabled.
     pub version: Option<UsersVersion>,
+    /// Grows when the node learns of a restore, which may be about to enable authentication.
+    pub restores: u64,
 }
 
 impl KnownUsers {
@@ -53,6 +61,9 @@ pub(crate) struct Gates {
     users: watch::Sender<KnownUsers>,
     /// `None` without the etcd API.
     driver: Mutex<Option<Driver>>,
+    pub(crate) reservations: Reservations,
+    /// Tracks which reservations the shard has.
+    reserved: Mutex<Option<watch::Receiver<Reserved>>>,
 }
 
 #[derive(Debug)]
@@ -66,6 +77,14 @@ struct Driver {
 }
 
 impl Gates {
+    /// The reservations, if they have changed since the last call.
+    fn changed_reservations(&self) -> Option<Reserved> {
+        let mut seen = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_changed = seen.as_ref().is_none_or(|it| it.has_changed().unwrap_or(false));
+        let seen = seen.get_or_insert_with(|| self.reservations.current.subscribe());
+        has_changed.then(|| seen.borrow_and_update().clone())
+    }
+
     fn driver(&self) -> MutexGuard<'_, Option<Driver>> {
         self.driver.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -158,6 +177,9 @@ impl EventLoop {
     /// Runs before requests are admitted.
     pub(super) fn update_gates(&mut self) {
         let handle = self.router.handle();
+        if let Some(reserved) = handle.gates.changed_reservations() {
+            self.shard.set_reserved(reserved);
+        }
         let Some(driver) = &mut *handle.gates.driver() else { return };
         if !driver.users.has_changed().unwrap_or(false)
             && !driver.catalog.has_changed().unwrap_or(false)
@@ -170,7 +192,8 @@ impl EventLoop {
             let groups = catalog.intent.groups().iter();
             groups.filter(|(_, it)| it.is_public && it.is_listed()).map(|(id, _)| *id).collect()
         };
-        let has_gates = users.version.is_some() || (handle.has_catalog() && !users.is_checked);
+        let has_gates = users.version.is_some()
+            || (handle.has_catalog() && (!users.is_checked || users.restores > 0));
         let basis = has_gates.then(|| (users, handle.with_catalog(public).unwrap_or_default()));
         if driver.basis != basis {
             driver.basis = basis;

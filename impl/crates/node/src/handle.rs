@@ -105,7 +105,7 @@ pub(crate) enum Command {
         group: GroupId,
         service: String,
         origin: Option<roadstead_base::restore::Origin>,
-        reply: oneshot::Sender<Result<(), Fault>>,
+        reply: oneshot::Sender<Result<roadstead_base::restore::Origin, Fault>>,
     },
     StoredUsers {
         group: GroupId,

@@ -4,7 +4,6 @@ use roadstead_base::{
     restore,
     state_machine::{Predicate, StateMachine, Timed},
 };
-use roadstead_spec::wire::body::FEATURE_RESTORE;
 use std::panic::catch_unwind;
 
 /// The predicates are the embedder's code and run on the event loop. So that one group cannot stop
@@ -33,7 +32,9 @@ impl Classifier {
 
     /// Whether a command is taken on a disk that runs full: it makes room, or is a renewal.
     pub(crate) fn may_use_reserve(self, command: &[u8]) -> bool {
-        ask(self.makes_room, command).unwrap_or(false) || self.is_renewal(command)
+        ask(self.makes_room, command).unwrap_or(false)
+            || self.is_renewal(command)
+            || restore::may_use_reserve(command)
     }
 
     /// Whether a command keeps something alive that time would end.
@@ -53,8 +54,8 @@ impl Classifier {
 
     /// The feature bits that all members need for a command.
     pub(crate) fn required_features(self, command: &[u8]) -> u64 {
-        if restore::is_begin(command) && !restore::is_later_step(command) {
-            return FEATURE_RESTORE;
+        if restore::is_message(command) {
+            return restore::required_features(command);
         }
         ask(self.required_features, command).unwrap_or(u64::MAX)
     }

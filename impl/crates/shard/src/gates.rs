@@ -10,7 +10,7 @@ use roadstead_store::prefix::Local;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Requests beyond these limits are rejected, and clients retry them.
-const HELD_BYTES_MAX: usize = 32 << 20;
+const HELD_BYTES_MAX: usize = 64 << 20;
 const HELD_PER_GROUP_MAX: usize = 1024;
 /// What a held request counts besides its payload.
 const OVERHEAD_BYTES: usize = 8 << 10;
@@ -19,6 +19,8 @@ const OVERHEAD_BYTES: usize = 8 << 10;
 pub(super) struct Gates {
     /// The routed groups, each with the generation for which it is open.
     routed: BTreeMap<GroupId, Option<u64>>,
+    /// The generations of groups that were created for a restore, until it has closed them.
+    reserved: BTreeMap<GroupId, u64>,
     /// The service whose other groups are prepared on demand.
     on_demand: Option<&'static str>,
     /// Counts how often those have been closed.
@@ -43,6 +45,19 @@ impl Shard {
     /// From now on a group serves clients only in this generation; `None`: in none.
     pub fn set_gate(&mut self, group: GroupId, open_for: Option<u64>) {
         self.gates.routed.insert(group, open_for);
+    }
+
+    /// From now on these generations accept only the messages of a restore.
+    pub fn set_reserved(&mut self, groups: BTreeMap<GroupId, u64>) {
+        self.gates.reserved = groups;
+    }
+
+    /// This also stops the nodes' own requests: they would take an empty group for one whose leases
+    /// have expired.
+    pub(super) fn is_reserved(&self, group: GroupId, local: Local) -> bool {
+        self.gates.reserved.get(&group).is_some_and(|generation| {
+            self.slot_at(local).is_some_and(|it| it.record.generation == *generation)
+        })
     }
 
     /// Closes the gates of a service's unrouted groups. `None` removes those gates.

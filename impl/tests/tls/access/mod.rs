@@ -6,6 +6,7 @@ mod catalog;
 mod frames;
 mod login;
 mod operators;
+mod restores;
 mod walk;
 
 use self::caller::{Answer, Caller};

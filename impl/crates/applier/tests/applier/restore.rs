@@ -5,11 +5,12 @@ use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, QueryId, Work, standing};
 use roadstead_base::{
     nuraft::{Action, Answer, Step},
-    restore::{Begin, Body, Closure, Message, Progress, link},
+    restore::{Begin, Body, Closure, Message, Order, Progress, Status, link},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{
     Index, NodeId, Term,
+    restore::Stage,
     sessions::{Client, Stamp},
     wire::body::{Bundle, Numbered, Signature},
 };
@@ -208,7 +209,87 @@ fn a_numbered_command_carries_a_piece_but_begins_nothing() {
 }
 
 #[test]
+fn a_value_is_joined_from_its_parts() {
+    let join = Body::Join { key: "a".into(), parts: vec!["y".into(), "x".into()] };
+    let mut member = Member::new();
+    for it in backup(&[items(false, "x", "2"), items(false, "y", "1"), join, Body::Open(vec![])]) {
+        member.send(&it);
+    }
+    assert_eq!(member.contents(), ["1", "12"]);
+}
+
+#[test]
 fn only_a_database_follows_nuraft() {
     let step = Step { number: 0, position: Default::default(), action: Action::TakeOver };
     assert_eq!(Member::new().write(Message::NuRaft(step).encode()), Answer::Unfit.encode());
+}
+
+impl Member {
+    fn status_after(&mut self, message: &Message) -> Status {
+        Status::decode(&self.write(message.encode())).unwrap()
+    }
+
+    /// Carries out an order. After each step, a new member that has caught up by snapshot takes over.
+    fn obey(&mut self, order: Order) -> Stage {
+        let mut status = self.status_after(&Message::Order { order, founding: None });
+        while status.stage.work().is_some() {
+            self.node = self.node.copy();
+            if status.is_closed {
+                assert_eq!(self.write("put early 1"), Closure::Restore.refusal());
+            }
+            status = self.status_after(&Message::Advance { id: [0; 32] });
+        }
+        status.stage
+    }
+
+    fn contents(&mut self) -> [String; 2] {
+        ["count", "get a"].map(|it| self.node.answer(group(1), it))
+    }
+}
+
+fn replace(run: u64, backup: &[Message]) -> Order {
+    let Message::Begin(begin) = &backup[0] else { panic!("not a backup") };
+    Order::Replace { run, begin: begin.clone() }
+}
+
+#[test]
+fn replaced_data_travels_in_snapshots_until_it_is_discarded() {
+    let (mut member, saved) =
+        (Member::new(), backup(&[items(false, "a", "7"), Body::Open(vec![])]));
+    member.write(format!("put 0 {}", "v".repeat(3 << 20)));
+    member.write("put a 1");
+    member.write("put b 1");
+    assert_eq!(member.obey(replace(1, &saved)), Stage::Loading);
+    member.send(&saved[1]);
+    assert_eq!(member.send(&saved[2]), Progress::Done);
+    assert_eq!(member.contents(), ["1", "7"]);
+    member.write("put a 8");
+    for (order, stage, contents) in [
+        (replace(1, &saved), Stage::Keeping, ["1", "8"]),
+        (Order::Undo { run: 2 }, Stage::Keeping, ["3", "1"]),
+        (Order::Undo { run: 2 }, Stage::Keeping, ["3", "1"]),
+        (Order::Undo { run: 3 }, Stage::Keeping, ["1", "8"]),
+        (Order::Discard { run: 4 }, Stage::Idle, ["1", "8"]),
+        (Order::Undo { run: 5 }, Stage::Idle, ["1", "8"]),
+    ] {
+        assert_eq!(member.obey(order.clone()), stage, "{order:?}");
+        assert_eq!(member.contents(), contents, "{order:?}");
+    }
+}
+
+#[test]
+fn abandoned_in_place_restores_are_undone() {
+    let mut member = Member::new();
+    member.write("put a 1");
+    for (run, key) in [(1, "b"), (2, "c")] {
+        let saved = backup(&[items(false, key, "7"), Body::Open(vec![])]);
+        assert_eq!(member.send(&saved[0]), Progress::InUse);
+        member.status_after(&Message::Order { order: replace(run, &saved), founding: None });
+        assert_eq!(member.send(&saved[1]), Progress::Clearing);
+        member.obey(replace(run, &saved));
+        assert_eq!(member.send(&saved[1]), Progress::Loading(1));
+    }
+    assert_eq!(member.obey(Order::Discard { run: 3 }), Stage::Loading);
+    assert_eq!(member.obey(Order::Undo { run: 3 }), Stage::Idle);
+    assert_eq!(member.contents(), ["1", "1"]);
 }

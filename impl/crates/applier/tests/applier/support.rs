@@ -162,7 +162,9 @@ impl Node {
             staged = to.one(group(1), Work::StageChunk { transfer, chunk });
         }
         let Outcome::Staged { epoch, .. } = staged else { panic!("{staged:?}") };
-        to.one(group(1), Work::Install { epoch });
+        let mut done = to.turn(vec![Job::Group(group(1), Work::Install { epoch })]);
+        done.retain(|it| !matches!(it, Done::Group(_, Outcome::Closure(_))));
+        assert_eq!(done.len(), 1, "{done:?}");
         to
     }
 

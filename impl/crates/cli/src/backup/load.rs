@@ -1,28 +1,23 @@
-//! Restores the parts of a file through the nodes of a cluster, for `backup restore` and
-//! `kv restore`: checks all groups, adds those that are missing, closes all, and loads them.
+//! The front end of an online restore: finds the cluster, and decides which group receives each part
+//! of a file. [`Plan::restore`] has the procedure.
 
 use super::{
+    intent,
     inventory::{Found, Inventory},
     progress,
+    remote::Remote,
 };
-use crate::{
-    admin::{Admin, AdminError},
-    endpoints::Writer,
-    failure::Failure,
-    group, nodes,
-    output::Output,
-};
+use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, output::Output};
 use bytes::Bytes;
-use roadstead_backup::{Fault, Format, Part, Plan, Routes, Source, Target, persist};
+use roadstead_backup::{Fault, Format, Part, Plan, RestoreOptions, Routes, Source};
 use roadstead_base::{
-    api_types::{ErrorCode, GroupSpec, Routed, RoutedParts},
+    api_types::{GroupSpec, GroupStatus, Routed, RoutedParts},
     hex,
     outcome::{Reason, reason_of_v0_3},
-    restore::{Asked, Begin, Progress, Reached},
     settings::HostPort,
 };
-use roadstead_client::{Client, ClientOptions, GroupClient, Outcome, Rejected};
-use roadstead_config::GroupDraft;
+use roadstead_client::{Client, ClientOptions, GroupClient};
+use roadstead_config::{GroupDraft, Protocol};
 use roadstead_spec::GroupId;
 use serde::Serialize;
 use std::{path::Path, sync::Arc, time::Duration};
@@ -44,7 +39,7 @@ pub(crate) struct Reading {
     mark_compacted: bool,
     /// Take a database of etcd that has no hash at its end, such as a copy of member/snap/db
     #[arg(long)]
-    skip_hash_check: bool,
+    pub(super) skip_hash_check: bool,
 }
 
 impl Reading {
@@ -69,9 +64,26 @@ pub(crate) struct NewGroups {
 /// The option that allows to give up an unfinished restore.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct Unfinished {
-    /// Give up an unfinished restore of another file, or with other options
+    /// Abandon an unfinished restore of another file, or repeat a finished in-place restore
     #[arg(long)]
     start_over: bool,
+}
+
+/// What a restore may do to the cluster.
+#[derive(Debug)]
+pub(crate) struct How {
+    /// `None`: all groups must exist.
+    pub(super) new_groups: Option<NewGroups>,
+    pub(super) in_place: bool,
+    pub(super) catalog: intent::When,
+    pub(super) unfinished: Unfinished,
+}
+
+impl How {
+    /// Only fills existing, unused groups.
+    pub(crate) const fn data_only(unfinished: Unfinished) -> Self {
+        Self { new_groups: None, in_place: false, catalog: intent::When::Never, unfinished }
+    }
 }
 
 /// A group that has got its data.
@@ -101,9 +113,9 @@ impl From<Unsupported> for Failure {
 
 /// The way to a cluster.
 pub(crate) struct Loader<'a> {
-    writer: &'a Writer,
-    admin: Admin,
-    inventory: Inventory,
+    pub(super) writer: &'a Writer,
+    pub(super) admin: Admin,
+    pub(super) inventory: Inventory,
 }
 
 impl<'a> Loader<'a> {
@@ -151,117 +163,119 @@ impl<'a> Loader<'a> {
         Ok((group, routes.ok_or_else(|| Failure::failed("a node's routes are malformed"))?))
     }
 
+    fn client(&self) -> Result<Client, Failure> {
+        let (endpoints, named) = (&self.writer.endpoints, self.writer.endpoints.nodes());
+        let nodes = named.iter().chain(self.inventory.nodes.values()).map(ToString::to_string);
+        Ok(Client::new(ClientOptions {
+            timeout: endpoints.timeout,
+            tls: endpoints.tls()?,
+            ..ClientOptions::of(nodes)
+        }))
+    }
+
+    pub(super) async fn options(&self) -> RestoreOptions {
+        let endpoints = &self.writer.endpoints;
+        let mut options = RestoreOptions::new(endpoints.timeout * TIMEOUTS_PER_STEP);
+        // A cluster without etcd's API has no default group.
+        let routed = self.admin.get_any::<Routed>(endpoints, "/v1/route").await;
+        options.default_group = routed.ok().map(|(_, it)| it.group);
+        options
+    }
+
     pub(crate) async fn load(
         &self,
         plan: &Arc<Plan>,
-        new: &NewGroups,
-        unfinished: Unfinished,
+        how: &How,
+        output: Output,
     ) -> Result<Result<Vec<Restored>, Unsupported>, Failure> {
-        let options = ClientOptions {
-            timeout: self.writer.endpoints.timeout,
-            tls: self.writer.endpoints.tls()?,
-            ..ClientOptions::of(
-                self.writer
-                    .endpoints
-                    .nodes()
-                    .iter()
-                    .chain(self.inventory.nodes.values())
-                    .map(ToString::to_string),
-            )
-        };
-        let client = Client::new(options);
-        let targets = plan
-            .parts()
-            .iter()
-            .map(|part| self.target(part, new, &client))
-            .collect::<Result<Vec<_>, _>>()?;
-        for target in &targets {
-            self.check_founders(target).await?;
+        let (client, mut targets) = (self.client()?, Vec::new());
+        for part in plan.parts() {
+            targets.push(self.target(part, how.new_groups.as_ref(), &client, output).await?);
         }
-        let time = self.writer.endpoints.timeout * TIMEOUTS_PER_STEP;
-        let mut reached = vec![Progress::NotBegun; targets.len()];
-        let loading = async {
-            for ((part, target), reached) in targets
-                .iter()
-                .enumerate()
-                .zip(&mut reached)
-                .filter(|((_, it), _)| it.to_add.is_none())
-            {
-                *reached = persist(time, async || target.ask(plan.begin(part), true).await).await?;
-            }
-            refuse_used(&targets, &reached)?;
-            if !unfinished.start_over {
-                self.refuse_other_restore(&targets, &reached)?;
-            }
-            for target in &targets {
-                target.add().await?;
-            }
-            plan.close(&targets, &mut reached, time).await?;
-            let bar = progress(plan.len(), "{bar:30} {percent} %, {eta} left");
-            plan.load(&targets, &mut reached, time, || bar.inc(1)).await
+        let mut options = self.options().await;
+        (options.in_place, options.start_over) = (how.in_place, how.unfinished.start_over);
+        let prepared = match plan.prepare(&targets, &options).await {
+            Err(Fault::Unsupported(why)) => return Ok(Err(Unsupported(why))),
+            prepared => prepared.map_err(failure)?,
         };
-        let loaded = loading.await;
-        let has_begun =
-            reached.iter().any(|it| matches!(it, Progress::Clearing | Progress::Loading(_)));
-        match loaded {
-            Ok(()) => {}
-            Err(Fault::Unsupported(why)) if !has_begun => return Ok(Err(Unsupported(why))),
-            Err(Fault::Final(why)) if !has_begun => return Err(Failure::refused(why)),
-            Err(why) => {
-                return Err(Failure::unavailable(
-                    why.to_string(),
-                    "repeat the command; it goes on where it has stopped",
-                ));
-            }
+        if prepared.is_complete() && how.in_place {
+            output.warn(
+                "this restore has already finished; add --start-over to replace the data again",
+            );
         }
+        // This needs the caller's permission, which may end when the restored users take effect.
+        intent::restore(self, plan.source(), how, &prepared, output).await?;
+        let bar = progress(plan.len(), "{bar:30} {percent} %, {eta} left");
+        plan.complete(prepared, &targets, &options, || bar.inc(1)).await.map_err(interrupted)?;
         let restored =
             |(at, part): (usize, &Part)| Restored { group: part.group, items: plan.items(at) };
         Ok(Ok(plan.parts().iter().enumerate().map(restored).collect()))
     }
 
-    /// A group that only some of its founders have added cannot get other members.
-    async fn check_founders(&self, target: &Remote) -> Result<(), Failure> {
-        let Some(spec) = &target.to_add else { return Ok(()) };
-        for (node, address) in &target.members {
-            if self.inventory.silent.contains(node)
-                && self.admin.get::<serde::de::IgnoredAny>(address, "/v1/status").await.is_err()
-            {
+    /// The existing groups that `is_wanted` selects.
+    pub(super) fn existing(&self, is_wanted: impl Fn(i32) -> bool) -> Result<Vec<Remote>, Failure> {
+        let (client, groups) = (self.client()?, self.inventory.groups.iter());
+        let wanted = groups.filter(|it| is_wanted(*it.0));
+        Ok(wanted
+            .filter_map(|(id, it)| Some(self.remote(it, client.group(GroupId::new(*id)?))))
+            .collect())
+    }
+
+    fn remote(&self, Found { status, holders }: &Found, client: GroupClient) -> Remote {
+        Remote {
+            admin: self.admin.clone(),
+            client,
+            service: status.service.clone(),
+            is_pbft: is_pbft(&status.consensus_protocol),
+            was_closed: status.unavailable.as_deref().and_then(reason_of_v0_3)
+                == Some(Reason::Restoring),
+            members: holders.clone(),
+            to_add: None,
+        }
+    }
+
+    /// A quorum of the saved members is enough. Members that the operator has chosen must all respond,
+    /// because the founders of a group cannot be corrected afterwards.
+    async fn founders(
+        &self,
+        spec: &GroupSpec,
+        new: &NewGroups,
+        output: Output,
+    ) -> Result<Vec<(u32, HostPort)>, Failure> {
+        let (silent, up): (Vec<_>, Vec<_>) = self
+            .members_of(spec)?
+            .into_iter()
+            .partition(|it| self.inventory.silent.contains(&it.0));
+        let members_per_fault =
+            if spec.consensus_protocol.as_deref().is_none_or(is_pbft) { 3 } else { 2 };
+        for (node, _) in &silent {
+            let why = format!("group {}: node {node} does not answer", spec.id);
+            if new.members.is_some() || silent.len() * members_per_fault >= spec.members.len() {
                 return Err(Failure::unavailable(
-                    format!("group {}: node {node} does not answer, so nothing was added", spec.id),
+                    format!("{why}, so nothing was added"),
                     "start it, or name other --members",
                 ));
             }
+            output.warn(&format!(
+                "{why}; when it is back, run this command again to add its replica"
+            ));
         }
-        group::check_keys(&self.admin, &target.members, spec).await
+        group::check_keys(&self.admin, &up, spec).await?;
+        Ok(up)
     }
 
-    /// It may have had an option that this one lacks by a slip, such as `--bump-revision`.
-    fn refuse_other_restore(&self, targets: &[Remote], reached: &[Progress]) -> Result<(), Fault> {
-        let is_closed = |group| {
-            self.inventory
-                .groups
-                .get(&group)
-                .and_then(|it| reason_of_v0_3(it.status.unavailable.as_deref()?))
-                == Some(Reason::Restoring)
-        };
-        let mut new = targets
-            .iter()
-            .zip(reached)
-            .filter(|(_, it)| **it == Progress::NotBegun)
-            .map(|(it, _)| it.group());
-        new.find(|group| is_closed(*group)).map_or(Ok(()), |group| {
-            Err(Fault::Final(format!(
-                "group {group} has an unfinished restore of another file, or with other options; \
-                 repeat that command, or add --start-over"
-            )))
-        })
-    }
-
-    fn target(&self, part: &Part, new: &NewGroups, client: &Client) -> Result<Remote, Failure> {
-        let id = part.group;
+    async fn target(
+        &self,
+        part: &Part,
+        new: Option<&NewGroups>,
+        client: &Client,
+        output: Output,
+    ) -> Result<Remote, Failure> {
+        let (id, unchanged) = (part.group, NewGroups::default());
         let group =
             GroupId::new(id).ok_or_else(|| Failure::refused(format!("{id} is no group id")))?;
-        let spec = part.saved.as_ref().map(|(header, _)| GroupSpec {
+        let (saved, new) = (new.and(part.saved.as_ref()), new.unwrap_or(&unchanged));
+        let spec = saved.map(|(header, _)| GroupSpec {
             id: id.into(),
             generation: Some(new.generation.unwrap_or(if header.group == id {
                 header.generation
@@ -276,44 +290,32 @@ impl<'a> Loader<'a> {
             genesis: header.origin.genesis.clone(),
             is_new: false,
         });
-        let (members, to_add) = match (self.inventory.groups.get(&id), spec) {
+        let spec = match (self.inventory.groups.get(&id), spec) {
             (None, None) => {
                 return Err(Failure::refused(format!(
-                    "there is no group {id}, and the file does not say how it was made; add it \
-                     with `roadstead group add`"
+                    "there is no group {id}; add it with `roadstead group add`"
                 )));
             }
             (None, Some(spec)) => {
                 // A genesis that no new group may have was good for the one that was saved.
                 let is_new = self.inventory.silent.is_empty()
                     && roadstead_services::check_new_genesis(part.service(), &spec.genesis).is_ok();
-                (self.members_of(&spec)?, Some(GroupSpec { is_new, ..spec }))
+                GroupSpec { is_new, ..spec }
             }
-            (Some(found), Some(spec)) if self.is_half_added(found, &spec) => {
-                (self.members_of(&spec)?, Some(spec))
-            }
-            (Some(Found { status, holders }), _) => {
-                let is_other =
-                    new.protocol.as_ref().is_some_and(|it| *it != status.consensus_protocol)
-                        || new.members.as_ref().is_some_and(|it| {
-                            it.len() != status.members.len()
-                                || it.iter().any(|node| !status.members.contains(node))
-                        });
-                if is_other {
-                    return Err(Failure::Usage(format!(
-                        "group {id} is there already, with another protocol or other members; \
-                         change the nodes' files, or choose another id with --to"
-                    )));
-                }
-                (holders.clone(), None)
+            (Some(found), Some(spec)) if self.is_half_added(found, &spec) => spec,
+            (Some(found), _) => {
+                let service = check_existing(part, &found.status, new)?.to_owned();
+                return Ok(Remote { service, ..self.remote(found, client.group(group)) });
             }
         };
         Ok(Remote {
             admin: self.admin.clone(),
             client: client.group(group),
             service: part.service().to_owned(),
-            members,
-            to_add,
+            is_pbft: spec.consensus_protocol.as_deref().is_none_or(is_pbft),
+            was_closed: false,
+            members: self.founders(&spec, new, output).await?,
+            to_add: Some(spec),
         })
     }
 
@@ -341,104 +343,42 @@ impl<'a> Loader<'a> {
     }
 }
 
-fn refuse_used(targets: &[Remote], reached: &[Progress]) -> Result<(), Fault> {
-    let first = |wanted| {
-        targets.iter().zip(reached).find(|(_, it)| **it == wanted).map(|(it, _)| it.group())
-    };
-    let is_over = reached.iter().all(|it| matches!(it, Progress::Done | Progress::Changed));
-    let (group, why) = match (first(Progress::InUse), first(Progress::Changed)) {
-        (Some(group), _) => (group, "is not empty"),
-        (None, Some(group)) if is_over => {
-            (group, "was restored from this file before, and clients have written to it since")
-        }
-        _ => return Ok(()),
-    };
-    Err(Fault::Final(format!(
-        "group {group} {why}, so nothing was written; restore into another \
-                              group, or remove it and add it with a higher --generation"
-    )))
-}
-
-/// A group of the cluster.
-struct Remote {
-    admin: Admin,
-    client: GroupClient,
-    service: String,
-    members: Vec<(u32, HostPort)>,
-    /// Unless its members have it.
-    to_add: Option<GroupSpec>,
-}
-
-impl Remote {
-    async fn add(&self) -> Result<(), Fault> {
-        let Some(spec) = &self.to_add else { return Ok(()) };
-        let failed =
-            group::add(&self.admin, &self.members, spec).await.into_iter().find(|it| !it.done);
-        failed.map_or(Ok(()), |it| {
-            Err(Fault::Final(format!(
-                "group {} is not added on all members: {}; repeat the command when all run",
-                spec.id, it.message
-            )))
-        })
-    }
-
-    /// Asks member after member. Of a PBFT group, several must propose the beginning.
-    async fn ask(&self, begin: &Begin, check_only: bool) -> Result<Progress, Fault> {
-        let path = format!("/v1/groups/{}/restore", self.group());
-        let asked = Asked { service: self.service.clone(), begin: begin.clone(), check_only };
-        let (mut faults, mut reached) = (Vec::new(), None);
-        for (_, endpoint) in &self.members {
-            match self.admin.post(endpoint, &path, &asked).await {
-                Ok(Reached { progress: Progress::NotBegun }) if !check_only => {
-                    reached = Some(Progress::NotBegun)
-                }
-                Ok(Reached { progress }) => return Ok(progress),
-                Err(error) => faults.push(fault(&error)),
-            }
-        }
-        let is_lasting = |it: &Fault| !matches!(it, Fault::Transient(_));
-        match (faults.iter().find(|it| is_lasting(it)).or(faults.first()), reached) {
-            (Some(fault), reached) if is_lasting(fault) || reached.is_none() => Err(fault.clone()),
-            _ => Ok(Progress::NotBegun),
-        }
+/// Checks an existing group against the options. Returns the service that it must have.
+fn check_existing<'a>(
+    part: &'a Part,
+    status: &'a GroupStatus,
+    new: &NewGroups,
+) -> Result<&'a str, Failure> {
+    let id = part.group;
+    let is_other = new.protocol.as_ref().is_some_and(|it| *it != status.consensus_protocol)
+        || new.members.as_ref().is_some_and(|it| {
+            it.len() != status.members.len() || it.iter().any(|node| !status.members.contains(node))
+        });
+    match part.service() {
+        _ if is_other => Err(Failure::Usage(format!(
+            "group {id} is there already, with another protocol or other members; change the \
+             nodes' files, or choose another id with --to"
+        ))),
+        // Earlier releases set aside the state of other services than `kv` without naming them.
+        "" if status.service == roadstead_services::DEFAULT => Err(Failure::refused(format!(
+            "group {id} is a kv group, and the file is of another service; choose a group with --to"
+        ))),
+        "" => Ok(&status.service),
+        service => Ok(service),
     }
 }
 
-fn fault(error: &AdminError) -> Fault {
-    let hint =
-        if let AdminError::Refused { body, .. } = error { body.hint.as_deref() } else { None };
-    let why = hint.map_or_else(|| error.to_string(), |hint| format!("{error}; {hint}"));
-    match error.code() {
-        Some(ErrorCode::Forbidden | ErrorCode::NotFound) => Fault::Unsupported(why),
-        Some(ErrorCode::BadRequest) => Fault::Final(why),
-        _ => Fault::Transient(why),
+fn is_pbft(protocol: &str) -> bool {
+    Protocol::parse(protocol) != Some(Protocol::Raft)
+}
+
+pub(super) fn failure(fault: Fault) -> Failure {
+    match fault {
+        Fault::Final(why) | Fault::Unsupported(why) => Failure::refused(why),
+        Fault::Transient(_) => interrupted(fault),
     }
 }
 
-impl Target for Remote {
-    fn group(&self) -> i32 {
-        self.client.id().get()
-    }
-
-    async fn begin(&self, begin: &Begin) -> Result<Progress, Fault> {
-        self.ask(begin, false).await
-    }
-
-    async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
-        match self.client.write(piece).await {
-            Outcome::Committed { answer, .. } => Progress::decode(&answer).ok_or_else(|| {
-                Fault::Unsupported(format!(
-                    "group {}: a member runs an earlier release",
-                    self.group()
-                ))
-            }),
-            Outcome::Rejected {
-                reason: reason @ (Rejected::TimedOut { .. } | Rejected::DeadlineExceeded { .. }),
-            } => Err(Fault::Transient(reason.to_string())),
-            Outcome::Rejected { reason } => Err(Fault::Final(reason.to_string())),
-            Outcome::Unknown { .. } => {
-                Err(Fault::Transient(format!("group {} does not answer", self.group())))
-            }
-        }
-    }
+fn interrupted(why: impl ToString) -> Failure {
+    Failure::unavailable(why.to_string(), "repeat the command; it resumes where it stopped")
 }

@@ -1,12 +1,16 @@
 //! `roadstead backup restore`: its options, and which groups of a file go where.
 
-use super::load::{self, Loader, NewGroups, Reading};
+use super::{
+    intent,
+    load::{self, How, Loader, NewGroups, Reading},
+};
 use crate::{
     block_on,
     endpoints::{List, Writer, items},
     failure::Failure,
     output::Output,
 };
+use roadstead_backup::Source;
 use roadstead_command::ids::Ids;
 use roadstead_spec::cluster::CATALOG;
 use std::path::PathBuf;
@@ -14,49 +18,64 @@ use std::path::PathBuf;
 const AFTER_HELP: &str = "\
 FILE comes from `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot save`. It is \
 read and checked before anything is written. Groups that are missing are added as they were; \
-those that are there must be unused. A group serves nobody until it has all its data. If the \
-command breaks off, repeat it.
+those that are there must be unused, unless you add --in-place. A group serves nobody until it \
+has all its data. If the command is interrupted, run it again.
 
 Examples:
   roadstead backup restore all.backup
   roadstead backup restore all.backup --bump-revision 1000000000 --mark-compacted
+  roadstead backup restore all.backup --config node.toml
   roadstead backup restore all.backup --group 3 --to 9
+  roadstead backup restore all.backup --group 3 --in-place --yes
+  roadstead backup restore node-1.backup node-4.backup
   roadstead backup restore all.backup --consensus-protocol pbft --members 1,2,3,4";
 
 /// Write the groups of a file into a cluster
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The file
-    file: PathBuf,
+    /// A path or s3://BUCKET/KEY, or several partial backups of one cluster
+    #[arg(value_name = "FILE", required = true)]
+    pub(super) files: Vec<PathBuf>,
     /// Only these groups or ranges of the file
     #[arg(long, value_name = "ID,…")]
-    group: Vec<List<Ids>>,
+    pub(super) group: Vec<List<Ids>>,
     /// The id that the one group gets
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
-    to: Option<i32>,
+    pub(super) to: Option<i32>,
     /// The protocol of groups that are added [default: the one that each had]
     #[arg(long, value_name = "PROTOCOL", value_parser = ["raft", "pbft"], ignore_case = true)]
-    consensus_protocol: Option<String>,
+    pub(super) consensus_protocol: Option<String>,
     /// Their members [default: those that each had]
     #[arg(long, value_name = "NODE,…")]
-    members: Vec<List<u32>>,
+    pub(super) members: Vec<List<u32>>,
     /// Their generation; a higher one makes a new group under the id of one that was removed
     #[arg(long)]
-    generation: Option<u64>,
+    pub(super) generation: Option<u64>,
     /// Restore what there is of a backup that lacks groups
     #[arg(long)]
-    allow_incomplete: bool,
+    pub(super) allow_incomplete: bool,
+    /// Replace the data of groups that are in use, and keep it for `backup undo`
+    #[arg(long)]
+    pub(super) in_place: bool,
+    /// Confirm --in-place
+    #[arg(long, requires = "in_place")]
+    pub(super) yes: bool,
+    /// Whether to restore the catalog's operators, settings and placement rules
+    #[arg(long, value_name = "WHEN", value_enum, default_value_t = intent::When::Auto)]
+    pub(super) catalog: intent::When,
     #[command(flatten)]
-    reading: Reading,
+    pub(super) reading: Reading,
     #[command(flatten)]
-    unfinished: load::Unfinished,
+    pub(super) unfinished: load::Unfinished,
     #[command(flatten)]
-    writer: Writer,
+    pub(super) offline: super::offline::Args,
+    #[command(flatten)]
+    pub(super) writer: Writer,
 }
 
-pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let mut source = args.reading.open(&args.file)?;
+/// Keeps the groups that the options name.
+pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure> {
     let wanted = items(&args.group);
     if let Some(ids) =
         wanted.iter().find(|ids| source.parts.iter().all(|it| !ids.contains(it.group)))
@@ -66,13 +85,15 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         )));
     }
     if !wanted.is_empty() {
+        source.is_selection = true;
         source.parts.retain(|part| wanted.iter().any(|it| it.contains(part.group)));
     }
     let is_exact = !wanted.is_empty() && wanted.iter().all(|it| it.single().is_some());
     if !is_exact && !source.gaps.is_empty() && !args.allow_incomplete {
         let gaps = source.gaps.join("; ");
         return Err(Failure::refused(format!(
-            "the backup is incomplete: {gaps}; add --allow-incomplete to restore the rest"
+            "the backup is incomplete: {gaps}; name more files, or add --allow-incomplete to \
+             restore the rest"
         )));
     }
     if args.to.is_some() && source.parts.len() > 1 {
@@ -80,17 +101,46 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             "--to: the file holds several groups; choose one with --group".to_owned(),
         ));
     }
+    Ok(source)
+}
+
+pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    if args.offline.is_set() {
+        return super::offline::run(args, output);
+    }
+    let sources = args.files.iter().map(|it| args.reading.open(it)).collect::<Result<_, _>>()?;
+    let source = select(args, Source::merge(sources).map_err(Failure::refused)?)?;
     let new = NewGroups {
         protocol: args.consensus_protocol.as_deref().map(str::to_lowercase),
         members: Some(items(&args.members)).filter(|members| !members.is_empty()),
         generation: args.generation,
     };
+    let how = How {
+        new_groups: Some(new),
+        in_place: args.in_place,
+        catalog: if args.to.is_some() { intent::When::Never } else { args.catalog },
+        unfinished: args.unfinished,
+    };
     let restored = block_on(async {
         let catalogs = source.parts.iter().filter(|it| it.service() == CATALOG);
         let ids = Vec::from_iter(catalogs.map(|it| args.to.unwrap_or(it.group)));
+        if args.in_place && !ids.is_empty() {
+            let why = "the catalog's group cannot be restored in place; restore a backup of the \
+                       whole cluster with --catalog always";
+            return Err(Failure::Usage(why.to_owned()));
+        }
         let loader = Loader::with_catalogs(&args.writer, &ids).await?;
-        let plan = loader.plan(&args.file, source, args.to, &args.reading).await?;
-        Ok(loader.load(&plan, &new, args.unfinished).await??)
+        let plan = loader.plan(&args.files[0], source, args.to, &args.reading).await?;
+        if args.in_place && !args.yes {
+            let groups =
+                Vec::from_iter(plan.parts().iter().map(|it| it.group.to_string())).join(", ");
+            return Err(Failure::Usage(format!(
+                "this closes group {groups}, and replaces the data and users with the backup's; the \
+                 replaced data is kept for `roadstead backup undo`, and any that was kept before is \
+                 deleted; add --yes if that is what you want"
+            )));
+        }
+        Ok(loader.load(&plan, &how, output).await??)
     })?;
     load::report(&restored, output)
 }

@@ -1,34 +1,38 @@
-//! Restores a file of `kv save` by ordinary commands, into groups that stay open meanwhile. It is
-//! the way for a caller who is no operator, and for nodes of release 0.2.
+//! Sends a plan's items as a client's `Import` commands, for a `kv restore` that cannot close the
+//! groups: its caller is not an operator, or a node runs release 0.2. Unlike the pieces of a restore,
+//! these commands are checked by the state machine, so any client may send them.
 
 use super::Target;
 use crate::{backup::load::Restored, failure::Failure, output::Output};
 use bytes::Bytes;
+use roadstead_backup::{Error, Plan};
+use roadstead_base::env::Worker;
 use roadstead_client::{Consistency, KvClient};
-use roadstead_kv::{
-    BackupReader, CompactRequest, ExportResponse, ImportRequest, RangeRequest, Users,
-};
+use roadstead_kv::{CompactRequest, ImportRequest, RangeRequest, export::Record};
 use roadstead_spec::GroupId;
 use std::{
-    path::Path,
+    collections::BTreeSet,
+    sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::sync::{mpsc, oneshot};
 
-/// Leases that one command grants or renews.
-const LEASES_MAX: usize = 10_000;
+/// Leases or items of one command.
+const RECORDS_MAX: usize = 10_000;
+/// Bytes of one command, unless it has a single item.
+const BYTES_MAX: usize = 512 << 10;
 /// Well within the shortest lease. Keys that arrive after their lease has ended never expire.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// `groups`: where the groups of the file go, in their order. `why`: they cannot be closed.
+/// `why`: the groups cannot be closed.
 pub(super) async fn run(
-    file: &Path,
+    plan: &Arc<Plan>,
     target: &Target,
-    groups: &[i32],
     why: &str,
     output: Output,
 ) -> Result<Vec<Restored>, Failure> {
     let mut clients = Vec::new();
-    for group in groups.iter().copied().filter_map(GroupId::new) {
+    for group in plan.parts().iter().filter_map(|it| GroupId::new(it.group)) {
         let kv = target.client(group)?;
         let any = RangeRequest { count_only: true, ..RangeRequest::key("k") };
         if kv.range(any, Consistency::Linearizable).await?.revision > 1 {
@@ -39,87 +43,105 @@ pub(super) async fn run(
         clients.push(kv);
     }
     output.warn(&format!(
-        "{why}. So the groups stay open meanwhile and get their users last, and a \
-                          restore that breaks off needs new groups"
+        "{why}. So the groups stay open meanwhile and get their users last, and a restore that \
+         breaks off needs new groups"
     ));
-    let failed = |error| Failure::of_file(file, &error);
-    let (mut pages, mut clients) = (BackupReader::open(file).map_err(failed)?, clients.into_iter());
-    let mut importing = Vec::<Importing>::new();
-    while let Some((group, page)) = pages.page().map_err(failed)? {
-        if importing.last().is_none_or(|last| last.from != group) {
-            let kv = clients
-                .next()
-                .ok_or_else(|| Failure::of_file(file, &"it has changed meanwhile"))?;
-            importing.push(Importing::begin(kv, group, &page).await?);
-        }
-        if let Some(last) = importing.last_mut() {
-            last.renew().await?;
-            last.add(page).await?;
-        }
+    let mut last_commands = Vec::new();
+    for (part, kv) in clients.iter().enumerate() {
+        last_commands.push(import(Arc::clone(plan), part, kv, output).await?);
     }
-    for group in &mut importing {
-        group.finish().await?;
+    // Users come last, since they might forbid the rest.
+    for (kv, users) in clients.iter().zip(last_commands).filter(|it| it.1.users.is_some()) {
+        kv.import(users).await?;
     }
-    Ok(importing
-        .iter()
-        .map(|it| Restored { group: it.kv.group().get(), items: it.items as u64 })
-        .collect())
+    let parts = plan.parts().iter().enumerate();
+    Ok(parts.map(|(at, it)| Restored { group: it.group, items: plan.items(at) }).collect())
 }
 
-/// A group on its way.
-struct Importing {
-    kv: KvClient,
-    from: GroupId,
-    /// The last item that is there.
-    last: Bytes,
-    items: usize,
-    revision: i64,
-    leases: Vec<i64>,
+/// Writes a part's leases and keys. Returns the command that installs its users.
+async fn import(
+    plan: Arc<Plan>,
+    part: usize,
+    kv: &KvClient,
+    output: Output,
+) -> Result<ImportRequest, Failure> {
+    let (sender, mut records) = mpsc::channel(64);
+    let (done, reading) = oneshot::channel();
+    let read = move || {
+        let mut send = |key, value| sender.blocking_send((key, value)).map_err(|_| Error::Cut);
+        drop(done.send(plan.source().scan(part, &mut send)));
+    };
+    Worker::spawn("restore", read).map_err(unreadable)?;
+    let mut batch = Batch {
+        kv,
+        next: ImportRequest::default(),
+        bytes: 0,
+        leases: BTreeSet::new(),
+        renewed: Instant::now(),
+    };
+    let (mut compacted, mut saved) = (0, 0);
+    while let Some((key, value)) = records.recv().await {
+        batch.reserve(key.len() + value.len()).await?;
+        match Record::decode(&key, &value).map_err(|_| unreadable("a record is malformed"))? {
+            Record::Change { .. } => batch.next.items.push((key, Bytes::clone(&value))),
+            Record::Lease { id, ttl } if batch.leases.insert(id) => {
+                batch.next.leases.push((id, ttl))
+            }
+            Record::Compaction { revision, .. } => compacted = revision,
+            Record::Revision(revision) => saved = revision,
+            _ => {}
+        }
+    }
+    let opening = reading.await.map_err(unreadable)?.map_err(unreadable)?.unwrap_or_default();
+    let (reached, saved) = (batch.send().await?, saved.max(opening.revision));
+    if reached < saved {
+        output.warn(&format!(
+            "group {} has revision {reached}; only an operator can raise it to the saved {saved}",
+            kv.group()
+        ));
+    }
+    let revision = compacted.max(opening.compacted).min(reached);
+    if revision > 1 {
+        kv.compact(CompactRequest { revision }).await?;
+    }
+    Ok(ImportRequest { users: opening.users, ..batch.next })
+}
+
+fn unreadable(why: impl std::fmt::Display) -> Failure {
+    Failure::failed(format!("the file cannot be read: {why}"))
+}
+
+struct Batch<'a> {
+    kv: &'a KvClient,
+    next: ImportRequest,
+    bytes: usize,
+    leases: BTreeSet<i64>,
     renewed: Instant,
-    /// They come last, since they might forbid the rest.
-    users: Option<Box<Users>>,
 }
 
-impl Importing {
-    /// Grants the leases, which are on the first page.
-    async fn begin(kv: KvClient, from: GroupId, first: &ExportResponse) -> Result<Self, Failure> {
-        for leases in first.leases.chunks(LEASES_MAX) {
-            let leases = leases.to_vec();
-            kv.import(ImportRequest { leases, ..ImportRequest::default() }).await?;
+impl Batch<'_> {
+    /// Makes space for another record.
+    async fn reserve(&mut self, bytes: usize) -> Result<(), Failure> {
+        let records = self.next.items.len() + self.next.leases.len();
+        if records == RECORDS_MAX || (records > 0 && self.bytes + bytes > BYTES_MAX) {
+            self.send().await?;
         }
-        let (revision, users) = (first.revision, first.users.clone());
-        let (leases, renewed) = (first.leases.iter().map(|(id, _)| *id).collect(), Instant::now());
-        Ok(Self { kv, from, last: Bytes::new(), items: 0, revision, leases, renewed, users })
+        self.bytes += bytes;
+        Ok(())
     }
 
-    async fn renew(&mut self) -> Result<(), Failure> {
+    /// Returns the group's revision.
+    async fn send(&mut self) -> Result<i64, Failure> {
+        let full = std::mem::take(&mut self.next);
+        self.next.after = full.items.last().map_or(&full.after, |(key, _)| key).clone();
+        self.bytes = 0;
+        let revision = self.kv.import(full).await?.revision;
         if self.renewed.elapsed() >= RENEWAL_INTERVAL {
             self.renewed = Instant::now();
-            for ids in self.leases.chunks(LEASES_MAX) {
+            for ids in Vec::from_iter(self.leases.iter().copied()).chunks(RECORDS_MAX) {
                 self.kv.renew(ids.to_vec()).await?;
             }
         }
-        Ok(())
-    }
-
-    /// Writes the items of a page.
-    async fn add(&mut self, page: ExportResponse) -> Result<(), Failure> {
-        let Some((last, _)) = page.items.last().cloned() else { return Ok(()) };
-        self.items += page.items.len();
-        let after = std::mem::replace(&mut self.last, last);
-        let items = ImportRequest { after, items: page.items, ..ImportRequest::default() };
-        self.kv.import(items).await?;
-        Ok(())
-    }
-
-    async fn finish(&mut self) -> Result<(), Failure> {
-        if self.items > 0 {
-            self.kv.compact(CompactRequest { revision: self.revision }).await?;
-        }
-        if self.users.is_some() {
-            let (after, users) = (self.last.clone(), self.users.take());
-            self.kv.import(ImportRequest { after, users, ..ImportRequest::default() }).await?;
-        }
-        Ok(())
+        Ok(revision)
     }
 }

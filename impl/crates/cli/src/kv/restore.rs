@@ -2,13 +2,12 @@
 
 use super::{Target, import};
 use crate::{
-    backup::load::{self, Loader, NewGroups, Reading, Unsupported},
+    backup::load::{self, How, Loader, Reading, Unsupported},
     block_on,
     endpoints::{AdminToken, Writer},
     failure::Failure,
     output::Output,
 };
-use roadstead_backup::Format;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
@@ -25,7 +24,7 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The file
+    /// A path or s3://BUCKET/KEY
     file: PathBuf,
     #[command(flatten)]
     reading: Reading,
@@ -41,10 +40,12 @@ pub(super) fn run(
     Args { file, reading, unfinished, target, token }: &Args,
     output: Output,
 ) -> Result<(), Failure> {
-    let source = reading.open(file)?;
-    if source.format == Format::Backup {
+    let mut source = reading.open(file)?;
+    if !source.gaps.is_empty()
+        || source.parts.iter().any(|it| it.service() != roadstead_services::DEFAULT)
+    {
         return Err(Failure::Usage(format!(
-            "{} is a file of `backup save`; use `roadstead backup restore`",
+            "{} is incomplete, or has other services than kv; use `roadstead backup restore`",
             file.display()
         )));
     }
@@ -55,31 +56,29 @@ pub(super) fn run(
                 .to_owned(),
         ));
     }
-    let can_import = source.format == Format::Keys && reading.bump_revision.is_none();
+    let can_import = reading.bump_revision.is_none();
     let writer = Writer {
         endpoints: target.endpoints.clone(),
         token: token.clone(),
         user: target.user.clone(),
     };
     let restored = block_on(async {
-        let loaded = match Loader::new(&writer).await {
+        let (plan, loaded) = match Loader::new(&writer).await {
             Ok(loader) => {
                 let plan = loader.plan(file, source, target.group, reading).await?;
-                let groups = Vec::from_iter(plan.parts().iter().map(|part| part.group));
-                (loader.load(&plan, &NewGroups::default(), *unfinished).await?, groups)
+                let loaded = loader.load(&plan, &How::data_only(*unfinished), output).await?;
+                (plan, loaded)
             }
             // The admin API may be closed to a caller whom the groups serve.
-            Err(Failure::Failed(why)) if can_import => (
-                Err(Unsupported(why.error)),
-                source.parts.iter().map(|it| target.group.unwrap_or(it.group)).collect(),
-            ),
+            Err(Failure::Failed(why)) if can_import => {
+                source.parts.iter_mut().for_each(|it| it.group = target.group.unwrap_or(it.group));
+                (reading.plan(file, source)?.into(), Err(Unsupported(why.error)))
+            }
             Err(failure) => return Err(failure),
         };
         match loaded {
-            (Err(Unsupported(why)), groups) if can_import => {
-                import::run(file, target, &groups, &why, output).await
-            }
-            (loaded, _) => Ok(loaded?),
+            Err(Unsupported(why)) if can_import => import::run(&plan, target, &why, output).await,
+            loaded => Ok(loaded?),
         }
     })?;
     load::report(&restored, output)

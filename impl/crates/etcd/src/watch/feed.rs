@@ -242,11 +242,11 @@ pub(super) fn another_history(group: GroupId) -> Status {
 }
 
 fn is_busy(status: &Status) -> bool {
-    matches!(Cause::of(status), Some(Cause::Overloaded | Cause::TimedOut))
+    matches!(Cause::of(status), Some(Cause::Overloaded | Cause::TimedOut | Cause::Restoring))
 }
 
-/// Repeats a read of this member's store while the member is too busy for it. Clients give up a
-/// watch that is canceled.
+/// Repeats a read of this member's store while the member is too busy for it, or is being
+/// restored. Clients give up a watch that is canceled.
 pub(super) async fn retry<T, F>(asked: &Asked, read: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, Status>>,

@@ -1,14 +1,16 @@
-//! Begins a restore, which only a node may propose.
+//! Proposes the orders of a restore, which only a node may do.
 
 use crate::{
     handle::{Command, Handle},
+    open::first_incarnation,
     readers::ReadHandler,
+    router::{self, Retry},
 };
 use bytes::Bytes;
-use roadstead_backup::{Fault, Target};
+use roadstead_backup::{Fault, Restorable, Target};
 use roadstead_base::{
     response::{Rejection, Response},
-    restore::{Begin, Message, Origin, Progress},
+    restore::{Begin, Hash, Message, Order, Origin, Progress, Status},
     state_machine::Genesis,
 };
 use roadstead_shard::Operation;
@@ -17,6 +19,8 @@ use std::time::Duration;
 
 /// How long one step may take. The caller repeats it.
 const STEP_TIME: Duration = Duration::from_secs(4);
+/// How long a member waits for its own replica to apply an order.
+const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 
 /// A group of this node that is to get the data of a service.
 #[derive(Clone, Debug)]
@@ -35,18 +39,49 @@ impl Restoring {
     /// # Errors
     /// Why it cannot, or why that is not known.
     pub async fn check(&self, begin: &Begin) -> Result<Progress, Fault> {
-        let (group, service, origin) = (self.group, self.service.clone(), begin.origin.clone());
-        let fits = self.handle.ask(|reply| Command::Fits { group, service, origin, reply }).await;
-        fits.unwrap_or_else(|| Err(Fault::Transient(Rejection::ShuttingDown.to_string())))?;
-        let bytes = Message::Ask { id: begin.id() }.encode();
-        self.step(Operation::Query { bytes, consistency: Consistency::Linearizable }).await
+        self.fits(Some(begin)).await?;
+        self.step(linearizable(&Message::Ask { id: begin.id() }), Progress::decode).await
     }
 
-    async fn step(&self, operation: Operation) -> Result<Progress, Fault> {
+    /// Proposes an order in this member's name.
+    ///
+    /// # Errors
+    /// If the group cannot take it, or the outcome is unknown.
+    pub async fn propose(&self, order: &Order) -> Result<Status, Fault> {
+        let founding = Some(self.fits(order.begin()).await?)
+            .filter(|_| matches!(order, Order::Replace { .. }));
+        let message = Message::Order { order: order.clone(), founding }.encode();
+        let status = self.step(Operation::Write(message), Status::decode).await?;
+        self.update_gates(status).await;
+        Ok(status)
+    }
+
+    async fn update_gates(&self, status: Status) {
+        self.handle.known_users().send_modify(|it| it.restores += 1);
+        // Otherwise this member might still reject clients when the command has ended.
+        let mut retry = Retry::within(CATCH_UP_TIME);
+        while status.has_begun
+            && !self.handle.try_unreserve(self.group).await
+            && retry.pause().await
+        {}
+    }
+
+    async fn fits(&self, begin: Option<&Begin>) -> Result<Origin, Fault> {
+        let (group, service, origin) =
+            (self.group, self.service.clone(), begin.and_then(|it| it.origin.clone()));
+        let fits = self.handle.ask(|reply| Command::Fits { group, service, origin, reply }).await;
+        fits.unwrap_or_else(|| Err(Fault::Transient(Rejection::ShuttingDown.to_string())))
+    }
+
+    async fn step<T>(
+        &self,
+        operation: Operation,
+        decode: fn(&[u8]) -> Option<T>,
+    ) -> Result<T, Fault> {
         let named = |why: &dyn std::fmt::Display| format!("group {}: {why}", self.group);
         match self.handle.request(self.group, operation, STEP_TIME).await {
             Response::Committed { answer, .. } | Response::Answered { answer, .. } => {
-                Progress::decode(&answer).ok_or_else(|| {
+                decode(&answer).ok_or_else(|| {
                     Fault::Unsupported(named(&"its leader runs an earlier release; upgrade it"))
                 })
             }
@@ -69,22 +104,76 @@ impl Target for Restoring {
 
     async fn begin(&self, begin: &Begin) -> Result<Progress, Fault> {
         self.check(begin).await?;
-        self.write(Message::Begin(begin.clone()).encode()).await
+        match self.propose(&Order::Begin(begin.clone())).await {
+            // A member runs release 0.3.
+            Err(Fault::Unsupported(_)) => {
+                let progress = self.write(Message::Begin(begin.clone()).encode()).await?;
+                self.update_gates(progress.into()).await;
+                Ok(progress)
+            }
+            status => Ok(status?.progress),
+        }
     }
 
     async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
-        self.step(Operation::Write(piece)).await
+        self.step(Operation::Write(piece), Progress::decode).await
+    }
+}
+
+impl Restorable for Restoring {
+    fn exists(&self) -> bool {
+        true
+    }
+
+    async fn create(&self) -> Result<(), Fault> {
+        self.fits(None).await.map(drop)
+    }
+
+    async fn validate(&self, begin: &Begin) -> Result<(), Fault> {
+        self.fits(Some(begin)).await.map(drop)
+    }
+
+    async fn status(&self, id: Hash) -> Result<Status, Fault> {
+        self.step(linearizable(&Message::Status { id }), Status::decode).await
+    }
+
+    async fn advance(&self, id: Hash) -> Result<Status, Fault> {
+        self.step(Operation::Write(Message::Advance { id }.encode()), Status::decode).await
+    }
+
+    async fn order(&self, order: &Order) -> Result<(), Fault> {
+        self.propose(order).await.map(drop)
+    }
+}
+
+fn linearizable(query: &Message) -> Operation {
+    Operation::Query { bytes: query.encode(), consistency: Consistency::Linearizable }
+}
+
+impl Handle {
+    /// The status of the local replica, if it responds.
+    #[doc(hidden)]
+    pub async fn restore_status(&self, group: GroupId) -> Option<Status> {
+        let bytes = Message::Status { id: Hash::default() }.encode();
+        let target = router::Target {
+            as_node: true,
+            ..router::Target::new(group, CATCH_UP_TIME).without_waiting()
+        };
+        let outcome =
+            self.send(target, Operation::Query { bytes, consistency: Consistency::Stale });
+        Status::decode(&Response::from(outcome.await).answer().ok()?)
     }
 }
 
 impl ReadHandler<'_> {
     /// A state machine that refused the data or its genesis would stop the group on all members.
+    /// Returns what the group was created with.
     pub(crate) fn fits(
         &self,
         group: GroupId,
         service: &str,
         origin: Option<&Origin>,
-    ) -> Result<(), Fault> {
+    ) -> Result<Origin, Fault> {
         let refuse = |why: String| Err(Fault::Final(format!("group {group}: {why}")));
         let Some(record) = self.registry.group(group) else {
             return Err(Fault::Transient(format!("group {group} is not on this node")));
@@ -95,7 +184,11 @@ impl ReadHandler<'_> {
                 record.service
             ));
         }
-        let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(()) };
+        let own = Origin {
+            incarnation: first_incarnation(self.options, record).0,
+            genesis: record.genesis.clone(),
+        };
+        let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(own) };
         let Some(mut machine) = self.options.services.make(service) else {
             return refuse(
                 "it has another genesis than the backup; add it with that one".to_owned(),
@@ -103,6 +196,9 @@ impl ReadHandler<'_> {
         };
         let genesis =
             Genesis { incarnation: Incarnation(origin.incarnation), text: &origin.genesis };
-        machine.genesis(&genesis).or_else(|why| refuse(format!("the backup's genesis: {why}")))
+        machine
+            .genesis(&genesis)
+            .map(|()| own)
+            .or_else(|why| refuse(format!("the backup's genesis: {why}")))
     }
 }

@@ -55,9 +55,11 @@ pub(super) struct Claim {
     /// It shows something that other members of a PBFT group lack. They have certificates of
     /// nodes, and can set root's password.
     is_owner: bool,
-    /// From this machine, to a node that asks for no TLS.
+    /// From this machine, to a node that asks for no TLS or accepts no certificates.
     is_near: bool,
     has_certificate: bool,
+    /// The certificate names the user `root`.
+    has_root_certificate: bool,
     /// The address asks for TLS.
     needs_tls: bool,
     /// Over loopback, for a name that is not this node's: a web page can have its own name resolve
@@ -164,6 +166,7 @@ impl Access {
             .and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
         let has_token = self.token.as_ref().zip(bearer).is_some_and(|(own, it)| own.matches(it));
         let is_rebound = remote.is_loopback()
+            && !remote.terms.is_unix
             && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
         let certificate = || proof.client.clone().map(Identity::Certificate);
         let needs_tls = remote.terms.demands.admin > Protection::Plain;
@@ -186,9 +189,13 @@ impl Access {
             is_owner: has_token
                 || proof.nodes.contains(&self.node)
                 || (is_client && self.token.is_none()),
-            is_near: is_local && !needs_tls,
+            is_near: is_local && (!needs_tls || remote.terms.trusts_loopback),
             has_certificate: proof.protection == Protection::Certificate,
             is_rebound,
+            has_root_certificate: proof
+                .client
+                .as_ref()
+                .is_some_and(|it| it.to_string() == roadstead_kv::ROOT),
         }
     }
 
@@ -213,7 +220,12 @@ impl Access {
         let own = match (&cluster, claim.group.filter(|group| Some(*group) != deciding)) {
             (Standing::Root, _) => return Ok(named("user")),
             (Standing::Off | Standing::Unknown, Some(group)) => {
-                self.users.of_group(group, &claim.identity).await.unwrap_or(Standing::Off)
+                match self.users.of_group(group, &claim.identity).await {
+                    Some(Standing::Unknown) if matches!(cluster, Standing::Off) => {
+                        self.users.of_closed_group(group, &claim.identity).await
+                    }
+                    own => own.unwrap_or(Standing::Off),
+                }
             }
             _ => Standing::Off,
         };
@@ -223,6 +235,14 @@ impl Access {
             (Standing::Unknown, _) | (_, Standing::Unknown) => false,
             _ => true,
         };
+        // While authentication is enabled, `root` exists and has the root role. While it is disabled,
+        // any certificate is enough unless there is a token. So lost users do not lock root out.
+        if !is_known
+            && claim.has_root_certificate
+            && (self.token.is_none() || self.users.is_known_enabled())
+        {
+            return Ok(claim.proven.clone());
+        }
         match claim {
             Claim { rule: Rule::Log, is_rebound: true, .. } => Err(Refusal::ForeignHost),
             Claim { rule: Rule::Log, .. } if is_known => Ok(claim.proven.clone()),

@@ -1,10 +1,12 @@
 //! Authenticates HTTP callers against the users of `kv` groups: whether the password is right, and
 //! whether the caller is root.
 
+use axum::body::Bytes;
 use roadstead_base::{
     api_types::{GroupState, GroupStatus, NodeStatus, PeerState},
     outcome::{Outcome, Reason, public_rejection},
     response::{Rejection, Response},
+    restore::Message,
 };
 use roadstead_config::Protocol;
 use roadstead_http::refusal::Refusal;
@@ -40,6 +42,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const DISK_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two looks at whether users are on, for the sake of a warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+const UNREADABLE: Rejection = Rejection::Busy("the users of the group cannot be read");
 
 /// Who a caller says it is.
 pub(super) enum Identity {
@@ -56,6 +59,17 @@ pub(super) enum Standing {
     Unknown,
     Root,
     Refused(Refusal),
+}
+
+/// How a group's users are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Via {
+    /// Linearizably, from a group that serves clients.
+    Quorum,
+    /// From this member's stored state, which also a stopped group has.
+    Disk,
+    /// On any node, even behind a gate or during a restore.
+    Closed(Consistency),
 }
 
 /// The inner error is the service's.
@@ -123,11 +137,44 @@ impl Users {
 
     /// What the cluster's users say, and from which group.
     pub(super) async fn of_cluster(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
-        match self.of_routed(identity).await {
+        let found = match self.of_routed(identity).await {
+            (group, Standing::Unknown) => (group, self.of_closed(identity).await),
+            found => found,
+        };
+        match found {
             // The default group was lost or rolled back; nobody has disabled authentication.
             (group, Standing::Off) if self.handle.is_auth_enabled() => (group, Standing::Unknown),
             found => found,
         }
+    }
+
+    /// What the routed groups say if they serve no clients. A restore closes the default group, and
+    /// the others wait for it, so neither may stand in the way of the restore's next step.
+    async fn of_closed(&self, identity: &Identity) -> Standing {
+        let (first, others) = self.routed.split_first().unwrap_or((&Relay::USERS, &[]));
+        let standing = self.of_closed_group(*first, identity).await;
+        if !matches!(standing, Standing::Off) {
+            return standing;
+        }
+        // A recreated default group has no users, but their copies still count.
+        for group in others {
+            let copy = self.standing(*group, Via::Closed(Consistency::Stale), identity).await;
+            if let Ok(standing @ (Standing::Root | Standing::Refused(_))) = copy {
+                return standing;
+            }
+        }
+        Standing::Off
+    }
+
+    /// What one group's quorum says, even if the group serves no clients.
+    pub(super) async fn of_closed_group(&self, group: GroupId, identity: &Identity) -> Standing {
+        let via = Via::Closed(Consistency::Linearizable);
+        self.standing(group, via, identity).await.unwrap_or(Standing::Unknown)
+    }
+
+    /// Whether the catalog's cluster is known to have authentication enabled.
+    pub(super) fn is_known_enabled(&self) -> bool {
+        self.handle.is_auth_enabled()
     }
 
     /// What the first routed group says that is here and can tell, and which that is.
@@ -153,7 +200,7 @@ impl Users {
         let are_all_up =
             |it: &NodeStatus| it.peers.iter().all(|it| it.state == PeerState::Connected);
         let were_all_up = self.handle.status().await.as_ref().is_some_and(are_all_up);
-        match self.standing(Relay::USERS, Consistency::Linearizable, identity).await {
+        match self.standing(Relay::USERS, Via::Quorum, identity).await {
             Ok(standing) => {
                 self.peers_had_users.store(!matches!(standing, Standing::Off), Relaxed);
                 standing
@@ -182,15 +229,15 @@ impl Users {
         // digest that is asked for.
         let mut may_lack_users = status.state == GroupState::Recovering;
         if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft) {
-            match self.standing(group, Consistency::Linearizable, identity).await {
+            match self.standing(group, Via::Quorum, identity).await {
                 Ok(standing) => return Some(standing),
-                Err(Unanswered::Unavailable(Reason::AwaitsUsers)) => {
+                Err(Unanswered::Unavailable(Reason::AwaitsUsers | Reason::Restoring)) => {
                     may_lack_users |= status.leader.is_some()
                 }
                 Err(_) => {}
             }
         }
-        Some(match self.standing(group, Consistency::Stale, identity).await {
+        Some(match self.standing(group, Via::Disk, identity).await {
             Ok(Standing::Off) if may_lack_users => Standing::Unknown,
             Ok(standing) => standing,
             Err(Unanswered::Rejected(Rejection::NoSuchGroup)) => return None,
@@ -204,10 +251,10 @@ impl Users {
     async fn standing(
         &self,
         group: GroupId,
-        consistency: Consistency,
+        via: Via,
         identity: &Identity,
     ) -> Result<Standing, Unanswered> {
-        if !self.are_on(group, consistency).await? {
+        if !self.are_on(group, via).await? {
             return Ok(Standing::Off);
         }
         let asker = match identity {
@@ -215,12 +262,12 @@ impl Users {
             Identity::Token(token) => Ok(Ok(jwt::asker(self.jwt.as_ref(), token))),
             Identity::Certificate(name) => Ok(Ok(Asker::Certificate(name.to_string()))),
             Identity::Password(credentials) => {
-                let login = self.log_in(group, consistency, credentials).await;
+                let login = self.log_in(group, via, credentials).await;
                 login.map(|login| login.map(|(token, _)| Asker::Token(token)))
             }
         };
         let answer = match asker {
-            Ok(Ok(asker)) => self.ask(group, consistency, &asker, AuthRequest::ListUsers).await,
+            Ok(Ok(asker)) => self.ask(group, via, &asker, AuthRequest::ListUsers).await,
             Ok(Err(why)) => Ok(Err(why)),
             Err(rejection) => Err(rejection),
         };
@@ -228,14 +275,14 @@ impl Users {
             Ok(Ok(answer)) if answer.enabled => Ok(Standing::Root),
             Ok(Ok(_)) => Ok(Standing::Off),
             Ok(Err(why)) => Ok(Standing::Refused(Refusal::NotRoot(why))),
-            Err(rejection) if consistency == Consistency::Linearizable => Err(rejection),
+            Err(rejection) if via == Via::Quorum => Err(rejection),
             // Users are on: no failure may make that unknown again.
             Err(_) => Ok(Standing::Refused(Refusal::Busy)),
         }
     }
 
-    async fn are_on(&self, group: GroupId, consistency: Consistency) -> Result<bool, Unanswered> {
-        let status = self.ask(group, consistency, &Asker::Node, AuthRequest::Status).await?;
+    async fn are_on(&self, group: GroupId, via: Via) -> Result<bool, Unanswered> {
+        let status = self.ask(group, via, &Asker::Node, AuthRequest::Status).await?;
         Ok(status.map_or(true, |status| status.enabled))
     }
 
@@ -277,7 +324,8 @@ impl Users {
         if consistency == Consistency::Linearizable {
             let _ = timeout(QUERY_TIMEOUT, self.etcd.replace_due_key(group)).await;
         }
-        let (token, revision) = match self.log_in(group, consistency, credentials).await? {
+        let via = if consistency == Consistency::Stale { Via::Disk } else { Via::Quorum };
+        let (token, revision) = match self.log_in(group, via, credentials).await? {
             Ok(login) => login,
             Err(why) => return Ok(Err(why)),
         };
@@ -294,11 +342,11 @@ impl Users {
     async fn log_in(
         &self,
         group: GroupId,
-        consistency: Consistency,
+        via: Via,
         Credentials { user, password }: &Credentials,
     ) -> Answer<(String, u64)> {
         let request = AuthRequest::Login(user.clone());
-        let (login, revision) = match self.ask(group, consistency, &Asker::Node, request).await? {
+        let (login, revision) = match self.ask(group, via, &Asker::Node, request).await? {
             Ok(AuthResponse { login: Some(login), users_revision, .. }) => (login, users_revision),
             Ok(_) => return Ok(Err(AuthError::Failed)),
             Err(why) => return Ok(Err(why)),
@@ -365,51 +413,66 @@ impl Users {
         }
     }
 
-    /// A stale question goes to what this member has stored, which also a stopped group has.
     async fn ask(
         &self,
         group: GroupId,
-        consistency: Consistency,
+        via: Via,
         asker: &Asker,
         request: AuthRequest,
     ) -> Answer<AuthResponse> {
         let bytes = Request::Auth(request).encode_for(asker);
-        let unknown = || Rejection::Busy("the users of the group cannot be read");
-        let answer = match consistency {
-            Consistency::Linearizable => {
-                let query = Operation::Query { bytes, consistency };
-                match timeout(QUERY_TIMEOUT, self.query(group, query)).await {
-                    Ok(Outcome::Unavailable(reason)) => {
-                        return Err(Unanswered::Unavailable(reason));
+        let mut target = Target::new(group, QUERY_TIMEOUT).without_waiting();
+        if cfg!(feature = "etcd") && (group == Relay::USERS || via != Via::Quorum) {
+            target.scope = Scope::Relay;
+        }
+        let answer = match via {
+            Via::Quorum => self.query(target, bytes, Consistency::Linearizable).await?,
+            Via::Disk => self.read_disk(group, bytes).await?,
+            Via::Closed(consistency) => {
+                match self
+                    .query(target, Message::Users(bytes.clone()).encode(), consistency)
+                    .await?
+                {
+                    // A member of release 0.3 has responded.
+                    empty if empty.is_empty() && self.is_restoring(group).await => {
+                        self.read_disk(group, bytes).await?
                     }
-                    Ok(Outcome::Plain(Response::Answered { answer, .. })) => Some(answer),
-                    Ok(Outcome::Plain(Response::Rejected(Rejection::DeadlineExceeded))) => None,
-                    Ok(Outcome::Plain(Response::Rejected(rejection))) => {
-                        return Err(rejection.into());
-                    }
-                    _ => None,
+                    answer => answer,
                 }
             }
-            Consistency::Stale => {
-                timeout(DISK_QUERY_TIMEOUT, self.handle.stored_users(group, bytes))
-                    .await
-                    .ok()
-                    .transpose()?
-            }
         };
-        match kv::decode::<kv::Answer>(&answer.ok_or_else(unknown)?) {
+        match kv::decode::<kv::Answer>(&answer) {
             Ok(Ok(kv::Response::Auth(answer))) => Ok(Ok(answer)),
             Ok(Err(KvError::Auth(why))) => Ok(Err(why)),
-            _ => Err(unknown().into()),
+            _ => Err(UNREADABLE.into()),
         }
     }
 
-    async fn query(&self, group: GroupId, query: Operation) -> Outcome {
-        let mut target = Target::new(group, QUERY_TIMEOUT).without_waiting();
-        if cfg!(feature = "etcd") && group == Relay::USERS {
-            target.scope = Scope::Relay;
+    async fn is_restoring(&self, group: GroupId) -> bool {
+        self.handle.restore_status(group).await.is_some_and(|it| it.is_closed)
+    }
+
+    async fn read_disk(&self, group: GroupId, query: Bytes) -> Result<Bytes, Rejection> {
+        timeout(DISK_QUERY_TIMEOUT, self.handle.stored_users(group, query))
+            .await
+            .unwrap_or(Err(UNREADABLE))
+    }
+
+    async fn query(
+        &self,
+        target: Target,
+        bytes: Bytes,
+        consistency: Consistency,
+    ) -> Result<Bytes, Unanswered> {
+        let query = Operation::Query { bytes, consistency };
+        match timeout(QUERY_TIMEOUT, self.handle.send(target, query)).await {
+            Ok(Outcome::Unavailable(reason)) => Err(Unanswered::Unavailable(reason)),
+            Ok(Outcome::Plain(Response::Answered { answer, .. })) => Ok(answer),
+            Ok(Outcome::Plain(Response::Rejected(why))) if why != Rejection::DeadlineExceeded => {
+                Err(why.into())
+            }
+            _ => Err(UNREADABLE.into()),
         }
-        self.handle.send(target, query).await
     }
 
     /// For a node whose peers need no certificate: warns once that this undoes users and the token.
@@ -418,7 +481,7 @@ impl Users {
             sleep(WARNING_INTERVAL).await;
             let mut is_guarded = has_token;
             for group in &self.routed {
-                if !is_guarded && let Ok(are_on) = self.are_on(*group, Consistency::Stale).await {
+                if !is_guarded && let Ok(are_on) = self.are_on(*group, Via::Disk).await {
                     is_guarded = are_on;
                     break;
                 }

@@ -1,0 +1,101 @@
+//! Carries out the [stages](roadstead_spec::restore) of an in-place restore and of its undo.
+
+use super::{
+    failure::Failure,
+    kept::Pages,
+    restore::{Place, take_items},
+};
+use bytes::Bytes;
+use roadstead_base::{restore::Origin, state_machine::StateWrite};
+use roadstead_spec::restore::{Event, Stage, Work};
+use serde::{Deserialize, Serialize};
+
+/// A page ends with the item that brings it to this size. All members must cut in the same places.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Replicated. The encoding is part of the stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Replacement {
+    pub(super) stage: Stage,
+    /// Of the last order that took effect.
+    pub(super) run: u64,
+    pub(super) is_undone: bool,
+    /// Of the kept data.
+    pub(super) origin: Option<Origin>,
+    pages: Pages,
+    /// The end of the pages that existed at the last order. Later ones are another data set.
+    boundary: u64,
+    /// The first live key that this stage has not looked at.
+    cursor: Vec<u8>,
+    /// What the state machine returned when it was sealed.
+    seal: Bytes,
+}
+
+impl Replacement {
+    pub(super) fn accepts(&self, event: Event, run: u64) -> bool {
+        run > self.run && self.stage.next(event).is_some()
+    }
+
+    /// Applies an order that it [accepts](Self::accepts).
+    pub(super) fn start(
+        &mut self,
+        event: Event,
+        run: u64,
+        at: &mut Place<'_, '_>,
+    ) -> Result<(), Failure> {
+        (self.run, self.boundary) = (run, self.pages.back);
+        self.is_undone = event == Event::Undo && !self.is_undone;
+        self.enter_next(event, at)
+    }
+
+    /// Seals or resumes the state machine if the event closes or opens the group.
+    pub(super) fn enter_next(
+        &mut self,
+        event: Event,
+        at: &mut Place<'_, '_>,
+    ) -> Result<(), Failure> {
+        let Some(next) = self.stage.next(event) else { return Ok(()) };
+        match (std::mem::replace(&mut self.stage, next).is_closed(), next.is_closed()) {
+            (false, true) => self.seal = at.machine.seal(at.state, at.entry)?,
+            (true, false) => at.machine.resume(&self.seal, at.state, at.entry)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Does one bounded step of the stage's work. `origin` is that of the live data.
+    pub(super) fn advance(
+        &mut self,
+        origin: Option<&Origin>,
+        at: &mut Place<'_, '_>,
+    ) -> Result<(), Failure> {
+        let has_pages = self.pages.front < self.boundary;
+        match self.stage.work() {
+            None => {}
+            Some(work @ (Work::Push | Work::DeleteLive)) => {
+                let (from, mut items) = (std::mem::take(&mut self.cursor), Vec::new());
+                let next =
+                    take_items(&from, PAGE_BYTES, at, |key, value| items.push((key, value)))?;
+                if work == Work::Push {
+                    self.pages.push(&items, at.state);
+                }
+                match next {
+                    Some(next) => self.cursor = next,
+                    None => self.enter_next(Event::Finished, at)?,
+                }
+            }
+            Some(Work::Pop) if has_pages => {
+                for (key, value) in self.pages.pop(at.state)? {
+                    at.state.put(key, value);
+                }
+            }
+            Some(Work::Pop) => {
+                at.machine.open(origin, at.state, at.entry)?;
+                self.enter_next(Event::Finished, at)?;
+            }
+            Some(Work::DeleteKept) if has_pages => _ = self.pages.delete_front(at.state)?,
+            Some(Work::DeleteKept) => self.enter_next(Event::Finished, at)?,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,117 @@
+//! Restores what the saved catalog recorded: operators, settings, and each group's placement and
+//! access. These are ordinary requests to the live catalog, so they are safe to repeat.
+
+use super::load::{How, Loader};
+use crate::{failure::Failure, output::Output};
+use roadstead_backup::{Prepared, Source};
+use roadstead_base::{api_types::ErrorCode, catalog::Applied};
+use roadstead_spec::cluster::{Group, GroupState, Intent, Request};
+use std::{collections::BTreeSet, time::Duration};
+use tokio::time::{Instant, sleep};
+
+const RETRY: Duration = Duration::from_millis(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum When {
+    /// Without overriding what a cluster in use has recorded since
+    Auto,
+    /// In any case
+    Always,
+    /// Restore only the data
+    Never,
+}
+
+pub(super) async fn restore(
+    loader: &Loader<'_>,
+    source: &Source,
+    how: &How,
+    prepared: &Prepared,
+    output: Output,
+) -> Result<(), Failure> {
+    let Some(saved) = source.catalog.as_ref().filter(|_| how.catalog != When::Never) else {
+        return Ok(());
+    };
+    if how.catalog == When::Auto && prepared.is_complete() {
+        return Ok(());
+    }
+    let live = loader.inventory.catalog.as_ref().map(|it| &it.intent);
+    if how.catalog == When::Auto && how.in_place {
+        if source.parts.iter().any(|it| !loader.inventory.groups.contains_key(&it.group)) {
+            output.warn(
+                "the catalog is not restored in place; add --catalog always if the cluster is new",
+            );
+        }
+        return Ok(());
+    }
+    let (nodes, timeout) = (&loader.inventory.nodes, loader.writer.endpoints.timeout);
+    let up = Vec::from_iter(nodes.iter().filter(|it| !loader.inventory.silent.contains(it.0)));
+    let (admin, mut endpoints) = (loader.admin.patient(), up.iter().cycle());
+    for request in requests(&saved.intent, live, source, how, nodes.len()) {
+        // The controller may not have seen a new group yet, so refusals are retried too.
+        let deadline = Instant::now() + timeout;
+        while let Some((_, endpoint)) = endpoints.next()
+            && let Err(error) = admin.post::<Applied>(endpoint, "/v1/catalog", &request).await
+        {
+            let is_forbidden = error.code() == Some(ErrorCode::Forbidden);
+            // The interrupted command did this step before it loaded the users that now forbid it.
+            if is_forbidden && how.catalog == When::Auto && prepared.has_loaded_any() {
+                return Ok(());
+            }
+            if is_forbidden || Instant::now() >= deadline {
+                return Err(Failure::unavailable(
+                    format!("the catalog cannot be restored: {error}"),
+                    "repeat the command, or add --catalog never to restore only the data; without \
+                     a catalog, unrouted groups do not get the cluster's users",
+                ));
+            }
+            sleep(RETRY).await;
+        }
+    }
+    Ok(())
+}
+
+fn requests(
+    saved: &Intent,
+    live: Option<&Intent>,
+    source: &Source,
+    how: &How,
+    nodes: usize,
+) -> Vec<Request> {
+    let restored = BTreeSet::from_iter(source.parts.iter().map(|it| it.group));
+    // In a cluster with a past, the backup may list operators that have been removed since.
+    let has_past = live.into_iter().flat_map(Intent::groups).any(|(id, it)| {
+        it.state == GroupState::Deleted || (it.is_listed() && !saved.groups().contains_key(id))
+    });
+    let is_whole = !source.is_selection && (how.catalog == When::Always || !has_past);
+    let mut requests = Vec::new();
+    match live {
+        None if is_whole => requests.push(Request::Adopt),
+        None => return requests,
+        Some(_) => {}
+    }
+    if is_whole {
+        let it = saved.settings();
+        let is_paused = it.is_paused.then_some(true);
+        requests.push(Request::Set {
+            is_paused,
+            replace_after_ms: it.replace_after_ms,
+            moves: it.moves,
+        });
+        let operators = saved.operators().clone().into_iter();
+        requests
+            .extend(operators.map(|(name, it)| Request::SetOperator { name, operator: Some(it) }));
+    }
+    let is_placed_by_hand =
+        how.new_groups.as_ref().is_some_and(|it| it.members.is_some() || it.protocol.is_some());
+    let wishes = |it: &Group| {
+        let is_pinned = it.is_pinned || is_placed_by_hand || it.replicas > nodes;
+        ((!is_pinned).then_some(it.replicas), Some(is_pinned), Some(it.is_public))
+    };
+    let groups =
+        saved.groups().iter().filter(|(id, it)| it.is_listed() && restored.contains(&id.get()));
+    requests.extend(groups.map(|(&id, group)| {
+        let (replicas, is_pinned, is_public) = wishes(group);
+        Request::SetGroups { first: id, last: id, replicas, is_pinned, is_public }
+    }));
+    requests
+}

@@ -1,0 +1,189 @@
+//! Reaches a group of a running cluster for a restore: through the admin API for an operator's
+//! decisions, and as an anonymous client for everything else.
+
+use crate::admin::{Admin, AdminError};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use roadstead_backup::{Fault, Restorable, Target};
+use roadstead_base::{
+    api_types::{ErrorCode, GroupChanged, GroupSpec, GroupStatus},
+    restore::{Asked, Begin, Hash, Message, Order, OrderRequest, Progress, Reached, Status},
+    settings::HostPort,
+};
+use roadstead_client::{Consistency, GroupClient, Outcome, Rejected};
+use serde::{Serialize, de::DeserializeOwned};
+
+pub(super) struct Remote {
+    pub(super) admin: Admin,
+    pub(super) client: GroupClient,
+    pub(super) service: String,
+    pub(super) is_pbft: bool,
+    /// Whether its status said so when the command started.
+    pub(super) was_closed: bool,
+    /// Those that respond.
+    pub(super) members: Vec<(u32, HostPort)>,
+    /// Unless they all have the group.
+    pub(super) to_add: Option<GroupSpec>,
+}
+
+impl Remote {
+    /// Sends a request to all members, and returns at least one response.
+    async fn post_to_all<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        body: &impl Serialize,
+    ) -> Result<Vec<T>, Fault> {
+        let path = format!("/v1/groups/{}/{route}", self.group());
+        let sent = self.members.iter().map(|(_, endpoint)| self.admin.post(endpoint, &path, body));
+        let (mut responses, mut faults) = (Vec::new(), Vec::new());
+        for response in join_all(sent).await {
+            match response {
+                Ok(response) => responses.push(response),
+                Err(error) => {
+                    faults.push((error.code() == Some(ErrorCode::NotFound), fault(&error)))
+                }
+            }
+        }
+        if !responses.is_empty() {
+            return Ok(responses);
+        }
+        // A node that knows the route gives the better reason.
+        faults.sort_by_key(|(is_old, it)| (matches!(it, Fault::Transient(_)), *is_old));
+        Err(faults.into_iter().next().map_or_else(|| self.silent(), |it| it.1))
+    }
+
+    /// A new replica opens when its node sees that an order has taken effect. In a PBFT group, the
+    /// first members to consent do not see that, so they are asked again.
+    async fn propose<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        body: &impl Serialize,
+    ) -> Result<Vec<T>, Fault> {
+        if self.is_pbft {
+            self.post_to_all::<T>(route, body).await?;
+        }
+        self.post_to_all(route, body).await
+    }
+
+    fn asked(&self, begin: &Begin, check_only: bool) -> Asked {
+        Asked { service: self.service.clone(), begin: begin.clone(), check_only }
+    }
+
+    /// The response is empty if the node does not know the query.
+    async fn query(&self, query: Message) -> Result<Bytes, Fault> {
+        match self.client.query(query.encode(), Consistency::Linearizable).await {
+            Ok(response) => Ok(response.bytes),
+            Err(Rejected::Malformed { .. }) => Ok(Bytes::new()),
+            Err(why) => Err(rejected(&why)),
+        }
+    }
+
+    async fn replicate<T>(
+        &self,
+        command: Bytes,
+        decode: fn(&[u8]) -> Option<T>,
+    ) -> Result<T, Fault> {
+        match self.client.write(command).await {
+            Outcome::Committed { answer, .. } => decode(&answer).ok_or_else(|| self.too_old()),
+            Outcome::Rejected { reason } => Err(rejected(&reason)),
+            Outcome::Unknown { .. } => Err(self.silent()),
+        }
+    }
+
+    fn silent(&self) -> Fault {
+        Fault::Transient(format!("group {} does not answer", self.group()))
+    }
+
+    fn too_old(&self) -> Fault {
+        Fault::Unsupported(format!("group {}: a member runs an earlier release", self.group()))
+    }
+}
+
+impl Target for Remote {
+    fn group(&self) -> i32 {
+        self.client.id().get()
+    }
+
+    async fn begin(&self, begin: &Begin) -> Result<Progress, Fault> {
+        let responses = self.propose::<Reached>("restore", &self.asked(begin, false)).await?;
+        let begun = responses.iter().map(|it| it.progress).find(|it| *it != Progress::NotBegun);
+        Ok(begun.unwrap_or(Progress::NotBegun))
+    }
+
+    async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
+        self.replicate(piece, Progress::decode).await
+    }
+}
+
+impl Restorable for Remote {
+    fn exists(&self) -> bool {
+        self.to_add.is_none()
+    }
+
+    async fn create(&self) -> Result<(), Fault> {
+        let Some(spec) = &self.to_add else { return Ok(()) };
+        let path = format!("/v1/groups/{}", spec.id);
+        let create = async |(_, endpoint): &(u32, HostPort)| {
+            let found = self.admin.get::<GroupStatus>(endpoint, &path).await;
+            if found.is_ok_and(|it| crate::group::same(&it, spec)) {
+                return Ok(());
+            }
+            let added = self.admin.post::<GroupChanged>(endpoint, "/v1/groups?closed=true", spec);
+            added.await.map(drop).map_err(|error| match (error.code(), fault(&error)) {
+                (
+                    None
+                    | Some(ErrorCode::Unavailable | ErrorCode::Busy | ErrorCode::OutcomeUnknown),
+                    transient,
+                ) => transient,
+                (_, why) => Fault::Final(format!("group {} cannot be added: {why}", spec.id)),
+            })
+        };
+        join_all(self.members.iter().map(create)).await.into_iter().collect()
+    }
+
+    async fn validate(&self, begin: &Begin) -> Result<(), Fault> {
+        self.post_to_all::<Reached>("restore", &self.asked(begin, true)).await.map(drop)
+    }
+
+    async fn status(&self, id: Hash) -> Result<Status, Fault> {
+        if let Some(status) = Status::decode(&self.query(Message::Status { id }).await?) {
+            return Ok(status);
+        }
+        // Release 0.3 reports only the progress.
+        let progress = Progress::decode(&self.query(Message::Ask { id }).await?);
+        let mut status = Status::from(progress.ok_or_else(|| self.too_old())?);
+        status.is_closed |= self.was_closed && status.progress == Progress::NotBegun;
+        Ok(status)
+    }
+
+    async fn advance(&self, id: Hash) -> Result<Status, Fault> {
+        self.replicate(Message::Advance { id }.encode(), Status::decode).await
+    }
+
+    async fn order(&self, order: &Order) -> Result<(), Fault> {
+        let needs_owner = self.is_pbft && !matches!(order, Order::Begin(_));
+        let route = if needs_owner { "restore/approvals" } else { "restore/orders" };
+        let request = OrderRequest { service: self.service.clone(), order: order.clone() };
+        self.propose::<Status>(route, &request).await.map(drop)
+    }
+}
+
+fn rejected(why: &Rejected) -> Fault {
+    match why {
+        Rejected::TimedOut { .. } | Rejected::DeadlineExceeded { .. } => {
+            Fault::Transient(why.to_string())
+        }
+        _ => Fault::Final(why.to_string()),
+    }
+}
+
+fn fault(error: &AdminError) -> Fault {
+    let hint =
+        if let AdminError::Refused { body, .. } = error { body.hint.as_deref() } else { None };
+    let why = hint.map_or_else(|| error.to_string(), |hint| format!("{error}; {hint}"));
+    match error.code() {
+        Some(ErrorCode::Forbidden | ErrorCode::NotFound) => Fault::Unsupported(why),
+        Some(ErrorCode::BadRequest) => Fault::Final(why),
+        _ => Fault::Transient(why),
+    }
+}

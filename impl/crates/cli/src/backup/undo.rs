@@ -1,0 +1,70 @@
+//! `roadstead backup undo`: returns to the data that an in-place restore has replaced.
+
+use super::load::{self, Loader};
+use crate::{
+    block_on,
+    endpoints::{List, Writer, items},
+    failure::Failure,
+    output::Output,
+};
+use roadstead_backup::{Target, Undo, undo};
+use roadstead_command::ids::Ids;
+
+const AFTER_HELP: &str = "\
+A group keeps the data that `backup restore --in-place` has replaced, until you discard it or \
+restore in place again. An undo keeps the data that it replaces in the same way. It also reopens a \
+group whose in-place restore was abandoned. If the command is interrupted, run it again.
+
+Examples:
+  roadstead backup undo --group 1
+  roadstead backup undo --group 1 --redo
+  roadstead backup undo --group 1..9 --discard --yes";
+
+/// Return to the data that an in-place restore has replaced
+#[derive(clap::Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct Args {
+    /// The groups or ranges
+    #[arg(long, value_name = "ID,…", required = true)]
+    group: Vec<List<Ids>>,
+    /// Return to the data that the last undo has replaced
+    #[arg(long, conflicts_with = "discard")]
+    redo: bool,
+    /// Delete the kept data instead, to free its disk space
+    #[arg(long)]
+    discard: bool,
+    /// Confirm --discard
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    writer: Writer,
+}
+
+pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let (what, done) = match args {
+        Args { discard: true, yes: false, .. } => {
+            let why = "this permanently deletes the kept data; add --yes if that is what you want";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        Args { discard: true, .. } => (Undo::Discard, "keeps no replaced data"),
+        Args { redo: true, .. } => (Undo::Redo, "has the restored data"),
+        _ => (Undo::Revert, "has its data from before the restore"),
+    };
+    let wanted = items(&args.group);
+    let groups = block_on(async {
+        let loader = Loader::new(&args.writer).await?;
+        let targets = loader.existing(|id| wanted.iter().any(|it| it.contains(id)))?;
+        let groups = Vec::from_iter(targets.iter().map(Target::group));
+        if let Some(ids) = wanted.iter().find(|ids| !groups.iter().any(|it| ids.contains(*it))) {
+            return Err(Failure::refused(format!(
+                "the cluster has no {ids}; `roadstead group list` lists its groups"
+            )));
+        }
+        undo(&targets, what, &loader.options().await).await.map_err(load::failure)?;
+        Ok(groups)
+    })?;
+    output.answer(
+        || serde_json::json!({ "groups": groups }),
+        || String::from_iter(groups.iter().map(|id| format!("group {id} {done}\n"))).into_bytes(),
+    )
+}

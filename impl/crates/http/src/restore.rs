@@ -1,0 +1,69 @@
+//! The routes that begin or undo a restore.
+
+use super::{
+    audit::DryRun,
+    backup::error,
+    error::ApiError,
+    routes::{Admin, Answer, group_id},
+};
+use axum::{
+    Extension, Json,
+    extract::{Path, State, rejection::JsonRejection},
+    response::IntoResponse,
+};
+use roadstead_backup::Target;
+use roadstead_base::{
+    api_types::ErrorCode,
+    restore::{Asked, Order, OrderRequest, Reached, Status},
+};
+use roadstead_config::Protocol;
+use roadstead_node::{GroupError, Restoring};
+
+type Body<T> = Result<Json<T>, JsonRejection>;
+
+fn parsed<T>(body: Body<T>) -> Result<T, ApiError> {
+    Ok(body.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?.0)
+}
+
+pub(super) async fn begin(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    body: Body<Asked>,
+) -> Result<impl IntoResponse, ApiError> {
+    let Asked { service, begin, check_only } = parsed(body)?;
+    let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
+    let progress = if check_only { group.check(&begin).await } else { group.begin(&begin).await };
+    Ok((
+        check_only.then_some(Extension(DryRun)),
+        Json(Reached { progress: progress.map_err(error)? }),
+    ))
+}
+
+/// Every member of a PBFT group is an operator of the others, so this route must not let one of them
+/// collect the consents that replace the group's data.
+pub(super) async fn order(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    body: Body<OrderRequest>,
+) -> Answer<Status> {
+    let (request, group) = (parsed(body)?, group_id(&id)?);
+    let status = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
+    if Protocol::parse(&status.consensus_protocol) != Some(Protocol::Raft)
+        && !matches!(request.order, Order::Begin(_))
+    {
+        let why = format!("group {group} runs PBFT, so the node's owner must approve this");
+        return Err(ApiError::new(ErrorCode::Forbidden, why)
+            .with_hint(&format!("use /v1/groups/{group}/restore/approvals")));
+    }
+    approve(State(admin), Path(id), Ok(Json(request))).await
+}
+
+pub(super) async fn approve(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    body: Body<OrderRequest>,
+) -> Answer<Status> {
+    let OrderRequest { service, order } = parsed(body)?;
+    let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
+    Ok(Json(group.propose(&order).await.map_err(error)?))
+}

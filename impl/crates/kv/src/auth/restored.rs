@@ -1,0 +1,31 @@
+//! The users of a group after an in-place restore or an undo.
+
+use super::{Auth, AuthError, Provenance, Users, UsersVersion};
+use roadstead_base::state_machine::StateWrite;
+
+impl Auth {
+    /// Makes the current users, or `kept` after an undo, a successor of the `sealed` version. Nodes
+    /// and routed groups take a lower revision for an outdated replica.
+    pub(in super::super) fn succeed(
+        &mut self,
+        sealed: UsersVersion,
+        kept: Option<Users>,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), AuthError> {
+        let (version, current) = (self.version(), *self.users().unwrap_or_default());
+        let mut users = kept.unwrap_or_else(|| current.clone());
+        // Users without a private key came from the backup, and their owner may never have had them.
+        let has_private_key = version.provenance.is_some_and(|it| it.has_private_key);
+        let follows_owner = version.is_copy() && version.enabled && has_private_key;
+        if follows_owner || (users == current && version.digest == sealed.digest) {
+            return Ok(());
+        }
+        users.revision = users.revision.max(sealed.revision + 1);
+        if !users.enabled {
+            // Copies accept disabled authentication only from users with their own key.
+            users.secret = current.secret;
+        }
+        let provenance = version.provenance.map(|it| Provenance { has_private_key: false, ..it });
+        self.replace(users, provenance, state)
+    }
+}

@@ -1,0 +1,74 @@
+//! What the store does before, during and after a restore.
+
+use super::Kv;
+use crate::{
+    auth::{Auth, UsersVersion},
+    codec,
+    command::Request,
+    response::KvError,
+    restore::{self, Opening, REVISION_MAX},
+    view::Failure,
+};
+use bytes::Bytes;
+use roadstead_base::state_machine::{StateMachine, StateMachineError, StateRead, StateWrite};
+
+/// The users at the time of sealing. Unlike their own record, this one is set aside with the data.
+const SEALED_USERS: &[u8] = b"\0sealed";
+
+impl Kv {
+    pub(super) fn restored(
+        &mut self,
+        opening: Opening,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), Failure> {
+        let Opening { users, revision, compacted, bump } = opening;
+        if let Some(users) = users {
+            self.auth.restore(*users, state).map_err(KvError::from)?;
+        }
+        let raised = self.current.max(revision).saturating_add(bump).min(REVISION_MAX);
+        if raised > self.current {
+            self.current = raised;
+            state.put(Bytes::from_static(restore::REVISION), raised.to_be_bytes().to_vec().into());
+        }
+        let compacted = if bump > 0 { self.current } else { compacted.min(self.current) };
+        if compacted > self.compaction.revision().max(0) {
+            self.compaction.begin(compacted, state)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn seal(&self, state: &mut dyn StateWrite) -> Bytes {
+        state.put(SEALED_USERS.into(), encode(&self.auth.users().unwrap_or_default()));
+        encode(&(self.current, self.auth.version()))
+    }
+
+    /// Moves the revision past the sealed one, and compacts everything before it.
+    pub(super) fn resume(
+        &mut self,
+        seal: &[u8],
+        state: &mut dyn StateWrite,
+    ) -> Result<(), Failure> {
+        let malformed = |_| KvError::Malformed;
+        let (sealed, version): (i64, UsersVersion) = codec::whole(seal).map_err(malformed)?;
+        let kept =
+            state.get(SEALED_USERS)?.map(|it| codec::whole(&it)).transpose().map_err(malformed)?;
+        state.delete(SEALED_USERS.into());
+        // An up-to-date watch waits for `sealed + 1`, so that revision must be compacted too.
+        self.restored(Opening { revision: sealed + 1, bump: 1, ..Opening::default() }, state)?;
+        Ok(self.auth.succeed(version, kept, state).map_err(KvError::from)?)
+    }
+
+    pub(super) fn query_stored_users(
+        query: &[u8],
+        state: &dyn StateRead,
+    ) -> Result<Bytes, StateMachineError> {
+        if !matches!(codec::decode_request(query), Ok((_, Request::Auth(_)))) {
+            return Ok(Bytes::new());
+        }
+        Self { auth: Auth::load(state)?, ..Self::default() }.query(query, state)
+    }
+}
+
+fn encode(value: &impl serde::Serialize) -> Bytes {
+    postcard::to_allocvec(value).unwrap_or_default().into()
+}
