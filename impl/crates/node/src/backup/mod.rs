@@ -13,7 +13,7 @@ mod stream;
 
 pub(crate) use remote::serve;
 pub use reserved::reserve_group;
-pub(crate) use reserved::{Reservations, Reserved};
+pub(crate) use reserved::{Reservations, Reserved, read_reserved};
 pub use restore::Restoring;
 pub use save::Saving;
 pub(crate) use save::{View, stored_export};

@@ -78,6 +78,10 @@ impl Handle {
     ) -> Result<(Saving, Option<Export>), Fault> {
         let failed = |why: String| Fault::Transient(format!("group {group}: {why}"));
         let busy = || failed("the node is busy with other backups, or stops".to_owned());
+        // A replica that was created for a restore would pass for an empty group.
+        if !self.try_unreserve(group).await {
+            return Err(failed(restore::CLOSED.to_owned()));
+        }
         let turn = Arc::clone(&self.backups.savings).try_acquire_owned().map_err(|_| busy())?;
         let (begun, bytes) = (Instant::now(), Message::Ask { id: [0; 32] }.encode());
         let (query, is_stale) =
