@@ -4,8 +4,10 @@
 //! descriptors. So there is no second translation, and the services behave the same either way.
 //! Source: grpc-gateway, with the options that etcd gives it.
 
+mod converter;
 mod json;
 
+use self::converter::Converter;
 use super::{
     Etcd, Services, error,
     memory::{self, Share},
@@ -25,7 +27,7 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
     prost::Message,
 };
-use roadstead_base::flow::Account;
+use roadstead_base::flow::{Account, Permit};
 use roadstead_kv::{KvError, RequestLimits};
 use roadstead_net::tls::ClientName;
 use serde_json::{Value, json};
@@ -117,13 +119,13 @@ pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
 
 /// The paths below `/v3/`.
 pub(super) fn router(etcd: &Etcd) -> Router {
-    let (services, limits) = (Services::new(etcd), etcd.0.limits);
+    let (services, converter, limits) = (Services::new(etcd), Converter::new(), etcd.0.limits);
     let call = move |Extension(share): Extension<Share>,
                      client: Option<Extension<ClientName>>,
                      Path(path): Path<String>,
                      headers: HeaderMap,
                      body: Body| {
-        let services = services.clone();
+        let (services, converter) = (services.clone(), converter.clone());
         async move {
             let Some(method) = method(&path) else {
                 return refused(&Status::not_found("Not Found"));
@@ -138,7 +140,9 @@ pub(super) fn router(etcd: &Etcd) -> Router {
                 Err(status) => return refused(&status),
             };
             let share = Share { answer_bytes_max: ANSWER_BYTES_MAX, ..share };
-            let answer = call((services, share), &method, (client, &headers), body).await;
+            let answer =
+                call((services, share), (converter, limits), &method, (client, &headers), body)
+                    .await;
             answer.unwrap_or_else(|status| refused(&status))
         }
     };
@@ -163,17 +167,12 @@ async fn receive(
         bytes.extend_from_slice(&data);
         permit.add_fairly(bytes.capacity() - charged).map_err(error::exceeded)?;
     }
-    let values = json::most_values(&bytes);
-    if values > JSON_VALUES_MAX.max(VALUES_PER_OPERATION * limits.txn_ops()) {
-        return Err(Status::invalid_argument(error::REQUEST_TOO_LARGE));
-    } else if values > JSON_VALUES_MAX {
-        permit.add_fairly(values * PARSED_VALUE_BYTES).map_err(error::exceeded)?;
-    }
     Ok(Some(Arc::new(permit).attach(bytes)))
 }
 
 async fn call(
     (services, share): (Services, Share),
+    (converter, limits): (Converter, RequestLimits),
     method: &MethodDescriptor,
     (client, headers): (Option<ClientName>, &HeaderMap),
     body: Bytes,
@@ -189,7 +188,12 @@ async fn call(
             request = request.header(name, value);
         }
     }
-    let request = request.body(Body::from(messages(method, &body)?));
+    let (of, text, account) = (method.clone(), body.clone(), share.calls.clone());
+    let parse = move || {
+        let _tree = admit_values(&text, &account, limits)?;
+        messages(&of, &text)
+    };
+    let request = request.body(Body::from(converter.run(body.len(), parse).await?));
     // Only unary calls charge their messages.
     let text = method.is_client_streaming().then_some(body);
     let mut request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -201,7 +205,8 @@ async fn call(
     if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {
         return Err(status);
     }
-    let mut answers = ResponseMessages { body, read: Bytes::new(), of: method.output(), account };
+    let mut answers =
+        ResponseMessages { body, read: Bytes::new(), of: method.output(), account, converter };
     if method.is_server_streaming() {
         return Ok(stream(answers, text));
     }
@@ -239,6 +244,25 @@ fn method(path: &str) -> Option<MethodDescriptor> {
         .get_service_by_name(service)
         .or_else(|| POOL.get_service_by_name(&format!("etcdserverpb.{service}")))?;
     service.methods().find(|known| known.name() == method)
+}
+
+/// Bounds the tree that a body is parsed into, and charges what raised limits add to it.
+fn admit_values(
+    body: &[u8],
+    account: &Account,
+    limits: RequestLimits,
+) -> Result<Option<Permit>, Status> {
+    let values = json::most_values(body);
+    if values <= JSON_VALUES_MAX {
+        Ok(None)
+    } else if values <= VALUES_PER_OPERATION * limits.txn_ops() {
+        account
+            .acquire((values - JSON_VALUES_MAX) * PARSED_VALUE_BYTES)
+            .map(Some)
+            .map_err(error::exceeded)
+    } else {
+        Err(Status::invalid_argument(error::REQUEST_TOO_LARGE))
+    }
 }
 
 /// The messages of a body, framed as gRPC frames them: one, or several if the method takes a
@@ -285,14 +309,15 @@ struct ResponseMessages {
     read: Bytes,
     of: MessageDescriptor,
     account: Account,
+    converter: Converter,
 }
 
 impl ResponseMessages {
     /// The next one as text between two others, or why there is none; `None` at the end.
-    async fn next(&mut self, around: [&str; 2]) -> Option<Result<Bytes, Status>> {
+    async fn next(&mut self, around: [&'static str; 2]) -> Option<Result<Bytes, Status>> {
         loop {
             if let Some(message) = self.take() {
-                return Some(self.text(&message, around));
+                return Some(self.text(message, around).await);
             }
             match self.body.frame().await? {
                 Err(status) => return Some(Err(status)),
@@ -316,22 +341,31 @@ impl ResponseMessages {
     }
 
     /// The text is charged until its last byte has left.
-    fn text(&self, message: &[u8], [before, after]: [&str; 2]) -> Result<Bytes, Status> {
+    #[expect(clippy::needless_pass_by_ref_mut, reason = "the body is not `Sync`")]
+    async fn text(
+        &mut self,
+        message: Bytes,
+        [before, after]: [&'static str; 2],
+    ) -> Result<Bytes, Status> {
         if message.len() > ANSWER_BYTES_MAX {
             return Err(error::of_service(KvError::AnswerTooLarge));
         }
         let held = memory::admit_answer(&self.account, ANSWER_COPIES * message.len());
         let held = held.map_err(error::exceeded)?;
-        // Enough for base64, so the buffer of large values never grows.
-        let mut text = Vec::with_capacity(message.len() * 3 / 2);
-        text.extend_from_slice(before.as_bytes());
-        json::write(&mut text, &self.of, message)
-            .map_err(|error| Status::internal(format!("roadstead: {error}")))?;
-        text.extend_from_slice(after.as_bytes());
-        Ok(match held {
-            Some(held) => held.attach(text),
-            None => text.into(),
-        })
+        let (bytes, of) = (message.len(), self.of.clone());
+        let print = move || {
+            // Enough for base64, so the buffer of large values never grows.
+            let mut text = Vec::with_capacity(bytes * 3 / 2);
+            text.extend_from_slice(before.as_bytes());
+            json::write(&mut text, &of, &message)
+                .map_err(|error| Status::internal(format!("roadstead: {error}")))?;
+            text.extend_from_slice(after.as_bytes());
+            Ok(match held {
+                Some(held) => held.attach(text),
+                None => text.into(),
+            })
+        };
+        self.converter.run(bytes, print).await
     }
 }
 
