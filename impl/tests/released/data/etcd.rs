@@ -44,6 +44,14 @@ fn members_of_0_3_open_whole() {
     fixture.keeps_its_cluster_id();
 }
 
+/// No member has raised limits now, and the one that is asked applies the requests for the first time.
+#[test]
+fn requests_above_the_default_limits_are_replayed() {
+    let mut fixture = Fixture::unpack("0.4.0-dev-limits", 3);
+    let _members = start(&mut fixture);
+    fixture.answers_all();
+}
+
 #[test]
 fn an_import_that_0_3_prepared_is_loaded() {
     finishes_import("0.3.0-snapshot");
@@ -53,6 +61,26 @@ fn an_import_that_0_3_prepared_is_loaded() {
 #[test]
 fn an_import_that_0_3_began_resumes() {
     finishes_import("0.3.0-import");
+}
+
+#[test]
+fn an_import_that_0_3_prepared_is_refused_if_a_file_has_changed_or_is_missing() {
+    for (name, changed) in [("import.db", "is damaged"), ("import.plan", "has changed")] {
+        let mut fixture = Fixture::unpack("0.3.0-snapshot", 1);
+        let file = fixture.cluster.node(1).data().join(name);
+        let mut refuses = |why: &str| {
+            let mut members = start(&mut fixture);
+            assert!(!until("the refusal", || members[0].0.try_wait().unwrap()).success());
+            let log = std::fs::read_to_string(fixture.cluster.nodes[0].folder.join("log")).unwrap();
+            assert!(log.contains(why) && log.contains("repeat `roadstead etcd import`"), "{log}");
+        };
+        let mut staged = std::fs::read(&file).unwrap();
+        staged[30] ^= 1;
+        std::fs::write(&file, staged).unwrap();
+        refuses(changed);
+        std::fs::remove_file(&file).unwrap();
+        refuses("is not whole");
+    }
 }
 
 fn finishes_import(archive: &str) {

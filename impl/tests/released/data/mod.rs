@@ -20,8 +20,9 @@ use std::{
     process::{Command, Output},
 };
 
-/// Each release with its data format. `0.3.0-dev` is from a build between 0.2 and 0.3.
-const RELEASES: [(&str, u32); 4] = [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2), ("0.3.0", 2)];
+/// Each release with its data format. A `-dev` one is from a build before that release.
+const RELEASES: [(&str, u32); 5] =
+    [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2), ("0.3.0", 2), ("0.4.0-dev", 3)];
 
 #[test]
 #[ignore = "step slow-tests"]
@@ -47,6 +48,12 @@ fn folders_with_changed_pbft_members_open_whole() {
     opens_whole_with_a_derived_key("0.3.0-dev");
 }
 
+#[test]
+#[ignore = "long tier"]
+fn folders_of_format_3_open_whole() {
+    opens_whole_with_a_derived_key("0.4.0-dev");
+}
+
 /// Without node 3 the group needs the vote of node 4, which signs with a derived key.
 fn opens_whole_with_a_derived_key(release: &str) {
     let mut fixture = opens_whole(release);
@@ -68,6 +75,20 @@ fn a_backup_of_format_1_is_restored_whole() {
     assert_eq!(cluster.does("kv get hello --value-only --rev 2"), "world\n");
     assert_eq!(cluster.does("kv get hello --value-only"), "again\n");
     assert!(cluster.does("ledger list --group 2").contains("ship"));
+}
+
+/// The file has three `kv` groups, and their catalog.
+#[test]
+fn a_backup_of_format_2_is_restored_whole() {
+    let (cluster, file) = (Cluster::start(&[1], ""), "tests/released/data/format-2.backup");
+    let source = roadstead_backup::Source::open(file, true).unwrap();
+    assert_eq!(source.parts[1].provenance.as_ref().unwrap().founders, [2, 3]);
+    let intent = source.catalog.unwrap().intent;
+    let listed = intent.groups().values().filter(|it| it.is_listed());
+    assert_eq!(Vec::from_iter(listed.map(|it| it.replicas)), [3, 2, 3]);
+    cluster.does(&format!("backup restore {file}"));
+    assert_eq!(cluster.does("kv get hello --value-only --rev 3"), "world\n");
+    assert_eq!(cluster.does("kv get order --value-only --group 2"), "paid\n");
 }
 
 #[test]

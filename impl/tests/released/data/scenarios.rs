@@ -57,3 +57,24 @@ fn a_backup_of_all_services_of_0_3_is_restored_whole() {
     fixture.succeeds("backup restore all.backup --timeout 30");
     fixture.answers_all();
 }
+
+#[test]
+fn a_catalog_a_joined_node_and_an_undo_of_format_3_open_whole() {
+    let mut fixture = Fixture::unpack("0.4.0-dev-catalog", 2);
+    // It runs alone, so all that it knows comes from `joined.json`, `catalog` and `users.json`.
+    let joined = fixture.cluster.node(2);
+    joined.start();
+    let catalog = until("the catalog", || admin::get(&joined.endpoint, "/v1/catalog").ok());
+    assert!(holds(&catalog, &fixture.recorded["catalog"]), "{catalog}");
+    assert!(!joined.log().contains("users.json"), "{}", joined.log());
+    joined.kill();
+
+    fixture.cluster.node(1).start();
+    fixture.gateway = fixture.cluster.endpoint(1).to_owned();
+    fixture.answers_all();
+    for line in ["backup undo --group 2", "cluster pause"] {
+        let ended = fixture.run_as_root(&format!("{line} --endpoints {}", fixture.gateway));
+        assert!(ended.status.success(), "{line}: {ended:?}");
+    }
+    assert_eq!(fixture.run_as_root("kv get key --group 2 --value-only").stdout, b"replaced\n");
+}
