@@ -32,7 +32,8 @@ pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(
     let id = extras.join.map_or(Some(config.node), |it| it.node);
     if let Some(tls) = &config.tls {
         let node = id.or_else(|| tls.certified_node().ok()?).unwrap_or(config.node);
-        NodeTls::open(tls, node).map_err(|error| Failure::Usage(error.to_string()))?;
+        NodeTls::open_as(tls, node, &extras.listeners.policy)
+            .map_err(|error| Failure::Usage(error.to_string()))?;
     }
     for group in &config.groups {
         check_genesis(group).map_err(|why| {

@@ -133,6 +133,11 @@ pub fn main(serve: node::Serve) -> ExitCode {
     let mut arguments = Vec::from_iter(std::env::args_os());
     // A link of that name serves a unit or a pod that was written for etcd.
     if arguments.first().is_some_and(|program| std::path::Path::new(program).ends_with("etcd")) {
+        #[cfg(feature = "etcd")]
+        if etcd::version::is_requested(&arguments) {
+            return etcd::version::print()
+                .map_or_else(|it| it.report(false), |()| ExitCode::SUCCESS);
+        }
         arguments.insert(1, "etcd".into());
     }
     let Cli { json, command } = Cli::parse_from(arguments);

@@ -122,7 +122,15 @@ impl Admin {
         authorization: Option<&str>,
         tls: Option<ClientTls>,
     ) -> Result<Self, Failure> {
-        let connector = Connector::new(timeout, tls);
+        Self::with_connector(timeout, authorization, Connector::new(timeout, tls))
+    }
+
+    /// The same, with control over how connections are opened.
+    pub fn with_connector(
+        timeout: Duration,
+        authorization: Option<&str>,
+        connector: Connector,
+    ) -> Result<Self, Failure> {
         let scheme = connector.scheme();
         let client =
             Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE_MAX).build(connector);

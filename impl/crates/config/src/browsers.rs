@@ -54,6 +54,9 @@ impl FromStr for HostName {
     type Err = BadName;
 
     fn from_str(text: &str) -> Result<Self, BadName> {
+        if let Ok(address) = text.trim_matches(['[', ']']).parse::<std::net::Ipv6Addr>() {
+            return Ok(Self(format!("[{address}]")));
+        }
         let name = text.trim_end_matches('.');
         is_name(name).then(|| Self(name.to_owned())).ok_or(BadName(HOSTS))
     }

@@ -8,7 +8,10 @@ use super::{
 };
 use roadstead_base::{
     input,
-    settings::section::{Section, Source},
+    settings::{
+        error::Problem,
+        section::{Section, Source},
+    },
 };
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
@@ -71,6 +74,20 @@ impl Sources {
     /// Checks it for a program that does not join, and so needs every required key.
     pub(super) fn load_alone(&self) -> Result<(NodeConfig, Extras), ConfigError> {
         self.merged(&Overrides::default(), |top, _| NodeConfig::read(top, None))
+    }
+
+    /// The same for a program that embeds a node. It must not lose a security setting unnoticed.
+    pub(super) fn load_without_extras(&self) -> Result<NodeConfig, ConfigError> {
+        self.merged(&Overrides::default(), |top, _| {
+            let (config, extras) = NodeConfig::read(top, None)?;
+            if extras.listeners.policy.crl.is_some() {
+                let why = "only `roadstead node` enforces revocation lists; remove this key, and \
+                           rotate the CA instead"
+                    .to_owned();
+                return Err(top.table("tls", &keys_of("tls"))?.refuse("crl", Problem::Key { why }));
+            }
+            Ok(config)
+        })
     }
 
     fn merged<T>(

@@ -5,7 +5,10 @@ use roadstead_base::settings::{
     error::{ConfigError, Problem},
     section::Section,
 };
-use roadstead_net::tls::{Demands, Protection, TlsOptions};
+use roadstead_net::{
+    port::Listeners,
+    tls::{Demands, Policy, Protection, TlsOptions},
+};
 
 const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
 const DEMANDS_ON_PEERS: &str = "\"plain\" (while a cluster turns TLS on) or \"certificate\"";
@@ -39,6 +42,12 @@ pub(super) fn read(top: &Section<'_>) -> Result<Option<TlsOptions>, ConfigError>
         return Err(tls.refuse("peers", Problem::OutOfRange { value, allowed }));
     }
     Ok(Some(options))
+}
+
+/// The keys that [`TlsOptions`] has no field for.
+pub(super) fn read_extras(top: &Section<'_>) -> Result<Listeners, ConfigError> {
+    let crl = top.table("tls", &keys_of("tls"))?.path("crl", "the path of a PEM or DER file")?;
+    Ok(Listeners { policy: Policy { crl, ..Policy::default() }, ..Listeners::default() })
 }
 
 fn protection(word: &str) -> Option<Protection> {

@@ -212,7 +212,7 @@ impl Etcd {
         jwt.sign(name, revision).ok_or_else(|| {
             Status::failed_precondition(
                 "roadstead: this node checks tokens and signs none; get one from their issuer, or \
-                 add private_key to [jwt]",
+                 add private_key to [jwt] or priv-key to --auth-token",
             )
         })
     }

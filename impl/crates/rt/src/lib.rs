@@ -9,6 +9,7 @@
 pub mod task;
 pub mod tcp;
 pub mod time;
+pub mod unix;
 pub mod worker;
 
 pub use task::{spawn, spawn_local};

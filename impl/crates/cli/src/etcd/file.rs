@@ -59,6 +59,7 @@ fn entries(node: &Node) -> Option<Vec<(&String, &Node)>> {
 fn nested_flag(prefix: &str, key: &str) -> Option<String> {
     let flag = match (prefix, key) {
         ("", "crl-file") => "client-crl-file".to_owned(),
+        ("peer-", "peer-crl-file") => key.to_owned(),
         ("", "allowed-cn" | "allowed-hostname") => format!("client-cert-{key}"),
         (_, "allowed-cn" | "allowed-hostname") => format!("{prefix}cert-{key}"),
         _ => format!("{prefix}{key}"),

@@ -129,13 +129,17 @@ impl Flags {
 
     /// Names that may contain spaces. Empty only if the flag is not set, since that allows all.
     pub(super) fn allow_list(&self, flag: &str) -> Result<Vec<String>, String> {
-        let Some(setting) = self.values.get(flag) else { return Ok(Vec::new()) };
-        let names =
-            Vec::from_iter(setting.items.iter().filter(|it| !it.trim().is_empty()).cloned());
-        if names.is_empty() {
+        let names = self.items(flag);
+        if names.is_empty() && self.values.contains_key(flag) {
             return Err(self.refuse(flag, "the list has no name; add one, or remove the setting"));
         }
         Ok(names)
+    }
+
+    /// The items of a list, which may contain spaces.
+    pub(super) fn items(&self, flag: &str) -> Vec<String> {
+        let items = self.values.get(flag).into_iter().flat_map(|it| &it.items);
+        items.filter(|it| !it.trim().is_empty()).cloned().collect()
     }
 
     pub(super) fn list(&self, flag: &str) -> Vec<String> {
@@ -254,7 +258,7 @@ pub(super) mod tests {
             ("--nmae a", "no such flag"),
             ("--name", "needs a value"),
             ("--name=a b", "no flag"),
-            ("--auto-tls", "--auto-tls: no cert"),
+            ("--proxy on", "--proxy: there is no proxy"),
         ] {
             assert!(read(arguments, &[]).unwrap_err().contains(said), "{arguments}");
         }
@@ -309,7 +313,9 @@ pub(super) mod tests {
             ("name: a", "--enable-grpc-gateway=false", "move it into the file"),
             ("ClientTLSInfo: {CRLFile: a}", "", "internal fields"),
             ("discovery-config: {endpoints: [a]}", "", "no discovery"),
-            (&format!("{section}: {{crl-file: n}}"), "", "revoked"),
+            (&format!("{section}: {{crl-file: n}}"), "--client-crl-file m", "another value"),
+            ("name: a", "--peer-crl-file n", "move it into the file"),
+            ("name: a", "--auto-tls", "move it into the file"),
             (
                 &format!("{section}: {{trusted-ca-file: a}}\ntrusted-ca-file: ''"),
                 "",

@@ -19,7 +19,8 @@ const USED: &str = "replaces \
                     advertise-client-urls initial-cluster initial-cluster-state \
                     initial-cluster-token auto-compaction-mode auto-compaction-retention \
                     quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
-                    election-timeout log-level log-format \
+                    election-timeout log-level log-format force-new-cluster \
+                    self-signed-cert-validity \
                     watch-progress-notify-interval experimental-watch-progress-notify-interval";
 
 /// Also used. A contradiction about one of these stops the start. etcd has `client-cert-allowed-cn`
@@ -29,11 +30,12 @@ const SECURITY: &str = "cert-file key-file trusted-ca-file client-cert-auth clie
                         peer-trusted-ca-file peer-client-cert-auth peer-cert-allowed-cn \
                         peer-cert-allowed-hostname cipher-suites tls-min-version tls-max-version \
                         auth-token auth-token-ttl bcrypt-cost cors host-whitelist \
-                        enable-grpc-gateway";
+                        enable-grpc-gateway auto-tls peer-auto-tls client-crl-file peer-crl-file \
+                        peer-client-cert-file peer-client-key-file";
 
 /// The used flags that are integers in etcd.
 const INTEGERS: &str = "quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
-                        election-timeout bcrypt-cost auth-token-ttl";
+                        election-timeout bcrypt-cost auth-token-ttl self-signed-cert-validity";
 
 const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapshots max-wals \
                       initial-election-tick-advance pre-vote strict-reconfig-check \
@@ -43,7 +45,7 @@ const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapsh
                       raft-write-timeout socket-reuse-port socket-reuse-address \
                       enable-pprof metrics logger log-outputs log-output \
                       log-package-levels debug enable-log-rotation log-rotation-config-json \
-                      self-signed-cert-validity socket-options next-cluster-version-compatible \
+                      socket-options next-cluster-version-compatible \
                       client-cert-file client-key-file discovery-fallback discovery-proxy \
                       discovery-srv-name proxy-failure-wait proxy-refresh-interval \
                       proxy-dial-timeout proxy-write-timeout proxy-read-timeout v2-deprecation \
@@ -60,7 +62,7 @@ const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapsh
 const UNUSED_PREFIXES: [&str; 2] = ["experimental-", "distributed-tracing-"];
 
 /// Names, their default, and the reason.
-const REFUSED: [(&str, &str, &str); 8] = [
+const REFUSED: [(&str, &str, &str); 4] = [
     // Fields of `embed.Config` without a JSON name. Go fills them from the file all the same.
     (
         "clienttlsinfo peertlsinfo hostwhitelist listenpeerurls listenclienturls \
@@ -68,22 +70,6 @@ const REFUSED: [(&str, &str, &str); 8] = [
         "",
         "etcd's internal fields are not read; use the documented keys, such as \
          client-transport-security",
-    ),
-    (
-        "auto-tls peer-auto-tls",
-        "false",
-        "no certificate is made at the start; make them with `roadstead certs init`, and name the \
-         files",
-    ),
-    (
-        "client-crl-file peer-crl-file",
-        "",
-        "lists of revoked certificates are not read; replace the authority instead",
-    ),
-    (
-        "peer-client-cert-file peer-client-key-file",
-        "",
-        "a peer dials with the certificate of --peer-cert-file, which names its host",
     ),
     (
         "discovery discovery-srv discovery-token discovery-endpoints",
@@ -96,12 +82,6 @@ const REFUSED: [(&str, &str, &str); 8] = [
         "the API v2 is not served; switch clients to v3 (in Patroni: `etcd3:`), and leave it out",
     ),
     ("proxy", "off", "there is no proxy; let clients dial the members"),
-    (
-        "force-new-cluster",
-        "false",
-        "members are not dropped at a start; `roadstead group recover --help` says how a group \
-         goes on without its quorum",
-    ),
 ];
 
 /// `None` if etcd has no such flag.
@@ -118,7 +98,7 @@ pub(super) fn fate(flag: &str) -> Option<Fate> {
 }
 
 pub(super) fn is_for_security(flag: &str) -> bool {
-    contains(SECURITY, flag) || flag.ends_with("-crl-file")
+    contains(SECURITY, flag)
 }
 
 pub(super) fn is_integer(flag: &str) -> bool {
@@ -128,7 +108,11 @@ pub(super) fn is_integer(flag: &str) -> bool {
 /// The default of a used flag that needs no value.
 pub(super) fn boolean_default(flag: &str) -> Option<bool> {
     match flag {
-        "client-cert-auth" | "peer-client-cert-auth" => Some(false),
+        "client-cert-auth"
+        | "peer-client-cert-auth"
+        | "auto-tls"
+        | "peer-auto-tls"
+        | "force-new-cluster" => Some(false),
         "enable-grpc-gateway" => Some(true),
         _ => None,
     }

@@ -2,24 +2,26 @@
 
 use super::{
     flags::Flags,
+    member,
     security::{self, jwt, tls},
+    url::{self, Url},
 };
 use roadstead_base::{
     input,
     settings::{ClusterId, HostPort, Limits, Timers},
 };
+use roadstead_command::connector::Connector;
 use roadstead_config::{
-    EtcdConfig, EtcdExtras, Extras, LogConfig, LogFormat, LogLevel, NodeConfig, socket_address,
+    EtcdConfig, EtcdExtras, Extras, LogConfig, LogFormat, LogLevel, NodeConfig,
 };
-use roadstead_kv::{Published, TXN_OPS_MAX};
+use roadstead_kv::{Published, RequestLimits};
 use roadstead_net::{
-    port::{Listener, Listeners, Terms},
-    tls::{Demands, Protection},
+    port::{BindAddress, Listener, Listeners, Terms},
+    tls::{ClientTls, Demands, Protection, Role, TlsOptions},
 };
 use roadstead_spec::NodeId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::SocketAddr,
     path::PathBuf,
     time::Duration,
 };
@@ -27,7 +29,6 @@ use std::{
 // etcd's defaults.
 const PEER_URL: &str = "http://localhost:2380";
 const CLIENT_URL: &str = "http://localhost:2379";
-const REQUEST_BYTES: u64 = 3 << 19;
 
 pub(super) fn name(flags: &Flags) -> &str {
     flags.text("name").unwrap_or("default")
@@ -38,8 +39,12 @@ pub(super) fn data_dir(flags: &Flags) -> PathBuf {
 }
 
 pub(super) fn advertised(flags: &Flags) -> Result<HostPort, String> {
-    let first = |urls: &str| input::url(input::list(urls).next()?).0.parse().ok();
-    let named = flags.parsed("initial-advertise-peer-urls", "a list of http://HOST:PORT", first)?;
+    let first = |urls: &str| url::peer(input::list(urls).next()?);
+    let named = flags.parsed(
+        "initial-advertise-peer-urls",
+        "a list of http://HOST:PORT or unix://NAME:NUMBER",
+        first,
+    )?;
     named.or_else(|| first(PEER_URL)).ok_or_else(|| "no peer URL".to_owned())
 }
 
@@ -61,7 +66,6 @@ pub(super) fn log(flags: &Flags) -> LogConfig {
 }
 
 pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
-    check_limits(flags)?;
     let mut extras = Extras::default();
     let mut listeners = peer_listeners(flags)?.into_iter();
     let own =
@@ -70,8 +74,11 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     (extras.listeners.policy, extras.listeners.terms) =
         (policy.unwrap_or_default(), Some(own.terms));
     extras.listeners.further = listeners.chain(client_listeners(flags)?).collect();
-    let mut addresses = BTreeSet::from([own.address]);
-    if let Some(twice) = extras.listeners.further.iter().find(|it| !addresses.insert(it.address)) {
+    extras.listeners.own = Some(own.address.clone());
+    extras.listeners.has_unix_peers = has_unix_peers(flags, &own.address)?;
+    extras.etcd.has_unix_peers = extras.listeners.has_unix_peers;
+    let mut addresses = BTreeSet::from([&own.address]);
+    if let Some(twice) = extras.listeners.further.iter().find(|it| !addresses.insert(&it.address)) {
         return Err(format!(
             "{} is in two of the --listen-*-urls; each needs a port of its own",
             twice.address
@@ -79,7 +86,7 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     }
     let names = |flag| flags.list(flag).into_iter().filter(|it| it != "*");
     extras.browsers.origins = names("cors")
-        .map(|it| it.parse())
+        .map(|it| origin(&it).parse())
         .collect::<Result<_, _>>()
         .map_err(|why| flags.refuse("cors", &format!("{why}")))?;
     extras.browsers.hosts = names("host-whitelist")
@@ -89,7 +96,7 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     let config = NodeConfig {
         node: NodeId(1),
         cluster: ClusterId(0),
-        listen: own.address,
+        listen: own.address.socket_addr(),
         data: PathBuf::new(),
         peers: BTreeMap::new(),
         keys: None,
@@ -104,6 +111,12 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
         log: log(flags),
     };
     Ok((config, extras))
+}
+
+/// etcd requires a port in `--cors`, but browsers omit the default one.
+fn origin(url: &str) -> &str {
+    let url = url.trim_end_matches('/');
+    url.strip_suffix(if url.starts_with("https:") { ":443" } else { ":80" }).unwrap_or(url)
 }
 
 /// Reads the certificates once, so that an error says which of the two sets it is about.
@@ -122,44 +135,39 @@ pub(super) fn check_files(
         "peers",
     )?;
     open(extras.listeners.clone(), None, "clients")?;
-    let is_plain = |it: &&Listener| it.tls.is_none() && !it.terms.is_for_status;
-    let clients = extras.listeners.further.iter().filter(is_plain).map(|it| ("", it.address));
-    let peers = config.tls.is_none().then_some(("peer-", config.listen));
+    if extras.listeners.policy.role == Role::UnverifiedPeer {
+        let why =
+            "peer links are encrypted but not authenticated; restrict access to the peer URLs";
+        tracing::warn!("{}", flags.refuse("peer-auto-tls", why));
+    }
+    let is_plain =
+        |it: &&Listener| it.terms.demands.clients == Protection::Plain && !it.terms.is_for_status;
+    let clients = extras.listeners.further.iter().filter(is_plain).map(|it| ("", &it.address));
+    let peers =
+        extras.listeners.own.iter().filter(|_| config.tls.is_none()).map(|it| ("peer-", it));
     for (prefix, address) in clients.chain(peers) {
-        let of_tls =
-            ["cert-file", "trusted-ca-file", "client-cert-auth"].map(|it| format!("{prefix}{it}"));
+        let of_tls = ["cert-file", "trusted-ca-file", "client-cert-auth", "auto-tls"]
+            .map(|it| format!("{prefix}{it}"));
         let Some(flag) = of_tls.iter().find(|it| flags.restricts(it)) else { continue };
         tracing::warn!(
             "{}",
-            flags
-                .refuse(flag, &format!("{address} is http://, so it serves anybody in plain text"))
+            flags.refuse(
+                flag,
+                &format!("{address} is http:// or unix://, so it serves anybody in plain text")
+            )
         );
     }
     Ok(())
 }
 
-/// All members must refuse the same requests, so these two limits are part of the service.
-fn check_limits(flags: &Flags) -> Result<(), String> {
-    for (flag, limit) in [("max-request-bytes", REQUEST_BYTES), ("max-txn-ops", TXN_OPS_MAX as u64)]
-    {
-        match flags.parsed(flag, "a number", input::size)? {
-            Some(asked) if asked > limit => {
-                return Err(flags.refuse(
-                    flag,
-                    &format!(
-                        "the limit is {limit}, and cannot be raised; leave the setting out if \
-                              your clients stay below"
-                    ),
-                ));
-            }
-            Some(asked) if asked < limit => tracing::warn!(
-                "{}",
-                flags.refuse(flag, &format!("the limit is {limit}, and cannot be lowered"))
-            ),
-            _ => {}
-        }
-    }
-    Ok(())
+fn request_limits(flags: &Flags) -> Result<RequestLimits, String> {
+    let limits = RequestLimits::default();
+    let allowed = format!("a size of at most {} bytes", RequestLimits::REQUEST_BYTES_MAX);
+    let with_bytes = |it: &str| limits.with_request_bytes(input::size(it)?);
+    let limits = flags.parsed("max-request-bytes", &allowed, with_bytes)?.unwrap_or(limits);
+    let allowed = format!("a number of at most {}", RequestLimits::TXN_OPS_MAX);
+    let with_ops = |it: &str| limits.with_txn_ops(input::size(it)?);
+    Ok(flags.parsed("max-txn-ops", &allowed, with_ops)?.unwrap_or(limits))
 }
 
 fn timers(flags: &Flags) -> Result<Timers, String> {
@@ -184,6 +192,8 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
 /// How keys are kept and served.
 fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
     let mut config = EtcdConfig { jwt: jwt(flags)?, ..EtcdConfig::default() };
+    extras.request_limits = request_limits(flags)?;
+    extras.initial_cluster = initial_cluster(flags);
     extras.bcrypt_cost = security::bcrypt_cost(flags)?;
     let client_urls = Some(flags.list("advertise-client-urls")).filter(|urls| !urls.is_empty());
     extras.member = Some(Published {
@@ -217,13 +227,13 @@ fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
 }
 
 /// The addresses of a flag, each once, and whether each speaks TLS.
-fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(SocketAddr, bool)>, String> {
+fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(BindAddress, bool)>, String> {
     let mut all = Vec::new();
     for url in input::list(flags.text(flag).unwrap_or(default)) {
-        let (address, is_https) = input::url(url);
-        let read = socket_address(address).zip(is_https);
+        let read = Url::parse(url).and_then(|it| Some((it.bind_address()?, it.is_tls)));
         let read = read.ok_or_else(|| {
-            flags.refuse(flag, &format!("{url:?} is not http://IP:PORT or https://IP:PORT"))
+            let allowed = "http://IP:PORT, https://IP:PORT, unix://PATH or unixs://PATH";
+            flags.refuse(flag, &format!("{url:?} is not {allowed}"))
         })?;
         if !all.contains(&read) {
             all.push(read);
@@ -232,14 +242,52 @@ fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(SocketAddr, boo
     Ok(all)
 }
 
+/// The names and URLs of `--initial-cluster`.
+fn cluster_entries(flags: &Flags) -> impl Iterator<Item = (&str, &str)> {
+    input::list(member::named_cluster(flags).unwrap_or_default())
+        .filter_map(|it| it.split_once('='))
+}
+
+fn cluster_urls(flags: &Flags) -> impl Iterator<Item = Url<'_>> {
+    cluster_entries(flags).filter_map(|(_, url)| Url::parse(url))
+}
+
+/// Without `--initial-cluster`, this member is the only one.
+fn initial_cluster(flags: &Flags) -> Vec<(String, String)> {
+    if member::named_cluster(flags).is_some() {
+        return cluster_entries(flags).map(|(name, url)| (name.into(), url.into())).collect();
+    }
+    let urls = flags.list("initial-advertise-peer-urls").into_iter();
+    urls.map(|url| (name(flags).to_owned(), url)).collect()
+}
+
+/// A cluster stores its members' addresses without a scheme, so all need the same one. A restart may
+/// omit the `--initial-*` flags, and then the first peer listener decides.
+fn has_unix_peers(flags: &Flags, listener: &BindAddress) -> Result<bool, String> {
+    let own = input::list(flags.text("initial-advertise-peer-urls").unwrap_or_default());
+    let mut urls = cluster_urls(flags).chain(own.filter_map(Url::parse));
+    let is_unix = urls.next().map_or(matches!(listener, BindAddress::Unix(_)), |it| it.is_unix);
+    if urls.any(|it| it.is_unix != is_unix) {
+        let why = "all or none of the advertised peer URLs must be Unix sockets";
+        return Err(flags.refuse("initial-cluster", why));
+    }
+    Ok(is_unix)
+}
+
+/// What a listener with these files requires of every connection.
+fn protection(tls: Option<&TlsOptions>) -> Protection {
+    match tls {
+        None => Protection::Plain,
+        Some(files) if files.ca.as_os_str().is_empty() => Protection::Tls,
+        Some(_) => Protection::Certificate,
+    }
+}
+
 /// Clients are not served there: the client URLs may be closed to those who reach these.
 fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
     let addresses = urls(flags, "listen-peer-urls", PEER_URL)?;
     let is_https = addresses.first().is_some_and(|(_, is_https)| *is_https);
-    let others = flags
-        .list("initial-cluster")
-        .into_iter()
-        .filter_map(|it| input::url(it.split_once('=')?.1).1);
+    let others = cluster_urls(flags).map(|it| it.is_tls);
     if addresses.iter().map(|(_, it)| *it).chain(others).any(|it| it != is_https) {
         return Err(flags.refuse(
             "listen-peer-urls",
@@ -247,7 +295,12 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
         ));
     }
     let tls = is_https.then(|| tls(flags, "peer-")).transpose()?;
-    let shown = if is_https { Protection::Certificate } else { Protection::Plain };
+    if !is_https {
+        let settings =
+            ["peer-auto-tls", "peer-crl-file", "peer-client-cert-file", "peer-client-key-file"];
+        security::refuse_without_tls(flags, &settings, "listen-peer-urls")?;
+    }
+    let shown = protection(tls.as_ref().map(|(files, _)| files));
     let terms = Terms {
         demands: Demands { clients: Protection::Certificate, peers: shown, admin: shown },
         is_for_status: true,
@@ -255,7 +308,7 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
     };
     Ok(addresses
         .into_iter()
-        .map(|(address, _)| Listener { address, tls: tls.clone(), terms, is_open: None })
+        .map(|(address, _)| Listener { address, tls: tls.clone(), terms })
         .collect())
 }
 
@@ -270,13 +323,13 @@ fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
         ("listen-client-http-urls", ""),
         ("listen-metrics-urls", ""),
     ] {
-        for (address, is_https) in urls(flags, flag, default)? {
-            let tls = is_https.then(|| tls(flags, "")).transpose()?;
-            let admin = match &tls {
-                None => Protection::Plain,
-                Some((files, _)) if files.ca.as_os_str().is_empty() => Protection::Tls,
-                Some(_) => Protection::Certificate,
-            };
+        // As in etcd, an address that is listed with both schemes serves both.
+        let urls = urls(flags, flag, default)?;
+        for address in BTreeSet::from_iter(urls.iter().map(|(it, _)| it.clone())) {
+            let [has_plain, has_tls] =
+                [false, true].map(|it| urls.contains(&(address.clone(), it)));
+            let tls = has_tls.then(|| tls(flags, "")).transpose()?;
+            let admin = protection(tls.as_ref().filter(|_| !has_plain).map(|(files, _)| files));
             let is_for_metrics = flag == "listen-metrics-urls";
             let is_http_only = flag == "listen-client-http-urls";
             let clients = if is_for_metrics { Protection::Certificate } else { admin };
@@ -286,11 +339,27 @@ fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
                 is_http_only,
                 refuses_gateway: !has_gateway || (has_http_urls && !is_http_only),
                 checks_host: checks_host && !is_for_metrics,
+                is_unix: matches!(address, BindAddress::Unix(_)),
+                trusts_loopback: admin == Protection::Tls,
             };
-            listeners.push(Listener { address, tls, terms, is_open: None });
+            listeners.push(Listener { address, tls, terms });
         }
     }
+    if listeners.iter().all(|it| it.tls.is_none()) {
+        security::refuse_without_tls(
+            flags,
+            &["auto-tls", "client-crl-file"],
+            "listen-client-urls",
+        )?;
+    }
     Ok(listeners)
+}
+
+/// A client for the other members' peer URLs.
+pub(super) fn peer_connector(config: &NodeConfig, extras: &Extras) -> Result<Connector, String> {
+    let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &extras.listeners.policy));
+    let tls = tls.transpose().map_err(|error| error.to_string())?;
+    Ok(Connector::new(member::ANSWER_TIME, tls).over_unix_sockets(extras.listeners.has_unix_peers))
 }
 
 #[cfg(test)]
@@ -322,19 +391,32 @@ mod tests {
     #[test]
     fn what_would_protect_less_than_it_says_is_refused() {
         let https = "--listen-client-urls https://127.0.0.1:1 --cert-file c --key-file k";
+        let auto = "--listen-peer-urls https://127.0.0.1:2 --peer-auto-tls";
         for (arguments, said) in [
             (&*format!("{https} --client-cert-auth"), "--trusted-ca-file: "),
             ("--listen-client-urls https://127.0.0.1:1", "--cert-file: "),
             ("--initial-cluster default=https://a:1", "all https://"),
-            ("--listen-client-urls unix://socket:0", "is not http://IP:PORT"),
+            ("--listen-client-urls tcp://127.0.0.1:1", "is not http://IP:PORT"),
             (&*format!("{https} --client-cert-allowed-hostname a"), "--trusted-ca-file: "),
             (&*format!("{https} --trusted-ca-file a --client-cert-allowed-hostname ,"), "no name"),
             (&*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"), "below"),
             ("--auth-token-ttl 60", "do not expire"),
-            ("--auth-token=", "disables password logins"),
+            ("--auth-token jwt,sign-method=none", "must be one of"),
+            ("--auth-token jwt,sign-method=HS256", "shared secret"),
+            ("--auth-token jwt,sign-method=RS256", "add priv-key"),
+            ("--auto-tls", "without TLS"),
+            ("--peer-crl-file a", "without TLS"),
+            ("--client-crl-file a", "without TLS"),
+            (&*format!("{https} --client-crl-file a"), "--trusted-ca-file: "),
+            (&*format!("{auto} --peer-client-cert-auth"), "cannot be verified"),
+            (&*format!("{auto} --peer-trusted-ca-file a"), "cannot be verified"),
+            (&*format!("{auto} --peer-cert-allowed-cn a"), "cannot be verified"),
+            (&*format!("{auto} --peer-crl-file a"), "cannot be verified"),
+            ("--initial-cluster a=unix://a:1,b=http://b:1", "all or none"),
             ("--auth-token jwt,ttl=1h,ttl=1m", "at most once"),
             ("--auth-token jwt,tll=1m", "at most once"),
-            ("--max-request-bytes 10485760", "cannot be raised"),
+            ("--max-request-bytes 33554433", "at most 33554432"),
+            ("--max-txn-ops 100001", "at most 100000"),
         ] {
             assert!(configured(arguments).unwrap_err().contains(said), "{arguments}");
         }

@@ -1,10 +1,10 @@
 //! Translates etcd's settings for TLS and authentication. Each takes effect, or stops the start.
 
-use super::flags::Flags;
-use roadstead_base::{input, settings::HostPort};
-use roadstead_kv::jwt::Jwt;
+use super::{auto_tls, flags::Flags, url};
+use roadstead_base::input;
+use roadstead_kv::jwt::{ALGORITHMS, Jwt, JwtError};
 use roadstead_net::tls::{Policy, Role, TlsOptions};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 /// etcd's default for JWTs.
 const TOKEN_TTL: Duration = Duration::from_secs(300);
@@ -14,8 +14,10 @@ const TOKEN_TTL: Duration = Duration::from_secs(300);
 pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), String> {
     let (is_peer, flag) = (!prefix.is_empty(), |name: &str| format!("{prefix}{name}"));
     let file = |name| {
-        flags.text(&flag(name)).ok_or_else(|| flags.refuse(&flag(name), "an https:// URL needs it"))
+        let why = format!("an https:// or unixs:// URL needs it, or --{prefix}auto-tls");
+        flags.text(&flag(name)).map(PathBuf::from).ok_or_else(|| flags.refuse(&flag(name), &why))
     };
+    let generated = auto_tls::files(flags, prefix)?;
     let (side, advertised) = if is_peer {
         ("peer", "initial-advertise-peer-urls")
     } else {
@@ -24,8 +26,24 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
     let names_users = flags.is_set(&flag("client-cert-auth"))?;
     let common_names = flags.allow_list(&format!("{side}-cert-allowed-cn"))?;
     let hosts = flags.allow_list(&format!("{side}-cert-allowed-hostname"))?;
+    let crl = flags.text(&format!("{side}-crl-file")).map(PathBuf::from);
+    let needs_ca = names_users || !common_names.is_empty() || !hosts.is_empty() || crl.is_some();
+    let role = match (is_peer, &generated) {
+        (false, _) => Role::Server { names_users },
+        (true, None) => Role::Peer,
+        (true, Some(_)) => Role::UnverifiedPeer,
+    };
     let ca = match flags.text(&flag("trusted-ca-file")) {
-        None if is_peer || names_users || !common_names.is_empty() || !hosts.is_empty() => {
+        // etcd silently drops these settings.
+        ca if role == Role::UnverifiedPeer && (needs_ca || ca.is_some()) => {
+            return Err(flags.refuse(
+                "peer-auto-tls",
+                "generated certificates cannot be verified. Set --peer-cert-file and \
+                 --peer-key-file, or remove --peer-client-cert-auth, --peer-trusted-ca-file, \
+                 --peer-crl-file and --peer-cert-allowed-*",
+            ));
+        }
+        None if role == Role::Peer || needs_ca => {
             let why =
                 format!("name the CA of {side} certificates; those of the system are not trusted");
             return Err(flags.refuse(&flag("trusted-ca-file"), &why));
@@ -48,9 +66,8 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
             flags.refuse("tls-max-version", "applies to clients; peers use TLS 1.3")
         );
     }
-    let host = |url: &String| Some(input::url(url).0.parse::<HostPort>().ok()?.host);
     let policy = Policy {
-        role: if is_peer { Role::Peer } else { Role::Server { names_users } },
+        role,
         common_names,
         hosts: hosts.iter().flat_map(|it| it.split_whitespace()).map(String::from).collect(),
         suites: if only_13 {
@@ -59,9 +76,35 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
             flags.text("cipher-suites").map(|_| flags.list("cipher-suites"))
         },
         refuses_tls13: only_12 && !is_peer,
-        advertised_hosts: flags.list(advertised).iter().filter_map(host).collect(),
+        advertised_hosts: url::hosts(&flags.list(advertised)),
+        crl,
+        client_identity: if is_peer { client_identity(flags)? } else { None },
     };
-    Ok((TlsOptions::new(file("cert-file")?, file("key-file")?, ca), policy))
+    let [cert, key] = match generated {
+        Some(files) => files,
+        None => [file("cert-file")?, file("key-file")?],
+    };
+    Ok((TlsOptions::new(cert, key, ca), policy))
+}
+
+fn client_identity(flags: &Flags) -> Result<Option<(PathBuf, PathBuf)>, String> {
+    let (cert, key) = ("peer-client-cert-file", "peer-client-key-file");
+    match (flags.text(cert), flags.text(key)) {
+        (Some(cert), Some(key)) => Ok(Some((cert.into(), key.into()))),
+        (Some(_), None) => Err(flags.refuse(cert, &format!("it needs --{key}"))),
+        (None, Some(_)) => Err(flags.refuse(key, &format!("it needs --{cert}"))),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Refuses the first of `settings` that is in effect. For a side none of whose URLs uses TLS.
+pub(super) fn refuse_without_tls(
+    flags: &Flags,
+    settings: &[&str],
+    urls: &str,
+) -> Result<(), String> {
+    let why = format!("it has no effect without TLS; use https:// in --{urls}, or remove it");
+    settings.iter().find(|it| flags.restricts(it)).map_or(Ok(()), |it| Err(flags.refuse(it, &why)))
 }
 
 /// Whether `--host-whitelist` excludes any host.
@@ -83,25 +126,25 @@ pub(super) fn bcrypt_cost(flags: &Flags) -> Result<Option<u32>, String> {
     Ok(cost)
 }
 
-/// `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
+/// Empty for no tokens, `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
 pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
-    let (parts, refuse) = (flags.list("auth-token"), |why: &str| flags.refuse("auth-token", why));
+    let (parts, refuse) = (flags.items("auth-token"), |why: &str| flags.refuse("auth-token", why));
     let has_ttl = flags.text("auth-token-ttl").is_some();
     match parts.first().map(String::as_str) {
-        None if flags.text("auth-token").is_some() => {
-            return Err(refuse(
-                "an empty value disables password logins in etcd. For that, write \
-                 jwt,pub-key=FILE,sign-method=RS256 without a priv-key; otherwise write simple",
-            ));
-        }
+        None if flags.text("auth-token").is_some() => return Ok(Some(Jwt::disabled())),
         None | Some("simple") if has_ttl => {
             return Err(flags.refuse(
                 "auth-token-ttl",
                 "simple tokens do not expire here. Remove this setting, and for tokens that expire \
-                 set auth-token to jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=5m",
+                 set auth-token to jwt,priv-key=FILE,sign-method=RS256,ttl=5m",
             ));
         }
-        None | Some("simple") => return Ok(None),
+        None | Some("simple") => {
+            if parts.len() > 1 {
+                tracing::warn!("{}", refuse("as in etcd, simple tokens take no options"));
+            }
+            return Ok(None);
+        }
         Some("jwt") => {}
         Some(_) => return Err(refuse("write simple, or jwt and its options")),
     }
@@ -125,21 +168,39 @@ pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
             }
         };
     }
-    let option = |name: &str| options.get(name).copied();
-    let pem = |name| {
-        option(name)
-            .map(|file| {
-                input::read_text(file.as_ref()).map_err(|error| refuse(&format!("{file}: {error}")))
-            })
-            .transpose()
+    options.retain(|_, value| !value.is_empty());
+    jwt_of(&options).map(Some).map_err(|why| refuse(&why))
+}
+
+fn jwt_of(options: &BTreeMap<&str, &str>) -> Result<Jwt, String> {
+    let method = options.get("sign-method").copied().unwrap_or_default();
+    let is_symmetric = Jwt::is_symmetric(method);
+    let key = |name| {
+        let Some(file) = options.get(name) else { return Ok(None) };
+        // Every byte of a shared secret counts, including a final newline.
+        let content = if is_symmetric {
+            fs::read(file)
+        } else {
+            input::read_text(file.as_ref()).map(String::into_bytes)
+        };
+        content.map(Some).map_err(|error| format!("{file}: {error}"))
     };
-    let (public, private) =
-        (pem("pub-key")?.ok_or_else(|| refuse("add pub-key=FILE"))?, pem("priv-key")?);
-    let ttl =
-        option("ttl").map_or(Some(TOKEN_TTL), |it| input::duration(it, Duration::from_secs(1)));
-    let (method, ttl) =
-        (option("sign-method").unwrap_or_default(), ttl.ok_or_else(|| refuse("ttl is no time"))?);
-    Jwt::new(method, public.as_bytes(), private.as_deref().map(str::as_bytes), ttl)
-        .map(Some)
-        .map_err(|why| refuse(&why.to_string()))
+    let (public, private) = (key("pub-key")?, key("priv-key")?);
+    let ttl = options
+        .get("ttl")
+        .map_or(Some(TOKEN_TTL), |it| input::duration(it, Duration::from_secs(1)));
+    let ttl = ttl.ok_or("ttl must be a duration such as 5m")?;
+    Jwt::with_keys(method, public.as_deref(), private.as_deref(), ttl).map_err(
+        |error| match error {
+            JwtError::Algorithm => {
+                format!("sign-method must be one of HS256, HS384, HS512, {ALGORITHMS}")
+            }
+            _ if is_symmetric => format!("{method} needs priv-key=FILE with the shared secret"),
+            JwtError::PublicKey if public.is_none() => {
+                "add priv-key=FILE or pub-key=FILE".to_owned()
+            }
+            JwtError::PublicKey => format!("pub-key: {error}"),
+            _ => format!("priv-key: {error}"),
+        },
+    )
 }

@@ -1,9 +1,10 @@
 //! Signs and verifies JWTs. Source: etcd's `server/auth/jwt.go`.
 
-use super::JwtError;
+use super::{JwtError, method::Method};
 use crate::Asker;
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::{fmt, ops::Range, sync::Arc, time::Duration};
 
 /// Longer tokens are refused before they are parsed.
@@ -14,10 +15,9 @@ const TOKEN_BYTES_MAX: usize = 8 << 10;
 pub struct Jwt(Arc<Keys>);
 
 struct Keys {
-    algorithm: Algorithm,
-    public: DecodingKey,
-    private: Option<EncodingKey>,
-    validation: Validation,
+    algorithm: String,
+    /// `None` if tokens are disabled.
+    method: Option<Method>,
     ttl: Duration,
 }
 
@@ -29,7 +29,6 @@ struct Claims {
     /// Seconds since 1970.
     exp: u64,
     /// Without it, a token that was signed while the clock was a year ahead would last for a year.
-    /// [`Validation`] checks it.
     #[serde(skip_deserializing)]
     nbf: u64,
 }
@@ -49,23 +48,35 @@ impl Jwt {
         private: Option<&[u8]>,
         ttl: Duration,
     ) -> Result<Self, JwtError> {
-        use Algorithm::{ES256, ES384, EdDSA, HS256, HS384, HS512};
-        let algorithm = algorithm.parse().map_err(|_| JwtError::Algorithm)?;
-        let (public, private) = match algorithm {
-            HS256 | HS384 | HS512 => return Err(JwtError::Algorithm),
-            ES256 | ES384 => {
-                (DecodingKey::from_ec_pem(public), private.map(EncodingKey::from_ec_pem))
-            }
-            EdDSA => (DecodingKey::from_ed_pem(public), private.map(EncodingKey::from_ed_pem)),
-            _ => (DecodingKey::from_rsa_pem(public), private.map(EncodingKey::from_rsa_pem)),
-        };
-        let public = public.map_err(|_| JwtError::PublicKey)?;
-        let private = private.transpose().map_err(|_| JwtError::PrivateKey)?;
-        let mut validation = Validation::new(algorithm);
-        // As etcd: a token ends at its time, and may be meant for any audience.
-        (validation.leeway, validation.validate_nbf, validation.validate_aud) = (0, true, false);
-        let jwt = Self(Arc::new(Keys { algorithm, public, private, validation, ttl }));
-        if jwt.0.private.is_some() {
+        if Self::is_symmetric(algorithm) {
+            return Err(JwtError::Algorithm);
+        }
+        Self::with_keys(algorithm, Some(public), private, ttl)
+    }
+
+    /// Whether the algorithm has a shared secret in place of a key pair.
+    #[doc(hidden)]
+    pub fn is_symmetric(algorithm: &str) -> bool {
+        matches!(algorithm, "HS256" | "HS384" | "HS512")
+    }
+
+    /// Issues no token, and accepts none.
+    #[doc(hidden)]
+    pub fn disabled() -> Self {
+        Self(Arc::new(Keys { algorithm: String::new(), method: None, ttl: Duration::ZERO }))
+    }
+
+    /// Like [`Self::new`], but as in etcd either key suffices, and `private` may be a shared secret.
+    #[doc(hidden)]
+    pub fn with_keys(
+        algorithm: &str,
+        public: Option<&[u8]>,
+        private: Option<&[u8]>,
+        ttl: Duration,
+    ) -> Result<Self, JwtError> {
+        let method = Some(Method::new(algorithm, public, private)?);
+        let jwt = Self(Arc::new(Keys { algorithm: algorithm.to_owned(), method, ttl }));
+        if private.is_some() {
             let trial = jwt.sign_for(String::new(), 0, 0..u32::MAX.into());
             jwt.check(&trial.ok_or(JwtError::PrivateKey)?).ok_or(JwtError::NoPair)?;
         }
@@ -84,18 +95,39 @@ impl Jwt {
     }
 
     fn sign_for(&self, username: String, revision: u64, valid: Range<u64>) -> Option<String> {
-        let header = Header::new(self.0.algorithm);
+        let header = json!({ "typ": "JWT", "alg": self.0.algorithm });
         let claims = Claims { username, revision, exp: valid.end, nbf: valid.start };
-        jsonwebtoken::encode(&header, &claims, self.0.private.as_ref()?).ok()
+        let message = format!("{}.{}", encode(&header)?, encode(&claims)?);
+        let signature = self.0.method.as_ref()?.sign(message.as_bytes())?;
+        Some(format!("{message}.{signature}"))
     }
 
     /// Whose token it is, if it was signed with the key and has not expired.
     pub(super) fn check(&self, token: &str) -> Option<Asker> {
         let token = Some(token).filter(|token| token.len() <= TOKEN_BYTES_MAX)?;
-        let read = jsonwebtoken::decode(token, &self.0.public, &self.0.validation).ok()?;
-        let Claims { username: user, revision, .. } = read.claims;
-        Some(Asker::Jwt { user, revision })
+        let (message, signature) = token.rsplit_once('.')?;
+        // The configuration selects the algorithm; the token never does.
+        if !self.0.method.as_ref()?.verifies(message.as_bytes(), signature) {
+            return None;
+        }
+        let (header, claims) = message.split_once('.')?;
+        let (header, claims) = (decode(header)?, decode(claims)?);
+        // Other issuers omit `nbf`, or give it a fraction.
+        let not_before = claims.get("nbf").and_then(Value::as_f64).map_or(0, |it| it as u64);
+        let Claims { username: user, revision, exp, .. } = serde_json::from_value(claims).ok()?;
+        // As in etcd, there is no leeway, and the audience is not checked.
+        let is_valid = header.get("alg")?.as_str()? == self.0.algorithm
+            && (not_before..=exp).contains(&jsonwebtoken::get_current_timestamp());
+        is_valid.then_some(Asker::Jwt { user, revision })
     }
+}
+
+fn encode(part: &impl Serialize) -> Option<String> {
+    Some(BASE64.encode(serde_json::to_vec(part).ok()?))
+}
+
+fn decode(part: &str) -> Option<Value> {
+    serde_json::from_slice(&BASE64.decode(part).ok()?).ok()
 }
 
 impl fmt::Debug for Jwt {
@@ -115,6 +147,7 @@ impl Eq for Jwt {}
 #[cfg(test)]
 mod tests {
     use super::*;
+    use jsonwebtoken::{EncodingKey, Header};
     use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519};
 
     fn keys(algorithm: &str, public: &KeyPair, private: &KeyPair) -> Result<Jwt, JwtError> {

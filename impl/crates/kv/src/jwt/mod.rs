@@ -6,6 +6,8 @@
 
 #[cfg_attr(not(feature = "jwt"), path = "absent.rs")]
 mod keys;
+#[cfg(feature = "jwt")]
+mod method;
 
 pub use self::keys::Jwt;
 use crate::Asker;
@@ -39,7 +41,7 @@ pub enum JwtError {
 }
 
 /// The algorithms of [`Jwt::new`]. None has a shared secret: who can check a token cannot make one.
-pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA";
+pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA";
 
 /// Who asks with a token. Where JWT is on, no other token counts: those never expire.
 pub fn asker(jwt: Option<&Jwt>, token: &str) -> Asker {

@@ -9,7 +9,7 @@
 use roadstead_rt::{
     tcp::{self, TcpStream},
     time::{Instant, timeout},
-    worker,
+    unix, worker,
 };
 use std::{io, net::SocketAddr, time::Duration};
 use thiserror::Error;
@@ -30,6 +30,7 @@ type LookUp = fn(&str) -> io::Result<Vec<SocketAddr>>;
 #[derive(Debug)]
 pub struct Address {
     text: String,
+    is_unix: bool,
     look_up: LookUp,
     /// The look-up that runs, or that ended when nobody waited for it.
     running: Option<Running>,
@@ -57,7 +58,18 @@ pub enum NotConnected {
 impl Address {
     /// The address `HOST:PORT`, not looked up yet.
     pub fn new(text: &str) -> Self {
-        Self { text: text.to_owned(), look_up: tcp::resolve, running: None, known: Vec::new() }
+        Self {
+            text: text.to_owned(),
+            is_unix: false,
+            look_up: tcp::resolve,
+            running: None,
+            known: Vec::new(),
+        }
+    }
+
+    /// The Unix socket with this path.
+    pub fn unix(path: &str) -> Self {
+        Self { is_unix: true, ..Self::new(path) }
     }
 
     /// Like [`Self::dial`], for callers that need tokio's type.
@@ -71,6 +83,10 @@ impl Address {
 
     /// Connects; each machine that the name stands for may take `limit` to answer.
     pub async fn dial(&mut self, limit: Duration) -> Result<TcpStream, NotConnected> {
+        if self.is_unix {
+            let connected = unix::connect(&self.text).await;
+            return connected.map_err(|error| NotConnected::Machine(error.to_string()));
+        }
         let mut why = "the name stands for no address".to_owned();
         for address in self.find(limit).await?.into_iter().take(ADDRESSES_TRIED_MAX) {
             match timeout(limit, TcpStream::connect(address)).await {

@@ -24,7 +24,11 @@ use std::rc::Rc;
 pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
     let mut stopping = inner.stopping.subscribe();
     let mut backoff = Backoff::new(inner.timers.reconnect_min, inner.timers.reconnect_max);
-    let mut address = Address::new(&peer.address);
+    let mut address = if inner.has_unix_peers {
+        Address::unix(&peer.address)
+    } else {
+        Address::new(&peer.address)
+    };
     while !peer.removed.get() && !*stopping.borrow() {
         tokio::select! {
             biased;

@@ -3,8 +3,7 @@
 
 use crate::tls::{Demands, NodeTls, Policy, TlsError, TlsOptions};
 use roadstead_spec::NodeId;
-use std::net::SocketAddr;
-use tokio::sync::watch;
+use std::{fmt, net::SocketAddr, path::PathBuf};
 
 /// What an address asks of those who connect to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,6 +19,40 @@ pub struct Terms {
     pub refuses_gateway: bool,
     /// A plain-text request other than gRPC must name one of the allowed hosts.
     pub checks_host: bool,
+    /// It is a Unix socket, which no web page can reach.
+    pub is_unix: bool,
+    /// Its TLS requests no client certificate, so local callers have the same rights as without TLS.
+    pub trusts_loopback: bool,
+}
+
+/// Where a socket listens.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub enum BindAddress {
+    /// An IP address and a port.
+    Tcp(SocketAddr),
+    /// The path of a Unix socket.
+    Unix(PathBuf),
+}
+
+impl BindAddress {
+    /// The address for reports that can only hold an IP address.
+    pub const fn socket_addr(&self) -> SocketAddr {
+        match self {
+            Self::Tcp(address) => *address,
+            Self::Unix(_) => roadstead_rt::unix::ADDRESS,
+        }
+    }
+}
+
+impl fmt::Display for BindAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tcp(address) => address.fmt(f),
+            Self::Unix(path) => path.display().fmt(f),
+        }
+    }
 }
 
 /// An address beside the port's own.
@@ -27,13 +60,11 @@ pub struct Terms {
 #[doc(hidden)]
 pub struct Listener {
     /// Where it listens.
-    pub address: SocketAddr,
+    pub address: BindAddress,
     /// `None`: plain text.
     pub tls: Option<(TlsOptions, Policy)>,
     /// They count, and not the demands of `tls`.
     pub terms: Terms,
-    /// Connections wait in the backlog until this is true.
-    pub is_open: Option<watch::Receiver<bool>>,
 }
 
 /// How a port differs from that of a usual node.
@@ -44,6 +75,10 @@ pub struct Listeners {
     pub policy: Policy,
     /// Of the port's own address; `None`: what its TLS demands.
     pub terms: Option<Terms>,
+    /// Replaces the port's own address.
+    pub own: Option<BindAddress>,
+    /// Whether a peer's `HOST:PORT` is the name of a Unix socket in the working directory.
+    pub has_unix_peers: bool,
     /// Further addresses.
     pub further: Vec<Listener>,
 }
@@ -53,7 +88,9 @@ pub struct Listeners {
 #[doc(hidden)]
 pub struct Entrances {
     pub(super) terms: Option<Terms>,
-    pub(super) further: Vec<(SocketAddr, Entrance)>,
+    pub(super) own: Option<BindAddress>,
+    pub(super) has_unix_peers: bool,
+    pub(super) further: Vec<(BindAddress, Entrance)>,
 }
 
 impl Entrances {
@@ -68,7 +105,6 @@ impl Entrances {
 pub(crate) struct Entrance {
     pub(super) tls: Option<NodeTls>,
     pub(super) terms: Terms,
-    pub(super) is_open: Option<watch::Receiver<bool>>,
 }
 
 impl Listeners {
@@ -92,10 +128,11 @@ impl Listeners {
         };
         let own = own.map(|options| open((options, &self.policy))).transpose()?;
         let mut further = Vec::new();
-        for Listener { address, tls, terms, is_open } in &self.further {
+        for Listener { address, tls, terms } in &self.further {
             let tls = tls.as_ref().map(|(options, policy)| open((options, policy))).transpose()?;
-            further.push((*address, Entrance { tls, terms: *terms, is_open: is_open.clone() }));
+            further.push((address.clone(), Entrance { tls, terms: *terms }));
         }
-        Ok((own, Entrances { terms: self.terms, further }))
+        let Self { terms, has_unix_peers, .. } = *self;
+        Ok((own, Entrances { terms, own: self.own.clone(), has_unix_peers, further }))
     }
 }

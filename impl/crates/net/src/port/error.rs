@@ -1,6 +1,6 @@
 //! Errors of the port: it cannot listen, or bytes were not sent.
 
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, path::PathBuf};
 use thiserror::Error;
 
 /// Bytes that were not taken: nothing of the buffer was or will be sent.
@@ -27,11 +27,26 @@ pub enum BindError {
         address: SocketAddr,
     },
     /// Any other reason.
-    #[error("cannot listen on {address}: {source}; check `[listen] addr`")]
+    #[error("{}", describe(*address, source))]
     Io {
         /// The address asked for.
         address: SocketAddr,
         /// The system's reason.
         source: io::Error,
     },
+}
+
+/// The source of a [`BindError::Io`] about a Unix socket. That enum is public and exhaustive.
+#[derive(Debug, Error)]
+#[error("cannot listen on the Unix socket {}: {source}; check --listen-*-urls", path.display())]
+pub(super) struct UnixBindError {
+    pub(super) path: PathBuf,
+    pub(super) source: io::Error,
+}
+
+fn describe(address: SocketAddr, source: &io::Error) -> String {
+    if source.get_ref().is_some_and(|it| it.is::<UnixBindError>()) {
+        return source.to_string();
+    }
+    format!("cannot listen on {address}: {source}; check `[listen] addr`")
 }

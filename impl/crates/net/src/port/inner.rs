@@ -42,6 +42,7 @@ use tokio::sync::watch;
 /// `await`.
 pub(crate) struct Inner {
     pub(crate) local_addr: SocketAddr,
+    pub(crate) has_unix_peers: bool,
     pub(crate) local: Cell<Local>,
     /// Peers that are told other starts, see [`super::Port::begin_again_with`].
     pub(crate) told: RefCell<BTreeMap<NodeId, (u64, Starts)>>,
@@ -76,6 +77,7 @@ pub(crate) struct Inner {
 /// What [`Inner::new`] cannot make up itself.
 pub(crate) struct Parts {
     pub(crate) local_addr: SocketAddr,
+    pub(crate) has_unix_peers: bool,
     pub(crate) events: Outlets,
     pub(crate) http: Option<HttpHandler>,
 }
@@ -84,6 +86,7 @@ impl Inner {
     pub(crate) fn new(parts: Parts, options: &super::PortOptions, rng: StdRng) -> Self {
         Self {
             local_addr: parts.local_addr,
+            has_unix_peers: parts.has_unix_peers,
             local: Cell::new(options.local),
             told: RefCell::default(),
             detector: OnceCell::new(),

@@ -1,10 +1,11 @@
-//! The TCP listener: accepts a connection, peeks at its first byte, and passes it to the handler of
+//! The listener: accepts a connection, peeks at its first byte, and passes it to the handler of
 //! its protocol.
 
 use super::BindError;
 use super::{
     HttpConnection,
-    entrances::Entrance,
+    entrances::{BindAddress, Entrance},
+    error::UnixBindError,
     inner::Inner,
     link::{Origin, TLS_ALERT, Task, tune},
     session::{Session, Turn},
@@ -17,6 +18,7 @@ use roadstead_base::close::CloseReason;
 use roadstead_rt::{
     tcp::{self, TcpListener, TcpStream},
     time::{sleep, timeout},
+    unix,
 };
 use roadstead_spec::wire::{TLS_HANDSHAKE, Traffic, sniff};
 use std::{future::poll_fn, io, net::SocketAddr, rc::Rc, task::Poll, time::Duration};
@@ -32,7 +34,15 @@ const TLS_WANTED: &str = "{\"error\":\"this port accepts TLS connections only\",
     \"code\":\"bad_request\",\"hint\":\"use https:// (docs/operate/tls.md)\"}\n";
 
 /// Opens the port.
-pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
+pub(crate) fn listen(at: &BindAddress) -> Result<TcpListener, BindError> {
+    let address = at.socket_addr();
+    if let BindAddress::Unix(path) = at {
+        return unix::listen(path).map_err(|source| {
+            let source =
+                io::Error::new(source.kind(), UnixBindError { path: path.clone(), source });
+            BindError::Io { address, source }
+        });
+    }
     tcp::listen(address).map_err(|source: io::Error| match source.kind() {
         io::ErrorKind::AddrInUse => BindError::InUse { address },
         _ => BindError::Io { address, source },
@@ -78,25 +88,15 @@ pub(crate) async fn accept(inner: Rc<Inner>, listeners: Vec<(TcpListener, Entran
 
 type Accepted = (io::Result<(TcpStream, SocketAddr)>, Rc<Entrance>);
 
-/// The next connection at an address that is open.
+/// The next connection at any address.
 async fn next(listeners: &[(TcpListener, Rc<Entrance>)]) -> Accepted {
-    loop {
-        let gate = |it: &Entrance| it.is_open.clone().filter(|is_open| !*is_open.borrow());
-        let mut shut = listeners.iter().find_map(|(_, entrance)| gate(entrance));
-        let accepting = poll_fn(|cx| {
-            let mut open = listeners.iter().filter(|(_, entrance)| gate(entrance).is_none());
-            let found = open.find_map(|(tcp, entrance)| match tcp.poll_accept(cx) {
-                Poll::Ready(accepted) => Some((accepted, Rc::clone(entrance))),
-                Poll::Pending => None,
-            });
-            found.map_or(Poll::Pending, Poll::Ready)
-        });
-        tokio::select! {
-            biased;
-            accepted = accepting => return accepted,
-            Some(()) = async { shut.as_mut()?.wait_for(|is_open| *is_open).await.ok().map(drop) } => {}
-        }
-    }
+    poll_fn(|cx| {
+        let mut polled = listeners
+            .iter()
+            .map(|(socket, entrance)| socket.poll_accept(cx).map(|it| (it, Rc::clone(entrance))));
+        polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
 }
 
 async fn slot_for_unidentified(

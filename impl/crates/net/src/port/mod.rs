@@ -45,7 +45,7 @@ pub use address::Address;
 pub use backoff::Backoff;
 pub use connection::Traffic;
 #[doc(hidden)]
-pub use entrances::{Entrances, Listener, Listeners, Terms};
+pub use entrances::{BindAddress, Entrances, Listener, Listeners, Terms};
 pub use error::{BindError, NotSent};
 pub use event::{Outlets, PeerIdentity, PortEvent, Via};
 #[doc(hidden)]
@@ -130,20 +130,21 @@ impl Port {
         events: impl Into<Outlets>,
         http: Option<HttpHandler>,
     ) -> Result<Self, BindError> {
-        let listener = listener::listen(options.listen)?;
+        let listener =
+            listener::listen(&entrances.own.unwrap_or(BindAddress::Tcp(options.listen)))?;
         let local_addr = listener
             .local_addr()
             .map_err(|source| BindError::Io { address: options.listen, source })?;
         let demands = options.tls.as_ref().map(NodeTls::demands).unwrap_or_default();
         let terms = entrances.terms.unwrap_or(Terms { demands, ..Terms::default() });
-        let mut listeners =
-            vec![(listener, Entrance { tls: options.tls.clone(), terms, is_open: None })];
+        let mut listeners = vec![(listener, Entrance { tls: options.tls.clone(), terms })];
         for (address, entrance) in entrances.further {
-            listeners.push((listener::listen(address)?, entrance));
+            listeners.push((listener::listen(&address)?, entrance));
         }
         let rng = StdRng::seed_from_u64(options.seed);
-        let inner =
-            Rc::new(Inner::new(Parts { local_addr, events: events.into(), http }, &options, rng));
+        let has_unix_peers = entrances.has_unix_peers;
+        let parts = Parts { local_addr, has_unix_peers, events: events.into(), http };
+        let inner = Rc::new(Inner::new(parts, &options, rng));
         let peers =
             options.peers.into_iter().map(|peer| (peer.node, Rc::new(Peer::new(peer)))).collect();
         inner.peers.replace(peers);

@@ -21,7 +21,8 @@ impl NodeTls {
         Err(TlsError::NotBuilt)
     }
 
-    pub(crate) const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
+    #[doc(hidden)]
+    pub const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 
@@ -62,6 +63,11 @@ impl ClientTls {
     /// # Errors
     /// Always [`TlsError::NotBuilt`].
     pub const fn load(_: &Path, _: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
+        Err(TlsError::NotBuilt)
+    }
+
+    #[doc(hidden)]
+    pub const fn of_node(_: &TlsOptions, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 

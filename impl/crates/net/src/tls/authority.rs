@@ -1,17 +1,18 @@
 //! A certificate authority for trials and tests: `roadstead certs init`, `roadstead dev --tls`.
 //!
-//! Its key lies beside the certificates and nothing can be revoked. In production an authority that
-//! you operate signs certificates with the same names.
+//! Its key lies beside the certificates and it issues no revocation lists. In production an
+//! authority that you operate signs certificates with the same names.
 
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "a node never makes certificates"
+    reason = "a running node never makes certificates"
 )]
 
 use super::{
-    certificate::{Named, read_chain},
-    options::{DOMAIN, node_name},
+    certificate::{Named, is_valid_for, read_chain},
+    credentials::Credentials,
+    options::{DOMAIN, Policy, Role, TlsOptions, node_name},
 };
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
@@ -19,6 +20,7 @@ use rcgen::{
 };
 use roadstead_base::{env::clock::unix_time, input};
 use roadstead_spec::NodeId;
+use rustls::pki_types::ServerName;
 use std::{
     fmt, fs,
     io::{self, Write},
@@ -143,6 +145,30 @@ impl Authority {
         let cert = params.signed_by(&key, &self.issuer)?;
         Ok(Signed { cert: cert.pem(), key: key.serialize_pem() })
     }
+}
+
+/// A self-signed server certificate for these names and IP addresses.
+#[doc(hidden)]
+pub fn self_signed(hosts: &[String], days: i32) -> Result<Signed, Error> {
+    let (key, mut params) = (new_key()?, params("Roadstead self-signed", hosts, days)?);
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    Ok(Signed { cert: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+}
+
+/// Whether `cert` and `key` belong together, name all `hosts`, and are valid for `days` more days.
+#[doc(hidden)]
+pub fn is_usable(cert: &Path, key: &Path, hosts: &[String], days: u32) -> bool {
+    let policy = Policy { role: Role::Server { names_users: false }, ..Policy::default() };
+    Credentials::load(&TlsOptions::new(cert, key, ""), NodeId(1), &policy).is_ok_and(|it| {
+        it.not_after > unix_time() + DAY * days
+            && hosts.iter().all(|host| is_valid_for(&it.leaf, host))
+    })
+}
+
+/// Whether a certificate can be valid for this name or IP address.
+#[doc(hidden)]
+pub fn is_host(host: &str) -> bool {
+    ServerName::try_from(host).is_ok()
 }
 
 /// Two authorities need two names: a certificate names its authority, and whoever knows only another

@@ -1,12 +1,14 @@
 //! TLS for clients: the trusted authority, the client's own certificate, and the handshake.
 
 use super::{
-    certificate::{Named, read_chain, read_key},
+    certificate::{Named, check_allowed, read_chain, read_key},
     credentials,
     error::TlsError,
     handshake::shake,
+    options::{Policy, Role, TlsOptions},
+    revocation::{Chain, Revoked},
     session::reason_of,
-    verifier::Verifier,
+    verifier::{ServerTrust, Verifier},
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, settings::HostPort};
@@ -19,6 +21,15 @@ use std::{path::Path, sync::Arc};
 pub struct ClientTls {
     pub(super) config: Arc<ClientConfig>,
     user: Option<Arc<str>>,
+    peer_checks: Option<Arc<PeerChecks>>,
+}
+
+/// What a node requires of a peer's certificate beyond a valid chain.
+#[derive(Debug)]
+struct PeerChecks {
+    policy: Policy,
+    revoked: Option<Revoked>,
+    verifier: Arc<Verifier>,
 }
 
 impl ClientTls {
@@ -29,7 +40,33 @@ impl ClientTls {
     /// # Errors
     /// See [`TlsError`]: what is wrong with which file.
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
-        let verifier = Arc::new(Verifier::load(ca)?);
+        let mut verifier = Verifier::load(ca)?;
+        verifier.servers = ServerTrust::Pinned;
+        Self::with(Arc::new(verifier), ca, identity)
+    }
+
+    /// For the requests that a node sends to its peers before it starts.
+    #[doc(hidden)]
+    pub fn of_node(options: &TlsOptions, policy: &Policy) -> Result<Self, TlsError> {
+        let TlsOptions { cert, key, ca, .. } =
+            policy.dialling(options).unwrap_or_else(|| options.clone());
+        let mut verifier = match policy.role {
+            Role::UnverifiedPeer => Verifier::empty(),
+            _ => Verifier::load(&ca)?,
+        };
+        verifier.servers = credentials::server_trust(policy.role);
+        let verifier = Arc::new(verifier);
+        let client = Self::with(Arc::clone(&verifier), &ca, Some((&cert, &key)))?;
+        let revoked = policy.crl.as_deref().map(Revoked::load).transpose()?;
+        let checks = PeerChecks { policy: policy.clone(), revoked, verifier };
+        Ok(Self { peer_checks: Some(Arc::new(checks)), ..client })
+    }
+
+    fn with(
+        verifier: Arc<Verifier>,
+        ca: &Path,
+        identity: Option<(&Path, &Path)>,
+    ) -> Result<Self, TlsError> {
         let shown = identity
             .map(|(cert, key)| Ok::<_, TlsError>((read_chain("cert", cert)?, read_key(key)?)))
             .transpose()?;
@@ -38,7 +75,11 @@ impl ClientTls {
             shown.as_ref().and_then(|(chain, _)| Named::by(chain.first()?).ok()?.common_name);
         let config =
             Arc::new(credentials::client(verifier, rustls::ALL_VERSIONS, shown, key_file)?);
-        Ok(Self { config, user: user.filter(|name| !name.is_empty()).map(Arc::from) })
+        Ok(Self {
+            config,
+            user: user.filter(|name| !name.is_empty()).map(Arc::from),
+            peer_checks: None,
+        })
     }
 
     /// The user that the client's own certificate names.
@@ -62,6 +103,15 @@ impl ClientTls {
         let protocols = protocol.map(<[u8]>::to_vec).into_iter().collect();
         let session = ClientConnection::new_with_alpn(Arc::clone(&self.config), name, protocols)
             .map_err(|error| reason_of(&error))?;
-        Ok(shake(session, tcp, None).await?)
+        let session = shake(session, tcp, None).await?;
+        if let (Some(checks), Some(chain @ [leaf, ..])) =
+            (&self.peer_checks, session.peer_certificates())
+        {
+            check_allowed(leaf, &checks.policy)?;
+            if let Some(revoked) = &checks.revoked {
+                revoked.check(&Chain::new(chain, &checks.verifier)?)?;
+            }
+        }
+        Ok(session)
     }
 }

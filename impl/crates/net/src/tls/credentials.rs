@@ -8,7 +8,7 @@ use super::{
     expiry::Expiry,
     options::{Policy, Role, TlsOptions},
     session::{KEYS, cause, names},
-    verifier::{Verifier, readable},
+    verifier::{ServerTrust, Verifier, readable},
 };
 use roadstead_spec::NodeId;
 use rustls::{
@@ -59,6 +59,7 @@ impl Credentials {
         let mut verifier = if asks { Verifier::load(&options.ca)? } else { Verifier::empty() };
         // On a node's single port the need depends on the request, which is not known yet.
         verifier.requires_certificate = asks && policy.role != Role::Node;
+        verifier.servers = server_trust(policy.role);
         let verifier = Arc::new(verifier);
         let (leaf, intermediates) = chain
             .split_first()
@@ -85,6 +86,14 @@ impl Credentials {
             valid_until: valid_until.unwrap_or_default(),
             expiry,
         })
+    }
+}
+
+pub(super) const fn server_trust(role: Role) -> ServerTrust {
+    match role {
+        Role::Node => ServerTrust::EndEntity,
+        Role::Peer | Role::Server { .. } => ServerTrust::AnyChain,
+        Role::UnverifiedPeer => ServerTrust::Unverified,
     }
 }
 

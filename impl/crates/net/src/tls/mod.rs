@@ -36,6 +36,8 @@ mod reload;
 #[cfg(feature = "tls")]
 mod replacement;
 #[cfg(feature = "tls")]
+mod revocation;
+#[cfg(feature = "tls")]
 mod session;
 #[cfg(all(test, feature = "authority"))]
 mod tests;

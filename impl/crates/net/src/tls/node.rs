@@ -9,32 +9,65 @@ use super::{
     options::{Demands, Policy, Protection, Role, TlsOptions, node_name},
     proof::Proof,
     reload,
+    revocation::Revocations,
     session::reason_of,
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, env::worker::Repeating, settings::HostPort};
 use roadstead_rt::tcp::Socket;
 use roadstead_spec::NodeId;
-use rustls::{ClientConnection, ServerConnection, pki_types::ServerName};
+use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerName};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 
-/// A node's TLS. Clones are the same one. Two threads belong to it and end with the last clone: one
-/// computes handshakes, one looks at the files.
+/// A node's TLS. Clones are the same one. Its threads, which compute handshakes and reload the
+/// files, end with the last clone.
 #[derive(Clone, Debug)]
 pub struct NodeTls(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    current: Arc<Current>,
+    accepting: Reloaded,
+    /// `None` if the node dials with the same certificate.
+    dialling: Option<Reloaded>,
+    revocations: Option<Revocations>,
     demands: Demands,
     domain: String,
     policy: Policy,
     steps: Steps,
     /// Of accepted connections.
     handshakes: Semaphore,
-    /// Nobody sends: that it is dropped ends the thread that looks at the files.
+}
+
+impl Shared {
+    fn unless_revoked(
+        &self,
+        session: Box<Connection>,
+        credentials: &Credentials,
+    ) -> Result<Box<dyn Cipher>, CloseReason> {
+        match &self.revocations {
+            Some(revocations) => revocations.guard(session, &credentials.verifier),
+            None => Ok(session),
+        }
+    }
+}
+
+/// Credentials that follow their files until this is dropped.
+#[derive(Debug)]
+struct Reloaded {
+    current: Arc<Current>,
     _watched: Repeating,
+}
+
+impl Reloaded {
+    fn open(options: &TlsOptions, node: NodeId, policy: &Policy) -> Result<Self, TlsError> {
+        // Before the files are read: a change in between is then noticed later.
+        let seen = reload::Seen::of(options);
+        let current = Arc::new(Current::new(Credentials::load(options, node, policy)?));
+        let watched =
+            reload::watch((options.clone(), policy.clone()), node, Arc::clone(&current), seen);
+        Ok(Self { current, _watched: watched.map_err(TlsError::Thread)? })
+    }
 }
 
 /// The credentials that new connections get.
@@ -64,34 +97,28 @@ impl NodeTls {
         Self::open_as(options, node, &Policy::default())
     }
 
-    pub(crate) fn open_as(
-        options: &TlsOptions,
-        node: NodeId,
-        policy: &Policy,
-    ) -> Result<Self, TlsError> {
-        // Before the files are read: a change in between is then noticed later.
-        let seen = reload::Seen::of(options);
-        let credentials = Credentials::load(options, node, policy)?;
-        let current = Arc::new(Current::new(credentials));
-        let watched =
-            reload::watch((options.clone(), policy.clone()), node, Arc::clone(&current), seen)
-                .map_err(TlsError::Thread)?;
+    #[doc(hidden)]
+    pub fn open_as(options: &TlsOptions, node: NodeId, policy: &Policy) -> Result<Self, TlsError> {
+        let dialling = policy.dialling(options).map(|it| Reloaded::open(&it, node, policy));
         let handshakes_max = options.handshakes_max.clamp(1, Semaphore::MAX_PERMITS / 2);
         Ok(Self(Arc::new(Shared {
-            current,
+            accepting: Reloaded::open(options, node, policy)?,
+            dialling: dialling.transpose()?,
+            revocations: policy.crl.as_deref().map(Revocations::watch).transpose()?,
             demands: options.demands,
             domain: options.domain.clone(),
             policy: policy.clone(),
             steps: Steps::start(handshakes_max).map_err(TlsError::Thread)?,
             handshakes: Semaphore::new(handshakes_max),
-            _watched: watched,
         })))
     }
 
     /// Of the certificates that new connections get.
     #[doc(hidden)]
     pub fn expiry(&self) -> Expiry {
-        self.0.current.get().expiry
+        let accepting = self.0.accepting.current.get().expiry;
+        let dialling = self.0.dialling.as_ref().map(|it| it.current.get().expiry);
+        dialling.filter(|it| it.own < accepting.own).unwrap_or(accepting)
     }
 
     /// What is asked of whom.
@@ -108,7 +135,8 @@ impl NodeTls {
     ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
         let shared = &*self.0;
         let _slot = shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
-        let session = ServerConnection::new(Arc::clone(&shared.current.get().server))
+        let credentials = shared.accepting.current.get();
+        let session = ServerConnection::new(Arc::clone(&credentials.server))
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
         let mut proof = proof_of(session.peer_certificates(), &shared.domain)?;
@@ -118,6 +146,7 @@ impl NodeTls {
         check_allowed(shown, &shared.policy)?;
         match shared.policy.role {
             Role::Node => {}
+            Role::UnverifiedPeer => proof = proof_of(None, &shared.domain)?,
             Role::Peer => {
                 let named = peers()
                     .into_iter()
@@ -129,7 +158,7 @@ impl NodeTls {
                 proof.client.take_if(|_| !names_users);
             }
         }
-        Ok((session, proof))
+        Ok((shared.unless_revoked(session, &credentials)?, proof))
     }
 
     /// The handshake of a connection to a peer, whose certificate must name it.
@@ -140,11 +169,12 @@ impl NodeTls {
         tcp: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
         let shared = &*self.0;
-        let is_by_host = shared.policy.role == Role::Peer;
+        let is_by_host = matches!(shared.policy.role, Role::Peer | Role::UnverifiedPeer);
         let name = if is_by_host { host_of(address) } else { node_name(peer, &shared.domain) };
         let name = ServerName::try_from(name)
             .map_err(|error| CloseReason::TlsFailed(error.to_string()))?;
-        let session = ClientConnection::new(Arc::clone(&shared.current.get().client), name)
+        let credentials = shared.dialling.as_ref().unwrap_or(&shared.accepting).current.get();
+        let session = ClientConnection::new(Arc::clone(&credentials.client), name)
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
         if let Some([leaf, ..]) = session.peer_certificates() {
@@ -155,7 +185,7 @@ impl NodeTls {
             proof_of(session.peer_certificates(), &shared.domain)?
                 .may_be(peer, Protection::Certificate)?;
         }
-        Ok(session)
+        shared.unless_revoked(session, &credentials)
     }
 }
 

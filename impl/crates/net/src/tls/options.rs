@@ -82,6 +82,8 @@ pub enum Role {
     Node,
     /// As between members of etcd: a certificate is that of each peer whose host it names.
     Peer,
+    /// etcd's `--peer-auto-tls`: links are encrypted, and neither end proves who it is.
+    UnverifiedPeer,
     /// It serves clients. If [`TlsOptions::ca`] is empty they are asked for no certificate.
     Server {
         /// Whether a client's Common Name is its user.
@@ -89,7 +91,7 @@ pub enum Role {
     },
 }
 
-/// What etcd's flags can say of TLS beside its files.
+/// The settings that [`TlsOptions`] has no field for. Most come from etcd's flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Policy {
@@ -105,6 +107,19 @@ pub struct Policy {
     pub refuses_tls13: bool,
     /// The hosts that others dial. A reloaded certificate must keep naming them.
     pub advertised_hosts: Vec<String>,
+    /// A file with certificate revocation lists.
+    pub crl: Option<PathBuf>,
+    /// The certificate and key for dialling, if they differ from those for accepting.
+    pub client_identity: Option<(PathBuf, PathBuf)>,
+}
+
+#[cfg(feature = "tls")]
+impl Policy {
+    /// `options` with the certificate and key for dialling, if there are separate ones.
+    pub(super) fn dialling(&self, options: &TlsOptions) -> Option<TlsOptions> {
+        let (cert, key) = self.client_identity.clone()?;
+        Some(TlsOptions { cert, key, ..options.clone() })
+    }
 }
 
 /// The domain of node names unless another one is configured. `internal` is reserved for private

@@ -39,6 +39,7 @@ pub(super) fn check(
         // This CA file is for clients. Removing a CA from it must not wait for our own certificate.
         Role::Server { .. } if is_same_chain => return Ok(()),
         Role::Server { .. } => &[Purpose::Server],
+        Role::UnverifiedPeer => return Ok(()),
         Role::Node | Role::Peer => &[Purpose::Server, Purpose::Client],
     };
     for &purpose in purposes {

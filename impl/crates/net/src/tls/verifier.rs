@@ -2,7 +2,7 @@
 //! and [`constraints`] adds the checks on its CAs that webpki omits.
 //!
 //! A client's certificate may be of X.509 version 1 or marked `CA:true`, as with Go and so with
-//! etcd. `openssl` makes such certificates by default.
+//! etcd. `openssl` makes such certificates by default. [`ServerTrust`] says when a server's may be.
 //!
 //! webpki refuses both for their form alone. So it is shown a [`StandIn`] of the usual form, and
 //! still checks chain, validity, purpose, name constraints and critical extensions itself.
@@ -12,6 +12,7 @@ use super::{
     constraints::{self, Purpose, check_issuer, check_validity},
     credentials::provider,
     error::TlsError,
+    revocation::CertificateId,
 };
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
@@ -47,16 +48,32 @@ const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1
 /// The encoding of a key of RSA has more bytes than this if the key is long enough for ring.
 const RSA_BYTES_MIN: usize = 2048 / 8;
 
+/// Which certificates a dialled server may present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ServerTrust {
+    /// Only those without `CA:true`.
+    EndEntity,
+    /// Also one with `CA:true` that is itself in the CA file.
+    Pinned,
+    /// Any with a valid chain, as in Go.
+    AnyChain,
+    /// Any at all.
+    Unverified,
+}
+
 /// See the [module](self).
 #[derive(Debug)]
 pub(super) struct Verifier {
     /// The certificates of the CA file, in the order of `anchors`.
     roots: Vec<CertificateDer<'static>>,
     anchors: RootCertStore,
+    /// The same as revocation lists refer to them.
+    pub(super) root_ids: Arc<[CertificateId]>,
     subjects: Vec<DistinguishedName>,
     algorithms: WebPkiSupportedAlgorithms,
     /// Whether a client without a certificate fails the handshake.
     pub(super) requires_certificate: bool,
+    pub(super) servers: ServerTrust,
 }
 
 impl Verifier {
@@ -65,9 +82,11 @@ impl Verifier {
         Self {
             roots: Vec::new(),
             anchors: RootCertStore::empty(),
+            root_ids: Arc::default(),
             subjects: Vec::new(),
             algorithms: provider().signature_verification_algorithms,
             requires_certificate: false,
+            servers: ServerTrust::EndEntity,
         }
     }
 
@@ -77,7 +96,8 @@ impl Verifier {
         for root in &roots {
             anchors.add(root.clone()).map_err(|error| malformed("ca", file, error.to_string()))?;
         }
-        Ok(Self { roots, subjects: anchors.subjects(), anchors, ..Self::empty() })
+        let root_ids = roots.iter().filter_map(|it| CertificateId::of(it).ok()).collect();
+        Ok(Self { roots, root_ids, subjects: anchors.subjects(), anchors, ..Self::empty() })
     }
 
     pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
@@ -101,8 +121,14 @@ impl Verifier {
         if has_short_key(leaf) {
             return Err(other(io::Error::other("its RSA key has fewer than 2,048 bits")));
         }
+        let server_may_be_ca = match self.servers {
+            ServerTrust::EndEntity => false,
+            ServerTrust::Pinned => self.roots.iter().any(|root| root == leaf),
+            ServerTrust::AnyChain | ServerTrust::Unverified => true,
+        };
         let (usage, stand_in) = match purpose {
             Purpose::Client => (KeyUsage::client_auth(), StandIn::of(leaf)),
+            Purpose::Server if server_may_be_ca => (KeyUsage::server_auth(), StandIn::of(leaf)),
             Purpose::Server => (KeyUsage::server_auth(), None),
         };
         let algorithms = self.algorithms.all.iter().map(|it| AsSigned(*it, stand_in.as_ref()));
@@ -210,8 +236,10 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(leaf, intermediates, Purpose::Server, now)?;
-        verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        if self.servers != ServerTrust::Unverified {
+            self.verify(leaf, intermediates, Purpose::Server, now)?;
+            verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 

@@ -66,6 +66,9 @@ impl Socket for net::TcpStream {
     }
 
     fn tune(&self) -> io::Result<()> {
+        if SockRef::from(self).local_addr()?.is_unix() {
+            return Ok(());
+        }
         self.set_nodelay(true)?;
         let probes =
             TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);

@@ -2,6 +2,7 @@
 
 mod reference;
 mod replacement;
+mod revocation;
 mod verification;
 
 use super::{Policy, Role, TlsOptions, credentials::Credentials};

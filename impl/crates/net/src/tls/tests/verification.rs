@@ -1,8 +1,9 @@
 //! Which chains pass a handshake, in either direction.
 
 use super::{Chain, HOST, Variant, Variant::*};
-use crate::tls::{ClientTls, constraints::Purpose, credentials::Credentials};
+use crate::tls::{ClientTls, Policy, constraints::Purpose, credentials::Credentials};
 use rcgen::KeyPair;
+use roadstead_spec::NodeId;
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 use std::sync::Arc;
 use tempfile::TempDir;
@@ -105,4 +106,19 @@ fn a_renewed_root_counts_only_if_the_ca_file_has_it() {
     for (trusted, expected) in [([old, new], true), ([new, old], true), ([old, old], false)] {
         assert_eq!(connects(&client, &good.trusting(&trusted.concat())), expected);
     }
+}
+
+#[test]
+fn members_may_share_a_self_signed_ca_certificate() {
+    let ([own, other], dir) =
+        ([(); 2].map(|()| Chain::new(&[PathLen(9)])), TempDir::new().unwrap());
+    let (member, impostor) = (own.trusting(&own.root), other.trusting(&own.root));
+    let files = own.write(&dir, &own.root);
+    let client = ClientTls::load(&files.ca, Some((&files.cert, &files.key))).unwrap().config;
+    assert!(connects(&member.client, &member) && connects(&client, &member));
+    assert!(!connects(&member.client, &impostor) && !connects(&client, &impostor));
+    assert!(!connects(&impostor.client, &member));
+
+    let as_node = Credentials::load(&files, NodeId(1), &Policy::default()).unwrap_err();
+    assert!(as_node.to_string().contains("CA:true"), "{as_node}");
 }
