@@ -36,8 +36,11 @@ impl Cluster<'_> {
 
     pub(super) fn remove_node(self, node: NodeId, successor: Option<NodeId>) -> Decision {
         let Self { intent, observed } = self;
-        let before = intent.nodes().get(&node).filter(|it| it.state != NodeState::Removed);
-        let before = before.ok_or(Refusal::NoSuchNode(node))?;
+        let before = intent.nodes().get(&node).ok_or(Refusal::NoSuchNode(node))?;
+        // A caller that has missed the response repeats its request.
+        if before.state == NodeState::Removed {
+            return Ok(Vec::new());
+        }
         successor.map_or(Ok(()), |it| self.check_up(it))?;
         let mut planner = Planner::new::<Production>(intent, observed);
         planner.targets.retain(|it| *it != node && successor.is_none_or(|new| new == *it));

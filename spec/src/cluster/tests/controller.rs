@@ -194,6 +194,21 @@ fn a_founder_that_missed_the_creation_restores_the_quorum() {
 }
 
 #[test]
+fn a_request_that_was_carried_out_can_be_repeated() {
+    let mut fake = Fake::new(4, 2);
+    for request in [
+        Request::AddGroups(new_groups(3, 4)),
+        resize(1, 1, 1),
+        Request::RemoveGroups { first: id(2), last: id(2) },
+        remove_node(4, None),
+    ] {
+        fake.request(&request);
+        fake.run(30_000);
+        assert!(fake.decide(&request).is_ok(), "{request:?}");
+    }
+}
+
+#[test]
 fn groups_are_created_and_deleted_during_a_pause() {
     let mut fake = Fake::new(3, 1);
     fake.request(&pause(true));
