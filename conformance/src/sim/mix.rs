@@ -103,6 +103,7 @@ impl Mix {
         if mix.restore {
             plan.make_room_for_workloads();
             plan.groups.truncate(1);
+            plan.think *= 4;
             (plan.has_etcd_clients, plan.has_restores) = (true, true);
         }
         if mix.admin {

@@ -47,7 +47,7 @@ impl Group<'_> {
     pub(super) async fn run_backups(&self) {
         let mut newest = self.floor(false) - 1;
         loop {
-            if chance(5) {
+            if chance(5) && !self.is_copy() {
                 self.save_for_etcd().await;
             } else if let Some(backup) = self.save().await.filter(|it| it.revision > newest) {
                 // Equal backups would count as one restore.

@@ -14,10 +14,10 @@ use crate::sim::{
         any_node, awaits, check, draw,
         etcd::{GROUPS, chance, connection::PATIENCE, pick},
         library::disruptions::{crash_soon, inflict},
-        retry, think,
+        now, retry, think,
     },
 };
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use roadstead::GroupOptions;
 use roadstead_backup::{Fault, Plan, Restorable, RestoreOptions, Undo};
 use roadstead_base::restore::Progress;
@@ -35,7 +35,8 @@ pub(super) async fn run(plan: &plan::Plan, groups: &[Group<'_>]) {
             3..6 => restore_in_place(one).await,
             _ => restore_in_place(groups).await,
         }
-        if !think(300).await {
+        think(300).await;
+        if now() > plan.faults_until {
             break;
         }
     }
@@ -67,6 +68,12 @@ async fn restore_as_new(cluster: &plan::Plan, source: &Group<'_>, id: i32) {
     let targets = [Members::of(&copy.options)];
     targets[0].exists.set(false);
     let work = async {
+        if chance(2) {
+            // Random interruptions seldom fall between a group's creation and its first order.
+            command(format!("group {id}"), async || targets[0].create().await).await;
+            think(600).await;
+            copy.list(&mut copy.session(), chance(2)).await;
+        }
         command(format!("the restore of group {id}"), async || {
             restore(&plan, &targets, false).await
         })
@@ -74,7 +81,7 @@ async fn restore_as_new(cluster: &plan::Plan, source: &Group<'_>, id: i32) {
         copy.read_history(&mut copy.session()).await;
         copy.await_cache().await;
     };
-    alongside(join(copy.run_clients(), disturb(&copy)), work).await;
+    alongside(join3(copy.run_clients(), copy.run_backups(), disturb(&copy)), work).await;
     copy.finish().await;
 }
 
@@ -94,9 +101,10 @@ async fn restore_in_place(groups: &[Group<'_>]) {
     })
     .await;
     for what in [Undo::Revert, Undo::Redo, Undo::Revert] {
-        if !think(500).await && what == Undo::Redo || chance(3) {
+        if chance(3) {
             break;
         }
+        think(500).await;
         replace(groups, |_| Replacement::Swap, undo(&targets, what)).await;
     }
     if chance(4) {
@@ -185,7 +193,11 @@ async fn command<T>(what: impl Into<String>, run: impl AsyncFn() -> Result<T, Fa
             Err(Fault::Transient(why)) => awaits(NAME, format!("{what} ({why})")),
             result => {
                 check(Check::Resume, result.is_ok(), || format!("{what}: {result:?}"));
-                return (!chance(5)).then_some(());
+                if !chance(4) {
+                    return Some(());
+                }
+                // Clients write meanwhile.
+                think(400).await;
             }
         }
         None
