@@ -35,7 +35,7 @@ const RECORDS_START: &[u8] = b"\0lease\0";
 /// Where it ends.
 const RECORDS_END: &[u8] = b"\0leasf";
 /// The same for the lenders of borrowed leases.
-const LENDERS: &[u8] = b"\0lender";
+pub(super) const LENDERS: &[u8] = b"\0lender";
 const LENDERS_END: &[u8] = b"\0lendes";
 
 /// Shortest time to live in seconds; a lease that asks for less gets this. Source: etcd's minimum
@@ -407,6 +407,12 @@ pub(super) fn stored(
     let record = (record_key(id), postcard::to_allocvec(&record).unwrap_or_default().into());
     let lender = lender.map(|group| (lender_key(id), Bytes::copy_from_slice(&group.to_be_bytes())));
     std::iter::once(record).chain(lender)
+}
+
+/// The id and TTL of a lease; `None` if this is another record.
+pub(super) fn decode(key: &[u8], value: &[u8]) -> Result<Option<(i64, i64)>, crate::Malformed> {
+    let Some(Ok(id)) = key.strip_prefix(RECORDS).map(TryInto::try_into) else { return Ok(None) };
+    crate::codec::whole(value).map(|it: Record| Some((i64::from_be_bytes(id), it.ttl)))
 }
 
 fn record_key(id: i64) -> Bytes {
