@@ -78,6 +78,8 @@ pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
 pub use limits::RequestLimits;
 pub use machine::Kv;
 #[doc(hidden)]
+pub use machine::loader::Loader;
+#[doc(hidden)]
 pub use members::Published;
 pub use response::{
     Answer, ChangesResponse, CompactResponse, DeleteRangeResponse, HashKvResponse, KeyChange,

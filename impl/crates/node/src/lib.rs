@@ -42,6 +42,8 @@ mod introductions;
 mod lifecycle;
 mod members;
 pub mod nuraft;
+#[doc(hidden)]
+pub mod offline;
 mod open;
 mod options;
 mod outputs;
@@ -68,7 +70,7 @@ mod watermarks;
 mod workers;
 
 #[doc(hidden)]
-pub use backup::{Restoring, Saving, keep_schedule};
+pub use backup::{Chunks, Restoring, Saving, keep_schedule, reserve_group};
 #[doc(hidden)]
 pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};

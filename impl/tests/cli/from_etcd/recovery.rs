@@ -33,6 +33,12 @@ fn a_quorum_starts_on_directories_that_etcd_has_restored() {
         assert_eq!(does(&a.client, &format!("{ROOT} member list")).lines().count(), 3);
     }
 
+    let all = [&a, &c, &b];
+    let running = all.map(|it| it.start(ours(), &all, "--initial-cluster-state existing"));
+    until("the empty member to recover", || admin::text(&b.client, "/readyz").ok());
+    drop(running);
+    fs::remove_dir_all(&b.data).unwrap();
+
     restore(&b, &[&b]);
     let etcd = b.start(roadstead_tools::etcd(), &[&b], "");
     does(&b.client, &format!("{ROOT} put only in-its-log"));

@@ -125,9 +125,9 @@ fn load(
     peers: Vec<String>,
     token: String,
 ) -> Result<Imported, Failure> {
-    let sorted = Vec::from_iter(BTreeSet::from_iter(peers.iter().cloned()));
+    let sorted = BTreeSet::from_iter(peers.iter().cloned());
     let mut node = NodeOptions::new(NodeId(1), (Ipv4Addr::LOCALHOST, 0).into(), reservation.path());
-    node.cluster = ClusterId::of_name(&sorted.join(" ")).0;
+    node.cluster = member::base_cluster_id(sorted.iter()).0;
     node.peers = (1..).map(NodeId).zip(sorted).collect();
     let members = Vec::from_iter(node.peers.keys().copied());
     node.peers.remove(&node.node);

@@ -237,11 +237,20 @@ fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<
 fn seen_by(status: NodeStatus, address: &HostPort, own: &str) -> Option<Member> {
     let node = status.peers.iter().filter(|peer| peer.addr == own).map(|peer| peer.id).max()?;
     let peers = status.peers.into_iter().filter(|peer| peer.addr != own || peer.id == node);
-    let peers = peers
+    let peers: BTreeMap<_, _> = peers
         .map(|peer| (peer.id, peer.addr))
         .chain([(status.node, address.to_string())])
         .collect();
-    Some(Member { node, cluster: status.cluster, peers, is_founder: false })
+    // Nobody invites a founder that has missed the import, so it creates the group itself.
+    let imported = base_cluster_id(peers.values());
+    let is_founder = peers.keys().copied().eq(1..=peers.len() as u32)
+        && ClusterId::parse(&status.cluster).is_some_and(|it| it.matches(imported));
+    Some(Member { node, cluster: status.cluster, peers, is_founder })
+}
+
+/// The id from which an import for these founders, in the order of their ids, derives the cluster's.
+pub(super) fn base_cluster_id<'a>(founders: impl Iterator<Item = &'a String>) -> ClusterId {
+    ClusterId::of_name(&Vec::from_iter(founders.map(String::as_str)).join(" "))
 }
 
 #[cfg(test)]

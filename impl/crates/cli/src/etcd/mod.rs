@@ -100,7 +100,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
         if is_forced && folder.data().exists() {
             force_new_cluster(config)?;
         }
-        replace_folder(config, replaces)
+        replace_folder(config, replaces.or_else(|| roadstead_join::missed_restore(config, extras)))
     };
     if bootstrap.is_some() {
         return serve(config, extras, Some(&prepare), None, false);

@@ -1,6 +1,7 @@
 //! The key-value state machine: applies commands and answers queries.
 
 mod commands;
+pub(super) mod loader;
 mod queries;
 mod restores;
 #[cfg(test)]

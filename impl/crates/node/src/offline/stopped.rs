@@ -4,7 +4,7 @@ use super::{
     Error,
     replay::{Replay, first_incarnation, without_index},
 };
-use crate::{Services, cluster::restored::read_copy};
+use crate::{Services, backup::read_reserved, cluster::restored::read_copy};
 use roadstead_applier::{StateEpoch, data_end, standing};
 use roadstead_backup::{
     Export,
@@ -17,9 +17,9 @@ use roadstead_base::{
     restore::{CLOSED, Origin},
 };
 use roadstead_shard::pbft;
-use roadstead_spec::{EntryId, Index, NodeId, raft::HardState};
+use roadstead_spec::{EntryId, GroupId, Index, NodeId, raft::HardState};
 use roadstead_store::{OpenedGroup, Protocol, Recovered, offline::ReadOnly, prefix};
-use std::{ops::ControlFlow, path::Path, sync::Arc};
+use std::{collections::BTreeMap, ops::ControlFlow, path::Path, sync::Arc};
 
 /// The locked data directory of a stopped node. Its contents do not change.
 #[derive(Debug)]
@@ -34,6 +34,8 @@ pub struct Stopped {
     pub catalog: Option<Catalog>,
     /// The id, current incarnation and service of each replica, in ascending order.
     pub groups: Vec<(i32, u64, String)>,
+    /// The generations of groups that were created for an online restore.
+    reserved: BTreeMap<GroupId, u64>,
     store: Arc<ReadOnly>,
     services: Services,
 }
@@ -52,6 +54,7 @@ impl Stopped {
             groups: records
                 .map(|it| (it.group.get(), it.incarnation.0, it.service.clone()))
                 .collect(),
+            reserved: read_reserved(dir).unwrap_or_default(),
             store: Arc::new(store),
             services,
         })
@@ -74,7 +77,8 @@ impl Stopped {
         }
         let state = self.replay(replica, log)?;
         let standing = standing(&*state, record.local, epoch).map_err(|it| it.to_string())?;
-        if standing.is_closed {
+        let is_reserved = self.reserved.get(&record.group) == Some(&record.generation);
+        if standing.is_closed || (is_reserved && !standing.has_begun) {
             return Err(CLOSED.to_owned());
         }
         let incarnation = first_incarnation(self.cluster, record).0;
