@@ -37,6 +37,9 @@ impl Shard {
             };
             return self.ctx.reject(group, request.reply, rejection);
         }
+        if self.is_reserved(group, local) && !restore::is_message(request.operation.for_machine()) {
+            return self.ctx.reply(group, request.reply, Reason::Restoring);
+        }
         // A group that is being restored cannot get its users, for which the gate waits.
         let is_gated = self.is_gated(origin, group, local, request.reply)
             && !restore::is_message(request.operation.for_machine());

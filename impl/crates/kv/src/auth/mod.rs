@@ -12,6 +12,7 @@
 mod permits;
 mod provenance;
 mod ranges;
+mod restored;
 mod token;
 mod users;
 

@@ -105,8 +105,9 @@ impl Clients {
         };
         let rejection = intake.invalid(ctx, &request).or_else(|| match operation {
             // This member's signature would be its consent, which a liar must not get.
-            _ if restore::is_begin(operation.for_machine())
-                && !matches!(request.reply, ReplyTo::Local(_)) =>
+            Operation::Write(_) | Operation::Numbered(_)
+                if restore::is_begin(operation.for_machine())
+                    && !matches!(request.reply, ReplyTo::Local(_)) =>
             {
                 Some(Rejection::Malformed("each member begins a restore by itself".to_owned()))
             }
