@@ -64,7 +64,9 @@ impl Monitor {
             };
             let Some(condition) = shared.handle.condition(group).filter(counts) else { continue };
             self.bears_trouble &= condition.trouble.is_some_and(Trouble::is_lag);
-            if let Some(trouble) = condition.trouble.filter(|_| !self.bears_trouble) {
+            // A restore closes all members, so the client would gain nothing by moving on.
+            let ends_stream = |it: &Trouble| !self.bears_trouble && *it != Trouble::Restoring;
+            if let Some(trouble) = condition.trouble.filter(ends_stream) {
                 return Err(error::of_trouble(group, trouble));
             }
             are_led &= condition.leader.is_some();
