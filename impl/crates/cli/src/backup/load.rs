@@ -11,7 +11,7 @@ use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, out
 use bytes::Bytes;
 use roadstead_backup::{Fault, Format, Part, Plan, RestoreOptions, Routes, Source};
 use roadstead_base::{
-    api_types::{GroupSpec, GroupStatus, Routed, RoutedParts},
+    api_types::{GroupSpec, GroupState, GroupStatus, Routed, RoutedParts},
     hex,
     outcome::{Reason, reason_of_v0_3},
     settings::HostPort,
@@ -196,6 +196,13 @@ impl<'a> Loader<'a> {
         (options.in_place, options.start_over) = (how.in_place, how.unfinished.start_over);
         let prepared = match plan.prepare(&targets, &options).await {
             Err(Fault::Unsupported(why)) => return Ok(Err(Unsupported(why))),
+            Err(Fault::Transient(why)) if self.has_only_lost_disks() => {
+                return Err(Failure::unavailable(
+                    why,
+                    "the members have lost their data, and wait for each other; stop the nodes, and \
+                     restore each with --config (docs/operate/disaster-recovery.md)",
+                ));
+            }
             prepared => prepared.map_err(failure)?,
         };
         if prepared.is_complete() && how.in_place {
@@ -210,6 +217,11 @@ impl<'a> Loader<'a> {
         let restored =
             |(at, part): (usize, &Part)| Restored { group: part.group, items: plan.items(at) };
         Ok(Ok(plan.parts().iter().enumerate().map(restored).collect()))
+    }
+
+    fn has_only_lost_disks(&self) -> bool {
+        let is_lost = |it: &Found| it.status.state == GroupState::Recovering && it.status.last == 0;
+        !self.inventory.groups.is_empty() && self.inventory.groups.values().all(is_lost)
     }
 
     /// The existing groups that `is_wanted` selects.
