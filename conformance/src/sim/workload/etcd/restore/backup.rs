@@ -35,10 +35,10 @@ pub(super) fn open<'a>(files: impl IntoIterator<Item = &'a Bytes>) -> Source {
     Source::merge(files.into_iter().map(open).collect()).expect("the files are of one cluster")
 }
 
-/// Blocks.
+/// Blocks, and fails if the node stops meanwhile.
 pub(super) fn encode(export: Export) -> Result<Bytes, String> {
     let mut writer = Writer::new(Vec::new()).expect("it writes to memory");
-    writer.group(export).expect("it writes to memory")?;
+    writer.group(export).map_err(|it| it.to_string())??;
     Ok(writer.finish().expect("it writes to memory").into())
 }
 
