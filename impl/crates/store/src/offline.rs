@@ -20,6 +20,7 @@ use super::{
 use roadstead_base::{
     engine::{Batch, Durability, Engine},
     env::fs,
+    memory::Databases,
 };
 use roadstead_spec::NodeId;
 use std::{
@@ -216,7 +217,14 @@ impl ReadOnly {
         let lock = FolderLock::take(dir)?;
         let witness = folder.open_witness(identity.store)?;
         journal::examine(&folder.log(), witness.newest(), dir)?;
-        let log = Engines::default().open(&folder.log(), Kind::Log)?;
+        // The data is read in order, so caches would only take memory.
+        let mut engines = Engines::default();
+        engines.set_sizes(Databases {
+            log_cache: 1 << 20,
+            state_cache: 1 << 20,
+            ..Databases::default()
+        });
+        let log = engines.open(&folder.log(), Kind::Log)?;
         let migrated = Preview::of(&*log, open::question(&*log, &identity, &witness)?)?;
         let (records, stored) = meta::get_registry(&migrated)?;
         let mut groups = recover::recover(&migrated, records)?.opened;
@@ -228,7 +236,7 @@ impl ReadOnly {
         let known = stored.peers.keys().chain(stored.addresses.keys());
         let peers = known.copied().filter(is_peer).collect();
         journal::cut_state(&folder.state())?;
-        let state = Engines::default().open(&folder.state(), Kind::State)?;
+        let state = engines.open(&folder.state(), Kind::State)?;
         Ok(Self { identity, groups, peers, reader: LogReader::new(log), state, _lock: lock })
     }
 
