@@ -74,7 +74,7 @@ fn a_backup_of_a_database_of_0_3_is_restored_whole() {
     let fixture = Fixture::unpack();
     let (listen, data) = ("127.0.0.1:0".parse().unwrap(), fixture.directory.path().join("empty"));
     let node = fixture.start(NodeOptions::new(NodeId(1), listen, &data), &data);
-    let source = Source::open(&fixture.directory.path().join("all.backup"), true).unwrap();
+    let source = Source::open(fixture.directory.path().join("all.backup"), true).unwrap();
     let plan = Arc::new(Plan::new(source, 0).unwrap());
     let targets =
         [Restoring { handle: node.handle().clone(), group: TENANT, service: "sqlite".into() }];
