@@ -64,6 +64,13 @@ fn a_run_with_an_offline_restore_passes_and_is_reproducible() {
 
 #[test]
 #[ignore = "step sim-tests"]
+fn a_restored_quorum_copies_users_before_it_has_met_all_members() {
+    let plan = Mix { restore: true, beside_pbft: true, ..Mix::default() }.plan(10112);
+    assert_eq!(sim::run(&plan, None).violation, None);
+}
+
+#[test]
+#[ignore = "step sim-tests"]
 fn aimed_faults_meet_their_moments() {
     let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");

@@ -207,6 +207,7 @@ pub async fn open_probed(
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
     shard.set_met_before_format_3(store.registry.met_without(wire::body::FEATURE_FORMAT_3));
+    shard.set_restored_cluster(roadstead_base::settings::ClusterId(options.cluster).is_restored());
     let Store { registry, state, reader, lock, .. } = store;
     let mut node = EventLoop {
         started: Instant::now(),

@@ -24,6 +24,8 @@ pub(crate) struct Features {
     pub(crate) met_as_0_1: BTreeSet<NodeId>,
     /// Peers that lacked [`FEATURE_FORMAT_3`] when an earlier start of this node met them last.
     pub(crate) met_before_format_3: BTreeSet<NodeId>,
+    /// An offline restore has created the cluster, so a peer that was not met is not old either.
+    pub(crate) is_restored_cluster: bool,
     /// Peers that were reported as too old to replicate to.
     reported: BTreeSet<NodeId>,
 }
@@ -66,9 +68,11 @@ impl Features {
         }
     }
 
-    /// The peers whose features are known.
-    pub(crate) fn met(&self) -> impl Iterator<Item = NodeId> {
-        self.announced.keys().chain(&self.met_as_0_1).copied()
+    /// Whether [`Self::may_lack`] is reliable for this peer.
+    pub(crate) fn is_known(&self, peer: NodeId) -> bool {
+        self.is_restored_cluster
+            || self.announced.contains_key(&peer)
+            || self.met_as_0_1.contains(&peer)
     }
 }
 
@@ -95,7 +99,7 @@ impl Intake {
         // A member that was not met may run release 0.2. No client depends on these features, so
         // that is reason enough to do without them.
         let optional = required & (FEATURE_EXACT_LIMITS | FEATURE_RESTORE | FEATURE_CONTRACTS);
-        let is_doubtful = |member| optional != 0 && !ctx.peers.features.has(member, optional);
+        let is_doubtful = |member| optional != 0 && !ctx.peers.features.is_known(member);
         let old = members.filter(|member| *member != ctx.options.node).find(|member| {
             ctx.peers.features.may_lack(*member, required) || is_doubtful(*member)
         })?;

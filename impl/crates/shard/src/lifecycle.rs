@@ -96,6 +96,12 @@ impl Shard {
         self.ctx.peers.features.met_before_format_3.extend(nodes);
     }
 
+    /// Lets a quorum use all commands before it has met the other members.
+    #[doc(hidden)]
+    pub fn set_restored_cluster(&mut self, is_restored: bool) {
+        self.ctx.peers.features.is_restored_cluster = is_restored;
+    }
+
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;

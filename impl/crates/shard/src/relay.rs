@@ -78,10 +78,14 @@ impl Shard {
         self.users_group = Some(group);
     }
 
-    /// The peers that were met since the start, and whether each has [`FEATURE_USERS`].
+    /// The peers whose release is known, and whether each has [`FEATURE_USERS`].
     pub fn peers_met(&self) -> BTreeMap<NodeId, bool> {
         let Context { peers, options, .. } = &self.ctx;
-        let met = peers.features.met().filter(|peer| options.addresses.contains_key(peer));
+        let met = options
+            .addresses
+            .keys()
+            .copied()
+            .filter(|it| *it != options.node && peers.features.is_known(*it));
         met.map(|peer| (peer, !self.ctx.peers.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
