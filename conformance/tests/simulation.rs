@@ -71,6 +71,15 @@ fn a_restored_quorum_copies_users_before_it_has_met_all_members() {
 
 #[test]
 #[ignore = "step sim-tests"]
+fn a_restored_group_is_not_empty_after_a_power_cut() {
+    for seed in [10387, 10622] {
+        let plan = Mix { restore: true, ..Mix::default() }.plan(seed);
+        assert_eq!(sim::run(&plan, None).violation, None);
+    }
+}
+
+#[test]
+#[ignore = "step sim-tests"]
 fn aimed_faults_meet_their_moments() {
     let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");

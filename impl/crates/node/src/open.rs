@@ -244,7 +244,7 @@ pub async fn open_probed(
     let follow = |it| Link::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
-    handle.gates.reservations.load(&node.options.data, generations).await;
+    handle.gates.reservations.load(&node.options.data, &node.readers.state, generations).await;
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);

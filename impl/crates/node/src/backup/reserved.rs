@@ -4,14 +4,14 @@
 //! records a reservation durably before it creates the replica.
 
 use crate::{Data, GroupError, GroupOptions, Handle};
-use roadstead_base::{env::fs, restore::Progress};
+use roadstead_base::{engine::Engine, env::fs, restore::Progress};
 use roadstead_rt::{time::sleep, worker};
 use roadstead_spec::{GroupId, Incarnation};
 use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::OnceLock,
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 use tokio::sync::{Mutex, oneshot, watch};
@@ -41,15 +41,22 @@ pub(crate) struct Reservations {
     pub(crate) current: watch::Sender<Reserved>,
     /// What the file has. Locked while a group is created, so its reservation does not look stale.
     saved: Mutex<Reserved>,
-    directory: OnceLock<PathBuf>,
+    /// The data directory and its state database, which a handle must not keep open.
+    disk: OnceLock<(PathBuf, Weak<dyn Engine>)>,
 }
 
 impl Reservations {
     /// Reads the file. If it is damaged, all of the node's `groups` stay closed until they are known
     /// to have data or a restore.
-    pub(crate) async fn load(&self, data: &Data, groups: impl Iterator<Item = (GroupId, u64)>) {
+    pub(crate) async fn load(
+        &self,
+        data: &Data,
+        state: &Arc<dyn Engine>,
+        groups: impl Iterator<Item = (GroupId, u64)>,
+    ) {
         let Data::Folder(directory) = data else { return };
-        let reserved = match read_reserved(self.directory.get_or_init(|| directory.clone())) {
+        self.disk.get_or_init(|| (directory.clone(), Arc::downgrade(state)));
+        let reserved = match read_reserved(directory) {
             Ok(reserved) => reserved,
             Err(error) => {
                 tracing::error!(%error, "cannot read {FILE}, so empty groups stay closed; finish the restore, or delete the file and restart");
@@ -62,10 +69,17 @@ impl Reservations {
 
     async fn save(&self, saved: &mut Reserved) -> io::Result<()> {
         let current = self.current.borrow().clone();
-        if let Some(directory) = self.directory.get().filter(|_| current != *saved).cloned() {
+        if let Some((directory, state)) = self.disk.get().filter(|_| current != *saved).cloned() {
             let bytes = serde_json::to_vec(&current)?;
-            let (writer, result) =
-                worker::run("settings", move || fs::replace(&directory, FILE, &bytes))?;
+            let ends_some = saved.keys().any(|it| !current.contains_key(it));
+            let (writer, result) = worker::run("settings", move || {
+                // Otherwise a power cut could leave the replica empty again, and open.
+                if ends_some {
+                    let state = state.upgrade().ok_or(io::ErrorKind::Interrupted)?;
+                    state.sync().map_err(io::Error::other)?;
+                }
+                fs::replace(&directory, FILE, &bytes)
+            })?;
             let _writer = writer.joined();
             result.await.map_err(io::Error::other)??;
         }
