@@ -71,6 +71,7 @@ impl State {
         if group.leader.is_none() || group.is_removed {
             let lacks_founders = group.index == Index(0)
                 && group.hosts.iter().any(|it| !down.contains(it))
+                && !group.config.is_quorum(|it| !down.contains(it) && !group.hosts.contains(it))
                 && record.is_some_and(|it| it.genesis.is_some())
                 && self.catalog.lineage == 0;
             let is_new =

@@ -133,13 +133,19 @@ impl<R: Rules> Pass<'_, R> {
                 return self.record(id, followed);
             }
         }
+        let founders = &record.members.voters;
+        let lacks = |it: &NodeId| {
+            observed.presence(*it) == Presence::Up && observed.replica(id, *it).is_none()
+        };
+        // Without a leader, a quorum of empty replicas could elect one of their own.
+        let witness = newest.map(|it| it.1).filter(|it| {
+            it.leads || founders.iter().filter(lacks).count() < it.quorum(founders.len())
+        });
         let mut creation = None;
-        if R::creates(record, newest.map(|it| it.1)) {
-            for node in record.members.voters.iter() {
-                if observed.presence(node) == Presence::Up && observed.replica(id, node).is_none() {
-                    self.act(node, (id, record.incarnation), Operation::Create);
-                    creation = Some(Wait::Creating);
-                }
+        if R::creates(record, witness) {
+            for node in founders.iter().filter(lacks) {
+                self.act(node, (id, record.incarnation), Operation::Create);
+                creation = Some(Wait::Creating);
             }
         }
         let wait = match leader {
