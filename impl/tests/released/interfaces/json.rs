@@ -205,6 +205,10 @@ fn services() -> Lines {
     for command in ["save", "show", "verify", "restore"] {
         session.run(&format!("backup {command}"), "all.backup");
     }
+    session.run("backup list", ".");
+    session.run("backup export", "--format etcd --group 1 exported.db");
+    session.run("backup restore", "all.backup --group 1 --in-place --start-over --yes");
+    session.run("backup undo", "--group 1");
     unpack("0.3.0-snapshot", session.folder.path(), &["./etcd.db"]);
     session.run("etcd import", "etcd.db --data-dir imported");
     session.run("backup show", "etcd.db");
