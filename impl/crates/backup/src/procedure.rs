@@ -110,7 +110,8 @@ impl Plan {
         {
             return Err(Fault::Final(format!(
                 "group {} was restored from this file before, and clients have written to it since; \
-                 `roadstead backup restore --in-place --start-over` replaces its data again",
+                 that restore is complete, and nothing was changed; only to roll those writes back, \
+                 run `roadstead backup restore --in-place --start-over`",
                 targets[part].group()
             )));
         }

@@ -123,7 +123,8 @@ impl Source {
             && (path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)))
         {
             return Err(Error::Unfit(
-                "it is read more than once, so it must be a plain file; copy it into one"
+                "it is read more than once, so it must be a plain file; copy a stream into one, or \
+                 find a directory's backups with `roadstead backup list`"
                     .to_owned(),
             ));
         }

@@ -97,7 +97,9 @@ fn prepare_directory(config: &NodeConfig, store: u128) -> Result<(), Failure> {
             "the data directory {} was empty or missing, so this node has lost its disk and \
              recovers from its peers; if the disk is only not mounted, stop the node and mount \
              it; if the cluster has never served, stop all nodes and replace their data \
-             directories with those from `cluster init`",
+             directories with those from `cluster init`; if all nodes have lost their data, stop \
+             them, move these directories aside, and run `roadstead backup restore FILE --config \
+             NODE.toml` on each",
             config.data.display()
         );
     }

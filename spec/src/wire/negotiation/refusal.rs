@@ -52,7 +52,8 @@ impl fmt::Display for RefusalCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::WrongCluster => {
-                "our cluster id differs from its own: set the same `cluster` on both nodes"
+                "our cluster id differs from its own: set the same `cluster` on both nodes, or \
+                 after an offline restore, restore both from the same backup"
             }
             Self::WrongNode => {
                 "another node than we dialled lives at that address: correct the address in \
@@ -85,7 +86,7 @@ pub enum Refusal {
     /// Another cluster.
     #[error(
         "the peer belongs to cluster {theirs}, this node to {ours}; set the same `cluster` on both \
-         nodes"
+         nodes, or after an offline restore, restore both from the same backup"
     )]
     WrongCluster {
         /// This end's cluster.

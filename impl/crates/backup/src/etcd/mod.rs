@@ -108,7 +108,7 @@ impl Snapshot {
         if needs_hash && !has_hash {
             return Err(Error::Unfit(
                 "the file does not end with a hash, so it is not whole, or was copied from etcd's \
-                 data directory; take a snapshot with `etcdctl snapshot save`, or add \
+                 data directory; take a snapshot with `etcdctl snapshot save`, or restore with \
                  --skip-hash-check"
                     .to_owned(),
             ));

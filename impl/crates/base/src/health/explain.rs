@@ -175,7 +175,7 @@ impl<'a> Explainer<'a> {
             Cause::NoQuorum => say!(
                 "no quorum in {groups}",
                 "start the members; if most are permanently lost, see `roadstead group recover \
-                 --help`",
+                 --help`, and if all are, docs/operate/disaster-recovery.md",
             ),
             Cause::Unheard => say!("no member has answered for {groups}", "ask a member's node"),
             Cause::NoLeader => say!(
@@ -199,7 +199,8 @@ impl<'a> Explainer<'a> {
             }
             Cause::OtherGroup(node) => say!(
                 "node {node} has another group in the place of {groups}",
-                "nodes have different groups with this id; delete the replicas of one with \
+                "nodes have different groups with this id; after an offline restore, restore all \
+                 nodes from the same backup; otherwise delete the replicas of one with \
                  `roadstead group remove {first} --only-on NODE --even-healthy`",
             ),
             Cause::Equivocation => {

@@ -269,7 +269,8 @@ impl<'a> Loader<'a> {
                 ));
             }
             output.warn(&format!(
-                "{why}; when it is back, run this command again to add its replica"
+                "{why}; if `roadstead status` still misses its replica when it is back, run this \
+                 command again"
             ));
         }
         group::check_keys(&self.admin, &up, spec).await?;
