@@ -154,8 +154,14 @@ fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
 #[test]
 #[ignore = "step sim-tests"]
 fn a_recovery_on_the_word_of_an_unaware_node_is_excused() {
-    let plan = with_losses().plan(33_815_089_134_910);
-    let report = sim::run(&plan.with_only(&[1, 2, 3, 5]), None);
+    let fault = |node, kind, lasts| Fault { at: 2_000_000, lasts, node: NodeId(node), kind };
+    let faults = vec![
+        fault(1, FaultKind::Loses(Forgetting::Wipe), 500_000),
+        fault(2, FaultKind::Loses(Forgetting::Replace), 500_000),
+        Fault { at: 1_000_000, ..fault(3, FaultKind::Isolated, 4_000_000) },
+    ];
+    let report =
+        sim::run(&Plan { nodes: 3, faults, faults_until: 8_000_000, ..Plan::new(1) }, None);
     assert!(report.violation.is_none() && report.excused, "{report:#?}");
 }
 
@@ -274,7 +280,8 @@ fn a_pbft_member_that_forgets_a_synced_write_is_noticed() {
 #[test]
 #[ignore = "step sim-tests"]
 fn a_seed_is_one_run() {
-    let (here, again) = (sim::run(&Plan::new(7), None), sim::run(&Plan::new(7), None));
+    let plan = Mix::default().plan(7);
+    let (here, again) = (sim::run(&plan, None), sim::run(&plan, None));
     assert_eq!(here, again);
     let output = Command::new(env!("CARGO_BIN_EXE_roadstead-conformance"))
         .args(["sim", "--seeds", "7", "--json"])

@@ -96,9 +96,22 @@ impl Admin {
 
     /// These nodes must soon serve a write, and a read of all that was acknowledged.
     pub(super) async fn verify(&self, group: GroupId, nodes: &[NodeId]) {
+        self.verify_unless(group, nodes, |_| false).await;
+    }
+
+    /// The same for nodes that may leave the group meanwhile.
+    pub(super) async fn verify_unless(
+        &self,
+        group: GroupId,
+        nodes: &[NodeId],
+        has_left: impl Fn(NodeId) -> bool,
+    ) {
         join_all(nodes.iter().map(async |&node| {
             let what = format!("node {node} to serve group {group}");
             within(Check::Service, 6 * SECOND, &what, async || {
+                if has_left(node) {
+                    return Ok(());
+                }
                 committed(&self.put(node, group).await)?;
                 self.read(node, group, Consistency::Linearizable).await
             })

@@ -196,7 +196,11 @@ impl Operator {
     async fn verify(&self) {
         join_all(self.layout().into_iter().map(async |(id, group)| {
             let members = group.members.into_iter().map(NodeId).filter(|it| !is_faulty(*it));
-            self.admin.verify(id, &Vec::from_iter(members)).await;
+            // A controller that a slow disk has held up looks idle, and its successor still balances.
+            let has_left = |node: NodeId| {
+                self.layout().get(&id).is_some_and(|it| !it.members.contains(&node.0))
+            };
+            self.admin.verify_unless(id, &Vec::from_iter(members), has_left).await;
         }))
         .await;
     }
