@@ -1,4 +1,4 @@
-//! Paces [`reconcile`]: which groups to look at, how many actions run at once, and when to repeat
+//! Paces `reconcile`: which groups to look at, how many actions run at once, and when to repeat
 //! one. Safety depends on none of this state, and a new controller starts without it.
 
 use super::{

@@ -1,7 +1,7 @@
 //! Disaster recovery on the data directory of a node that is not running
 //! (`docs/operate/disaster-recovery.md`). Everything here blocks.
 //!
-//! [`restore`] writes a backup into a new directory, [`Stopped`] reads the groups of an old one, and
+//! `restore` writes a backup into a new directory, [`Stopped`] reads the groups of an old one, and
 //! [`force_new_cluster`] makes its node their only member.
 
 mod force;
