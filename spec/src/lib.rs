@@ -11,6 +11,7 @@
 //! - [`outbox`]: the one interpreter of durability gates.
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`cluster`]: where replicas should be, and the steps that get them there.
+//! - [`tenant`]: which tenant a connection selects, and who may use it.
 //! - [`balance`]: who should lead which group.
 //! - [`priority`]: which voters should lead, and which should not.
 //! - [`reach`]: which voter should lead during a partial partition.
@@ -55,6 +56,7 @@ pub mod reach;
 pub mod restore;
 pub mod roll_call;
 pub mod sessions;
+pub mod tenant;
 pub mod trace;
 pub mod watch;
 pub mod watermark;

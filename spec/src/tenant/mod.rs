@@ -1,0 +1,15 @@
+//! Tenants: whole key-value stores that the connection selects (`docs/design/tenants.md`).
+//!
+//! A node [`select`]s a tenant by name, and finds its group in its copy of the catalog. That copy
+//! may be stale, so the group checks each request again, against the [`Policy`] in its own log.
+
+mod name;
+mod policy;
+mod selection;
+
+pub use name::{InvalidName, TenantName};
+pub use policy::{Caller, Denial, Fingerprint, Limits, Policy, TenantId, TenantState};
+pub use selection::select;
+
+/// The service name of a tenant's group. Its genesis is its first [`Policy`], as JSON.
+pub const TENANT: &str = "roadstead.tenant";

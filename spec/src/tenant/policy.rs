@@ -1,0 +1,154 @@
+//! Who may use a tenant, and within which limits.
+
+use super::TenantName;
+use alloc::collections::BTreeSet;
+use serde::{Deserialize, Serialize};
+
+/// Distinguishes tenants that had the same name one after the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TenantId(u64);
+
+impl TenantId {
+    /// From a random number.
+    pub const fn new(random: u64) -> Self {
+        Self(random)
+    }
+
+    /// The id as a number.
+    pub const fn get(self) -> u64 {
+        self.0
+    }
+}
+
+/// The SHA-256 hash of a certificate's DER encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Fingerprint([u8; 32]);
+
+impl From<[u8; 32]> for Fingerprint {
+    fn from(hash: [u8; 32]) -> Self {
+        Self(hash)
+    }
+}
+
+/// Whether a tenant serves clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TenantState {
+    /// It serves clients.
+    Serving,
+    /// It rejects all clients until it is resumed.
+    Suspended,
+    /// It never serves again. Operators can back up its data until that is purged.
+    Deleted,
+}
+
+/// What a tenant may use. `None` leaves only the limits of the node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Limits {
+    /// Bytes of keys and values, including their history.
+    pub quota_bytes: Option<u64>,
+    /// Leases.
+    pub leases: Option<u64>,
+    /// Requests per second, on each node.
+    pub rate: Option<u64>,
+    /// Connections, on each node.
+    pub connections: Option<u64>,
+    /// Watches, on each node.
+    pub watches: Option<u64>,
+}
+
+/// A tenant's settings. The catalog has the wanted version, and the tenant's log the effective one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Policy {
+    /// The tenant's name.
+    pub name: TenantName,
+    /// The tenant's id.
+    pub id: TenantId,
+    /// Grows with each change.
+    pub version: u64,
+    /// Whether it serves clients.
+    pub state: TenantState,
+    /// What it may use.
+    pub limits: Limits,
+    /// The client certificates that it accepts.
+    pub certificates: BTreeSet<Fingerprint>,
+    /// It accepts clients without a certificate even while its authentication is disabled.
+    pub is_public: bool,
+}
+
+/// What a node has established about a client. It travels with each of the client's requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Caller {
+    /// The tenant that the connection has selected.
+    pub tenant: TenantId,
+    /// The certificate whose key the client holds.
+    pub certificate: Option<Fingerprint>,
+}
+
+impl Caller {
+    /// A client of `tenant`.
+    pub const fn new(tenant: TenantId, certificate: Option<Fingerprint>) -> Self {
+        Self { tenant, certificate }
+    }
+}
+
+/// Why a client may not use a tenant. The order of the variants is part of the stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum Denial {
+    /// One message for several causes, so that strangers cannot probe for names.
+    #[error(
+        "the tenant does not exist, or does not accept these credentials; check its name, and ask \
+         your operator for a current certificate"
+    )]
+    Unknown,
+    #[error("the tenant is suspended; ask your operator to resume it")]
+    Suspended,
+    #[error("the tenant has been deleted")]
+    Deleted,
+    #[error("the client certificate and the server name do not name the same tenant")]
+    Mismatch,
+    #[error("the tenant name in the client certificate or server name is not a DNS label")]
+    InvalidName,
+}
+
+impl Policy {
+    /// The first policy of a tenant. It has no limits, and accepts no certificate.
+    pub fn new(name: TenantName, id: TenantId) -> Self {
+        let (limits, certificates) = Default::default();
+        let state = TenantState::Serving;
+        Self { name, id, version: 1, state, limits, certificates, is_public: false }
+    }
+
+    /// Whether a request may reach the tenant's data. If `is_auth_enabled`, the tenant's users are
+    /// checked next, so no certificate is needed.
+    ///
+    /// # Errors
+    /// If the caller is a stranger, or the tenant does not serve.
+    pub fn admit(&self, caller: &Caller, is_auth_enabled: bool) -> Result<(), Denial> {
+        let is_accepted = match &caller.certificate {
+            Some(certificate) => self.certificates.contains(certificate),
+            None => self.is_public || is_auth_enabled,
+        };
+        match self.state {
+            _ if caller.tenant != self.id || !is_accepted => Err(Denial::Unknown),
+            TenantState::Serving => Ok(()),
+            TenantState::Suspended => Err(Denial::Suspended),
+            TenantState::Deleted => Err(Denial::Deleted),
+        }
+    }
+
+    /// Whether a group with this policy accepts `next` in its place. Deletion is final, because
+    /// another group may have taken over the name.
+    pub fn accepts(&self, next: &Self) -> bool {
+        (next.id, &next.name) == (self.id, &self.name)
+            && next.version > self.version
+            && self.state != TenantState::Deleted
+    }
+}
