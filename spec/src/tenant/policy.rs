@@ -1,34 +1,8 @@
 //! Who may use a tenant, and within which limits.
 
-use super::TenantName;
+use super::{Fingerprint, TenantId, TenantName};
 use alloc::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
-
-/// Distinguishes tenants that had the same name one after the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct TenantId(u64);
-
-impl TenantId {
-    /// From a random number.
-    pub const fn new(random: u64) -> Self {
-        Self(random)
-    }
-
-    /// The id as a number.
-    pub const fn get(self) -> u64 {
-        self.0
-    }
-}
-
-/// The SHA-256 hash of a certificate's DER encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Fingerprint([u8; 32]);
-
-impl From<[u8; 32]> for Fingerprint {
-    fn from(hash: [u8; 32]) -> Self {
-        Self(hash)
-    }
-}
 
 /// Whether a tenant serves clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,7 +22,7 @@ pub enum TenantState {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Bytes of keys and values, including their history.
+    /// Bytes of keys and values with their history, of leases, and of users.
     pub quota_bytes: Option<u64>,
     /// Leases.
     pub leases: Option<u64>,

@@ -443,11 +443,12 @@ impl Group {
             Machine::Running(machine) if restore::is_message(query) => {
                 record.query(query, machine, &view, self.applied)
             }
-            Machine::Running(_)
+            Machine::Running(machine)
                 if record.is_closed()
                     && let Some(it) = record.closure() =>
             {
-                Ok(it.refusal())
+                let answer = machine.query_while_closed(query, &view, self.applied)?;
+                Ok(answer.map_or_else(|| it.refusal(), outcome::escape))
             }
             Machine::Running(machine)
                 if let Some(size) = machine.oversized_answer(query, &view, bytes_max) =>

@@ -96,6 +96,24 @@ impl Fenced {
         fence("answer a query", applied, || self.machine.query_users(query, view))
     }
 
+    pub(super) fn apply_while_closed(
+        &self,
+        command: &[u8],
+        state: &mut Transaction<'_>,
+        applied: EntryId,
+    ) -> Result<Option<Bytes>, Failure> {
+        fence("apply commands", applied, || self.machine.apply_while_closed(command, state))
+    }
+
+    pub(super) fn query_while_closed(
+        &self,
+        query: &[u8],
+        view: &dyn StateRead,
+        applied: EntryId,
+    ) -> Result<Option<Bytes>, Failure> {
+        fence("answer a query", applied, || self.machine.query_while_closed(query, view))
+    }
+
     pub(super) fn query(
         &self,
         query: &[u8],

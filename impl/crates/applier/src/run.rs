@@ -88,9 +88,12 @@ impl Run<'_> {
                     let answer = self.restore(command)?;
                     self.answer(awaited, Receipt::Answer(self.last, &answer).to_bytes().into());
                 }
-                EntryKind::Command | EntryKind::Numbered
-                    if let Some(closure) = self.executed.restore.closure() =>
-                {
+                EntryKind::Command if let Some(closure) = self.executed.restore.closure() => {
+                    let state = &mut self.transaction;
+                    let answer = self.machine.apply_while_closed(&payload, state, self.applied)?;
+                    self.answer(awaited, answer.map_or_else(|| closure.refusal(), outcome::escape));
+                }
+                EntryKind::Numbered if let Some(closure) = self.executed.restore.closure() => {
                     self.answer(awaited, closure.refusal());
                 }
                 EntryKind::Command => {

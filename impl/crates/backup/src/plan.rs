@@ -57,7 +57,9 @@ impl Plan {
                 .iter_mut()
                 .rev()
                 .fold([0; 32], |behind, hash| link(&std::mem::replace(hash, behind), &behind));
-            let origin = part.saved.as_ref().map(|(header, _)| header.origin.clone());
+            // A tenant's genesis is its identity, which no restore changes.
+            let saved = part.saved.as_ref().filter(|_| part.tenant.is_none());
+            let origin = saved.map(|(header, _)| header.origin.clone());
             let (items, largest) =
                 items.ok_or_else(|| damaged(format!("group {} has no end", part.group)))?;
             let has_large_value = largest > VALUE_BYTES_MAX_OF_0_3;
@@ -121,7 +123,7 @@ impl Plan {
     fn lacks_lender(&self, part: usize, key: &[u8], value: &[u8]) -> bool {
         let (all, own) = (self.parts(), &self.parts()[part]);
         let is_missing = |lender| lender == own.group || all.iter().all(|it| it.group != lender);
-        own.service() == "kv" && lender(key, value).is_some_and(is_missing)
+        own.has_keys() && lender(key, value).is_some_and(is_missing)
     }
 
     /// Hands out each piece with the index of its part. For each part that ended, returns the
@@ -145,7 +147,7 @@ impl Plan {
                 }
                 Event::Item(key, value) if self.lacks_lender(part, &key, &value) => Ok(()),
                 Event::Item(key, value) => {
-                    filling.count += u64::from(parts[part].service() != "kv" || is_item(&key));
+                    filling.count += u64::from(!parts[part].has_keys() || is_item(&key));
                     filling.add((key, value), room, &mut |body| emit(part, body))
                 }
                 Event::End(opening) => {

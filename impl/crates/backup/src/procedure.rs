@@ -108,10 +108,15 @@ impl Plan {
         if is_over
             && let Some(part) = statuses.iter().position(|it| it.progress == Progress::Changed)
         {
+            let advice = if options.in_place {
+                "add --start-over"
+            } else {
+                "run `roadstead backup restore --in-place --start-over`"
+            };
             return Err(Fault::Final(format!(
                 "group {} was restored from this file before, and clients have written to it since; \
                  that restore is complete, and nothing was changed; only to roll those writes back, \
-                 run `roadstead backup restore --in-place --start-over`",
+                 {advice}",
                 targets[part].group()
             )));
         }

@@ -3,6 +3,7 @@
 
 mod merge;
 mod state;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{catalog::Catalog, env::fs};
 use roadstead_kv::{BackupError, BackupReader, restore, restore::Opening};
+use roadstead_spec::{cluster::Tenant, tenant::TENANT};
 use std::{
     collections::BTreeMap,
     io::{BufReader, Read},
@@ -20,6 +22,11 @@ use std::{
 };
 
 const KV: &str = "kv";
+
+/// Whether a service stores its data as the key-value service does.
+pub(super) fn has_keys(service: &str) -> bool {
+    matches!(service, KV | TENANT)
+}
 
 /// What has written a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +52,8 @@ pub struct Part {
     pub saved: Option<(Header, Totals)>,
     /// What only a [`Format::Backup`] from format 2 on says.
     pub provenance: Option<Provenance>,
+    /// The tenant whose data it is.
+    pub tenant: Option<Box<Tenant>>,
     service: String,
     /// The index of its file, and its place among the groups of that file.
     place: (usize, usize),
@@ -52,7 +61,19 @@ pub struct Part {
 
 impl Part {
     fn of_keys(place: usize, group: i32) -> Self {
-        Self { group, saved: None, provenance: None, service: KV.to_owned(), place: (0, place) }
+        Self {
+            group,
+            saved: None,
+            provenance: None,
+            tenant: None,
+            service: KV.to_owned(),
+            place: (0, place),
+        }
+    }
+
+    /// Whether it is a `kv` group or a tenant.
+    pub fn has_keys(&self) -> bool {
+        has_keys(&self.service)
     }
 
     /// What it replicates. Empty for [`Format::State`], which does not say.
@@ -177,6 +198,7 @@ impl Source {
                 service: header.service.clone(),
                 saved: Some((header, totals?)),
                 provenance: provenances.get(&place).cloned(),
+                tenant: None,
                 place: (0, place),
             })
         });
@@ -192,6 +214,9 @@ impl Source {
             self.gaps.extend(manifest.gaps());
             self.catalog = manifest.catalog.as_ref().map(|it| it.to_catalog());
             self.is_selection = manifest.is_selection;
+        }
+        for part in &mut self.parts {
+            part.tenant = part.find_tenant(self.catalog.as_ref().map(|it| &it.intent));
         }
         self
     }
@@ -280,7 +305,7 @@ impl Source {
             match (record, part) {
                 (Record::Group(header), _) => {
                     part = places.next().and_then(|place| wanted.get(&place).copied());
-                    opening = (header.service == KV).then(Opening::default);
+                    opening = has_keys(&header.service).then(Opening::default);
                 }
                 (Record::Items(mut items), Some(part)) => {
                     while !items.is_empty() {

@@ -26,7 +26,7 @@ use std::{
     ops::{ControlFlow, Range},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -121,23 +121,50 @@ impl Default for Timed {
 /// How much a state machine holds: the machine sets it, and the node reads it at any time. Clones
 /// are the same gauge.
 #[derive(Clone, Debug, Default)]
-pub struct SizeGauge(Arc<[AtomicU64; 2]>);
+pub struct SizeGauge(Arc<Size>);
+
+#[derive(Debug, Default)]
+struct Size {
+    keys: AtomicU64,
+    bytes: AtomicU64,
+    leases: AtomicU64,
+    is_out_of_space: AtomicBool,
+}
 
 impl SizeGauge {
     /// The machine holds so many keys, in so many bytes.
     pub fn set(&self, keys: u64, bytes: u64) {
-        self.0[0].store(keys, Relaxed);
-        self.0[1].store(bytes, Relaxed);
+        self.0.keys.store(keys, Relaxed);
+        self.0.bytes.store(bytes, Relaxed);
     }
 
     /// The keys that were set last.
     pub fn keys(&self) -> u64 {
-        self.0[0].load(Relaxed)
+        self.0.keys.load(Relaxed)
     }
 
     /// The bytes that were set last.
     pub fn bytes(&self) -> u64 {
-        self.0[1].load(Relaxed)
+        self.0.bytes.load(Relaxed)
+    }
+
+    /// For the key-value service.
+    #[doc(hidden)]
+    pub fn set_leases_and_alarm(&self, leases: u64, is_out_of_space: bool) {
+        self.0.leases.store(leases, Relaxed);
+        self.0.is_out_of_space.store(is_out_of_space, Relaxed);
+    }
+
+    /// The number of leases.
+    #[doc(hidden)]
+    pub fn leases(&self) -> u64 {
+        self.0.leases.load(Relaxed)
+    }
+
+    /// Whether the `NOSPACE` alarm is raised.
+    #[doc(hidden)]
+    pub fn is_out_of_space(&self) -> bool {
+        self.0.is_out_of_space.load(Relaxed)
     }
 }
 
@@ -215,6 +242,27 @@ pub trait StateMachine: Send + 'static {
     fn query_users(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
         let _ = (query, state);
         Ok(Bytes::new())
+    }
+
+    /// For the built-in services: applies a command while a restore has closed the group; `None`
+    /// rejects it. The machine may not be open, and may use only the keys that outlast the restore.
+    #[doc(hidden)]
+    fn apply_while_closed(
+        &self,
+        _command: &[u8],
+        _state: &mut dyn StateWrite,
+    ) -> Result<Option<Bytes>, StateMachineError> {
+        Ok(None)
+    }
+
+    /// The same for a query.
+    #[doc(hidden)]
+    fn query_while_closed(
+        &self,
+        _query: &[u8],
+        _state: &dyn StateRead,
+    ) -> Result<Option<Bytes>, StateMachineError> {
+        Ok(None)
     }
 
     /// For the built-in services: the data is about to be replaced in place. Returns a few bytes for

@@ -90,6 +90,9 @@ pub(super) async fn export(
         }
         response => response.answer().map_err(|why| error(Fault::Transient(why.to_string())))?,
     };
+    if kv::tenant::Refusal::of(&answer).is_some() {
+        return Err(GroupError::NoSuchGroup(group).into());
+    }
     let not_kv =
         || ApiError::new(ErrorCode::BadRequest, format!("group {group} is not a kv group"));
     match kv::decode::<kv::Answer>(&answer) {

@@ -1,4 +1,4 @@
-//! The routes that begin or undo a restore.
+//! The routes that begin, continue or undo a restore.
 
 use super::{
     audit::DryRun,
@@ -8,16 +8,20 @@ use super::{
 };
 use axum::{
     Extension, Json,
+    body::to_bytes,
     extract::{Path, State, rejection::JsonRejection},
     response::IntoResponse,
 };
-use roadstead_backup::Target;
+use roadstead_backup::{Restorable, Target};
 use roadstead_base::{
     api_types::ErrorCode,
-    restore::{Asked, Order, OrderRequest, Reached, Status},
+    restore::{Asked, Message, Order, OrderRequest, Reached, Status},
 };
 use roadstead_config::Protocol;
 use roadstead_node::{GroupError, Restoring};
+
+/// The size of the largest piece, whatever `http_body_bytes` is.
+const STEP_BYTES_MAX: usize = 1 << 20;
 
 type Body<T> = Result<Json<T>, JsonRejection>;
 
@@ -37,6 +41,26 @@ pub(super) async fn begin(
         check_only.then_some(Extension(DryRun)),
         Json(Reached { progress: progress.map_err(error)? }),
     ))
+}
+
+/// Carries the messages that other groups accept from native clients, and tenants do not.
+pub(super) async fn step(
+    State(admin): State<Admin>,
+    Path(id): Path<String>,
+    body: axum::body::Body,
+) -> Result<impl IntoResponse, ApiError> {
+    let malformed = || ApiError::new(ErrorCode::BadRequest, "the body is not a step of a restore");
+    let bytes = to_bytes(body, STEP_BYTES_MAX).await.map_err(|_| malformed())?;
+    let group = group_id(&id)?;
+    let service = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?.service;
+    let group = Restoring { handle: admin.handle, group, service };
+    let status = match Message::decode(&bytes) {
+        Some(Message::Status { id }) => group.status(id).await,
+        Some(Message::Advance { id }) => group.advance(id).await,
+        Some(Message::Piece { .. }) => group.write(bytes).await.map(Status::from),
+        _ => return Err(malformed()),
+    };
+    Ok(Json(status.map_err(error)?))
 }
 
 /// Every member of a PBFT group is an operator of the others, so this route must not let one of them

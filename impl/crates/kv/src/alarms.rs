@@ -1,4 +1,4 @@
-//! Alarms raised by an operator, and the requests that each one blocks. Source: etcd's
+//! Alarms raised by an operator or a quota, and the requests that each one blocks. Source: etcd's
 //! `applierV3Capped` and `applierV3Corrupt`.
 
 use std::collections::BTreeSet;
@@ -62,6 +62,10 @@ impl Alarms {
         !self.0.is_empty()
     }
 
+    pub(super) fn is_out_of_space(&self) -> bool {
+        matches!(self.0.first(), Some(Alarm::NoSpace(_)))
+    }
+
     pub(super) fn list(&self) -> Vec<Alarm> {
         self.0.iter().copied().collect()
     }
@@ -83,10 +87,26 @@ impl Alarms {
             }
             AlarmRequest::Deactivate(alarm) => self.0.take(&alarm).into_iter().collect(),
         };
+        self.store(state)?;
+        Ok(answer)
+    }
+
+    /// Raises or clears an alarm of the state machine itself, for which there is always room.
+    pub(super) fn set(
+        &mut self,
+        alarm: Alarm,
+        is_raised: bool,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        let has_changed = if is_raised { self.0.insert(alarm) } else { self.0.remove(&alarm) };
+        if has_changed { self.store(state) } else { Ok(()) }
+    }
+
+    fn store(&self, state: &mut dyn StateWrite) -> Result<(), StateMachineError> {
         let bytes = postcard::to_allocvec(&self.0)
             .map_err(|error| corrupt(format_args!("alarms cannot be encoded: {error}")))?;
         state.put(Bytes::from_static(RECORD), bytes.into());
-        Ok(answer)
+        Ok(())
     }
 
     /// Whether a client's request may be carried out.

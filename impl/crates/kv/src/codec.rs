@@ -31,6 +31,10 @@ const EXACT: u8 = 0x7f;
 /// Precedes an encoded request that a node has admitted under [raised limits](RequestLimits). It
 /// begins like a node's request, so that release 0.3 does not accept it from clients either.
 pub(super) const RAISED: [u8; 2] = [FORMAT_NODE, 0x7f];
+/// Precedes the caller of a [tenant's request](crate::tenant).
+pub(super) const ENVELOPE: [u8; 2] = [FORMAT_NODE, 0x7e];
+/// First byte of a [`Refusal`](crate::tenant::Refusal).
+pub(super) const FORMAT_REFUSAL: u8 = 4;
 
 /// Bytes that are no request or answer of a known format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,8 +58,12 @@ pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
 /// Encodes a message that may be large. A buffer that grew would be copied, and be up to twice as
 /// large as what quotas charge for it.
 pub(super) fn encode_sized<T: Serialize>(message: &T) -> Bytes {
-    let size = postcard::serialize_with_flavor(message, postcard::ser_flavors::Size::default());
-    encode_with(&mut Vec::with_capacity(USUAL_BYTES.max(1 + size.unwrap_or(0))), message)
+    encode_with(&mut Vec::with_capacity(USUAL_BYTES.max(1 + size(message))), message)
+}
+
+/// The length of a value in postcard.
+pub(super) fn size<T: Serialize>(value: &T) -> usize {
+    postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default()).unwrap_or(0)
 }
 
 /// Encodes a request and who asks.

@@ -180,12 +180,18 @@ pub(super) struct Index {
     keys: Tree,
     /// Of the key and the value of each change.
     bytes: u64,
+    revisions: u64,
 }
 
 impl Index {
     /// Bytes of the key and the value of each change that is not swept.
     pub(super) const fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The number of those changes.
+    pub(super) const fn revisions(&self) -> u64 {
+        self.revisions
     }
 
     /// How many keys exist.
@@ -196,6 +202,7 @@ impl Index {
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
         self.bytes += key.len() as u64 + u64::from(value_bytes);
+        self.revisions += 1;
         let mut generation = Generation { create: revision.main, version: 1 };
         self.keys.add(key, |history| {
             if let Some((_, last)) = history.and_then(History::live) {
@@ -220,6 +227,7 @@ impl Index {
                 result = next(key.as_bytes()).map(|revision| {
                     history.push(&History::new(revision, 0, None));
                     self.bytes += key.as_bytes().len() as u64;
+                    self.revisions += 1;
                 });
             }
             if result.is_ok() { Visit::Next } else { Visit::Stop }
@@ -237,6 +245,7 @@ impl Index {
         generation: Option<Generation>,
     ) {
         self.bytes += key.len() as u64 + u64::from(value_bytes);
+        self.revisions += 1;
         self.keys.add(key, |_| History::new(revision, value_bytes, generation));
     }
 
@@ -346,6 +355,7 @@ impl Index {
                 spent += REMOVAL_COST;
                 let (Popped::Older(stamp) | Popped::Last(stamp)) = popped;
                 self.bytes -= key.as_bytes().len() as u64 + u64::from(stamp.value_bytes);
+                self.revisions -= 1;
                 removed(stamp.revision);
                 if matches!(popped, Popped::Last(_)) {
                     return Visit::Remove;

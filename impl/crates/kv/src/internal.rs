@@ -4,6 +4,7 @@
 //! enters a log only when all members have announced that they do.
 
 use bytes::Bytes;
+use roadstead_spec::tenant::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -43,7 +44,8 @@ pub enum NodeRequest<B = Bytes> {
     Publish { node: u32, published: Published },
     /// Query: what nodes have published, by their ids.
     Members,
-    /// Query: the bytes of all keys and values, history included.
+    /// Query: the bytes of all keys and values, history included. Of a tenant: the bytes that count
+    /// against its quota.
     Size,
     /// Command: ends borrowed leases, each with the index that borrowed it. Unlike an expiry it
     /// rests on no timer of this group. Answers `()`.
@@ -52,6 +54,13 @@ pub enum NodeRequest<B = Bytes> {
     SetPeerUrls { node: u32, urls: Vec<String> },
     /// Query: the peer URLs that were set, by node id.
     PeerUrls,
+    /// Command: replaces a tenant's policy, if that [accepts](Policy::accepts) the new one. Answers
+    /// the effective [`Policy`].
+    SetPolicy(Box<Policy>),
+    /// Query: a tenant's effective [`Policy`].
+    Policy,
+    /// Command: gives a restored tenant a random key for tokens, unless it has one. Answers `()`.
+    SetTokenKey([u8; 32]),
 }
 
 /// A lease in one group.
@@ -92,6 +101,7 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
         Ok(NodeRequest::BorrowLease { .. } | NodeRequest::ReturnLeases(_)) => "leases".to_owned(),
         Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
         Ok(NodeRequest::SetPeerUrls { node, .. }) => format!("peer URLs of node {node}"),
+        Ok(NodeRequest::SetPolicy(policy)) => format!("tenant policy, version {}", policy.version),
         _ => "users and roles".to_owned(),
     })
 }

@@ -301,6 +301,16 @@ impl Leases {
         self.all.is_empty()
     }
 
+    pub(super) fn len(&self) -> u64 {
+        self.all.len() as u64
+    }
+
+    /// Gives every lease its whole TTL again.
+    pub(super) fn restart_timers(&mut self) {
+        self.all.values_mut().for_each(|lease| lease.timer = Timer::Renewed);
+        self.due = self.all.keys().map(|id| (Timer::Renewed.due(), *id)).collect();
+    }
+
     pub(super) fn leader_changed(&mut self) {
         self.had_outage = true;
     }

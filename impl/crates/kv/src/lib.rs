@@ -45,6 +45,8 @@ mod response;
 #[doc(hidden)]
 pub mod restore;
 mod tail;
+#[doc(hidden)]
+pub mod tenant;
 mod txn;
 mod versions;
 mod view;

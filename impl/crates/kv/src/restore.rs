@@ -5,7 +5,7 @@ use super::{
     Access, AuthError, Permission, Users, auth,
     internal::NodeRequest,
     item::{Change, ITEMS_START, Item, Revision},
-    leases, members,
+    leases, members, tenant,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -51,9 +51,10 @@ impl Opening {
     }
 }
 
-/// Users guard the group while it is closed, and are replaced as it opens.
+/// Users guard the group while it is closed, and are replaced as it opens. A tenant's policy stays.
 pub(super) fn is_of_cluster(key: &[u8]) -> bool {
-    key == auth::RECORD || key == auth::PROVENANCE || key.starts_with(members::RECORDS)
+    [auth::RECORD, auth::PROVENANCE, tenant::POLICY].contains(&key)
+        || key.starts_with(members::RECORDS)
 }
 
 /// Whether a stored key is that of a change to a client's key.

@@ -16,6 +16,7 @@ use roadstead_spec::{
     GroupId, Index,
     cluster::CATALOG,
     raft::Config,
+    tenant::TENANT,
     wire::body::{Numbered, Resolution},
 };
 use roadstead_store as store;
@@ -44,7 +45,7 @@ impl ReadHandler<'_> {
         let describes = machine.map(|machine| machine.describes());
         let is_secret: Predicate = match record {
             Some(record) if record.service == service::DEFAULT => kv::holds_secrets,
-            Some(record) if record.service == CATALOG => |_| true,
+            Some(record) if matches!(&*record.service, CATALOG | TENANT) => |_| true,
             _ => |_| false,
         };
         let reader = self.readers.reader.clone();

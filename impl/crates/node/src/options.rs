@@ -15,7 +15,7 @@ use roadstead_net::{
 };
 use roadstead_services as service;
 use roadstead_shard::{NotChanged, NotPassedOn};
-use roadstead_spec::{GroupId, Incarnation, NodeId, cluster::CATALOG};
+use roadstead_spec::{GroupId, Incarnation, NodeId, cluster::CATALOG, tenant::TENANT};
 use roadstead_store::{OpenError, RegistryError, open::Engines, space::SpaceError};
 use std::{collections::BTreeMap, fmt, net::SocketAddr, path::PathBuf, sync::Arc};
 
@@ -44,15 +44,16 @@ impl Services {
 
     /// A new state machine of this service.
     pub(crate) fn make(&self, name: &str) -> Option<Box<dyn StateMachine>> {
-        if name == CATALOG {
-            return Some(Box::new(crate::cluster::Machine));
+        match name {
+            CATALOG => Some(Box::new(crate::cluster::Machine)),
+            TENANT => Some(Box::<roadstead_kv::tenant::Tenant>::default()),
+            _ => self.0.get(name).map(|factory| factory()),
         }
-        self.0.get(name).map(|factory| factory())
     }
 
     /// Whether there is a service of this name.
     pub(crate) fn has(&self, name: &str) -> bool {
-        name == CATALOG || self.0.contains_key(name)
+        matches!(name, CATALOG | TENANT) || self.0.contains_key(name)
     }
 
     /// The names, for error messages.

@@ -18,6 +18,7 @@ use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     dispatch::Unroutable,
     quiet,
+    tenant::TENANT,
     trace::Dispatched,
     wire::{
         self, ExtendedHeader, Lane, MessageType, WireError,
@@ -231,6 +232,10 @@ impl Shard {
                 return self.ctx.reject(group, reply, Rejection::Malformed(error.to_string()));
             }
         };
+        // Not even a tenant's existence or commit index is for native clients.
+        if self.slot(group).is_some_and(|slot| slot.record.service == TENANT) {
+            return self.ctx.reject(group, reply, Rejection::NoSuchGroup);
+        }
         let operation = match request.operation {
             body::Operation::Write(command) => Operation::Write(frame.body.slice_ref(command)),
             // The log of group 0 must remain one that the legacy header can carry.

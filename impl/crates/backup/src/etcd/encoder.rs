@@ -169,7 +169,7 @@ impl<'a> Encoder<'a> {
 }
 
 fn require_kv(group: i32, service: &str) -> Result<(), Error> {
-    if service == "kv" {
+    if crate::source::has_keys(service) {
         return Ok(());
     }
     Err(Error::Unfit(format!(

@@ -82,7 +82,6 @@ fn conflict(older: &Part, newer: &Part) -> Option<&'static str> {
     let may_lag = old.node != new.node && older.provenance.as_ref().is_some_and(|it| it.is_stale);
     let has_gone_back = !may_lag && old.saved_at > new.saved_at.saturating_add(skew);
     // The snapshots of an embedder's database may differ for the same state.
-    let differs =
-        old.applied == new.applied && old.service == super::KV && old_totals != new_totals;
+    let differs = old.applied == new.applied && older.has_keys() && old_totals != new_totals;
     (has_gone_back || differs).then_some("histories")
 }

@@ -1,8 +1,9 @@
 //! `roadstead backup export`: writes one `kv` group in another system's format.
 
 use crate::{endpoints::Writer, failure::Failure, kv::Freshness, output::Output};
-use roadstead_backup::{Error, EtcdInput, Source, write_etcd_snapshot};
+use roadstead_backup::{Destination, Error, EtcdInput, Source, write_etcd_snapshot};
 use roadstead_command::terminal;
+use roadstead_spec::tenant::TenantName;
 use std::path::{Path, PathBuf};
 
 const AFTER_HELP: &str = "\
@@ -43,23 +44,36 @@ pub(crate) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let Args { file, format: Format::Etcd, from, writer, .. } = args;
-    let mut destination = super::destination(file)?;
+    let destination = super::destination(file)?;
     let source;
     let (group, input) = if let Some(from) = from {
         source = open(from, args)?;
         (source.parts[0].group, EtcdInput::Part(&source, 0))
     } else {
         let group = args.group.map_or_else(|| only_group(&kv_groups(writer)?), Ok)?;
-        (group, EtcdInput::Once(Box::new(super::save::fetch(writer, group, args.consistency)?)))
+        let (downloader, inventory) = super::save::connect(writer, &[group], args.consistency)?;
+        let export = super::save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
+        (group, EtcdInput::Once(Box::new(export)))
     };
+    write(input, (file, destination), (group, None), output)
+}
+
+/// Writes the snapshot of a group, which may be a tenant's, and reports it.
+pub(crate) fn write(
+    input: EtcdInput<'_>,
+    (file, mut destination): (&Path, Destination),
+    (group, tenant): (i32, Option<&TenantName>),
+    output: Output,
+) -> Result<(), Failure> {
+    let what = tenant.map_or_else(|| format!("group {group}"), |name| format!("tenant {name}"));
     let revision =
         write_etcd_snapshot(input, None, &mut destination).map_err(|error| match error {
             Error::Io(_) => Failure::of_file(file, &error),
-            _ => Failure::failed(format!("cannot export group {group}: {error}")),
+            _ => Failure::failed(format!("cannot export {what}: {error}")),
         })?;
     let is_stream = destination.is_stream();
     destination.keep().map_err(|error| Failure::of_file(file, &error))?;
-    let text = format!("exported group {group} at revision {revision}\n");
+    let text = format!("exported {what} at revision {revision}\n");
     if is_stream {
         terminal::report(text.trim_end());
         return Ok(());

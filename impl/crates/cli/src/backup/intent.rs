@@ -1,11 +1,18 @@
-//! Restores what the saved catalog recorded: operators, settings, and each group's placement and
-//! access. These are ordinary requests to the live catalog, so they are safe to repeat.
+//! Restores what the saved catalog recorded: operators, settings, tenants, and each group's placement
+//! and access. These are ordinary requests to the live catalog, so they are safe to repeat.
 
-use super::load::{How, Loader};
+use super::{
+    inventory::Inventory,
+    load::{How, Loader},
+};
 use crate::{failure::Failure, output::Output};
-use roadstead_backup::{Prepared, Source};
+use roadstead_backup::{Part, Prepared, Source};
 use roadstead_base::{api_types::ErrorCode, catalog::Applied};
-use roadstead_spec::cluster::{Group, GroupState, Intent, Request};
+use roadstead_spec::{
+    GroupId,
+    cluster::{Group, GroupState, Intent, Request},
+    tenant::TENANT,
+};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -70,6 +77,28 @@ pub(super) async fn restore(
     Ok(())
 }
 
+/// Clusters give their tenants the same group ids, so an id alone could put one tenant's data behind
+/// another's certificates.
+pub(super) fn check_tenant(inventory: &Inventory, part: &Part, how: &How) -> Result<(), Failure> {
+    let (Some(saved), Some(group)) = (&part.tenant, GroupId::new(part.group)) else {
+        return Ok(());
+    };
+    let (name, live) = (&saved.policy.name, inventory.catalog.as_ref().map(|it| &it.intent));
+    let is_listed =
+        live.and_then(|it| it.groups().get(&group)).is_some_and(|it| it.tenant.is_some());
+    let why = if live.is_some_and(|it| it.check_restored_tenant(group, &saved.policy).is_err()) {
+        format!("another tenant has its name, or group {group} is taken")
+    } else if how.in_place && !is_listed && inventory.groups.contains_key(&part.group) {
+        format!("the catalog does not say whose group {group} is")
+    } else {
+        return Ok(());
+    };
+    Err(Failure::refused(format!(
+        "cannot restore tenant {name}: {why}; nothing was changed; select the other groups with \
+         --group, and load this one with `roadstead tenant restore`"
+    )))
+}
+
 fn requests(
     saved: &Intent,
     live: Option<&Intent>,
@@ -105,10 +134,17 @@ fn requests(
         how.new_groups.as_ref().is_some_and(|it| it.members.is_some() || it.protocol.is_some());
     let wishes = |it: &Group| {
         let is_pinned = it.is_pinned || is_placed_by_hand || it.replicas > nodes;
-        ((!is_pinned).then_some(it.replicas), Some(is_pinned), Some(it.is_public))
+        (
+            (!is_pinned).then_some(it.replicas),
+            Some(is_pinned),
+            (it.service != TENANT).then_some(it.is_public),
+        )
     };
     let groups =
         saved.groups().iter().filter(|(id, it)| it.is_listed() && restored.contains(&id.get()));
+    requests.extend(groups.clone().filter_map(|(&group, it)| {
+        Some(Request::RestoreTenant { group, tenant: it.tenant.clone()? })
+    }));
     requests.extend(groups.map(|(&id, group)| {
         let (replicas, is_pinned, is_public) = wishes(group);
         Request::SetGroups { first: id, last: id, replicas, is_pinned, is_public }

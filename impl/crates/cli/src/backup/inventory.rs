@@ -14,16 +14,16 @@ use roadstead_base::{
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use std::collections::BTreeMap;
 
-pub(super) struct Inventory {
+pub(crate) struct Inventory {
     pub(super) nodes: BTreeMap<u32, HostPort>,
     /// Nodes that have not said which groups they have.
     pub(super) silent: Vec<u32>,
-    pub(super) groups: BTreeMap<i32, Found>,
-    pub(super) catalog: Option<Catalog>,
+    pub(crate) groups: BTreeMap<i32, Found>,
+    pub(crate) catalog: Option<Catalog>,
 }
 
 /// The group that commands mean by an id.
-pub(super) struct Found {
+pub(crate) struct Found {
     /// As its newest copy says.
     pub(super) status: GroupStatus,
     /// The nodes that have it. Those come first that the user has named, and so trusts.

@@ -84,6 +84,11 @@ impl How {
     pub(crate) const fn data_only(unfinished: Unfinished) -> Self {
         Self { new_groups: None, in_place: false, catalog: intent::When::Never, unfinished }
     }
+
+    /// Only replaces the data of existing groups.
+    pub(crate) const fn in_place(unfinished: Unfinished) -> Self {
+        Self { new_groups: None, in_place: true, catalog: intent::When::Never, unfinished }
+    }
 }
 
 /// A group that has got its data.
@@ -115,7 +120,7 @@ impl From<Unsupported> for Failure {
 pub(crate) struct Loader<'a> {
     pub(super) writer: &'a Writer,
     pub(super) admin: Admin,
-    pub(super) inventory: Inventory,
+    pub(crate) inventory: Inventory,
 }
 
 impl<'a> Loader<'a> {
@@ -173,7 +178,7 @@ impl<'a> Loader<'a> {
         }))
     }
 
-    pub(super) async fn options(&self) -> RestoreOptions {
+    pub(crate) async fn options(&self) -> RestoreOptions {
         let endpoints = &self.writer.endpoints;
         let mut options = RestoreOptions::new(endpoints.timeout * TIMEOUTS_PER_STEP);
         // A cluster without etcd's API has no default group.
@@ -190,6 +195,7 @@ impl<'a> Loader<'a> {
     ) -> Result<Result<Vec<Restored>, Unsupported>, Failure> {
         let (client, mut targets) = (self.client()?, Vec::new());
         for part in plan.parts() {
+            intent::check_tenant(&self.inventory, part, how)?;
             targets.push(self.target(part, how.new_groups.as_ref(), &client, output).await?);
         }
         let mut options = self.options().await;
@@ -225,7 +231,7 @@ impl<'a> Loader<'a> {
     }
 
     /// The existing groups that `is_wanted` selects.
-    pub(super) fn existing(&self, is_wanted: impl Fn(i32) -> bool) -> Result<Vec<Remote>, Failure> {
+    pub(crate) fn existing(&self, is_wanted: impl Fn(i32) -> bool) -> Result<Vec<Remote>, Failure> {
         let (client, groups) = (self.client()?, self.inventory.groups.iter());
         let wanted = groups.filter(|it| is_wanted(*it.0));
         Ok(wanted
@@ -243,6 +249,7 @@ impl<'a> Loader<'a> {
                 == Some(Reason::Restoring),
             members: holders.clone(),
             to_add: None,
+            current: 0.into(),
         }
     }
 
@@ -300,7 +307,7 @@ impl<'a> Loader<'a> {
             consensus_protocol: Some(
                 new.protocol.clone().unwrap_or_else(|| header.protocol.clone()),
             ),
-            genesis: header.origin.genesis.clone(),
+            genesis: part.genesis(),
             is_new: false,
         });
         let spec = match (self.inventory.groups.get(&id), spec) {
@@ -329,6 +336,7 @@ impl<'a> Loader<'a> {
             was_closed: false,
             members: self.founders(&spec, new, output).await?,
             to_add: Some(spec),
+            current: 0.into(),
         })
     }
 
@@ -385,7 +393,7 @@ fn is_pbft(protocol: &str) -> bool {
     Protocol::parse(protocol) != Some(Protocol::Raft)
 }
 
-pub(super) fn failure(fault: Fault) -> Failure {
+pub(crate) fn failure(fault: Fault) -> Failure {
     match fault {
         Fault::Final(why) | Fault::Unsupported(why) => Failure::refused(why),
         Fault::Transient(_) => interrupted(fault),

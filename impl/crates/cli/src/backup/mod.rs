@@ -2,7 +2,7 @@
 
 pub(crate) mod download;
 #[cfg(feature = "etcd")]
-mod export;
+pub(crate) mod export;
 mod intent;
 mod inventory;
 mod list;
@@ -10,9 +10,9 @@ pub(crate) mod load;
 pub(crate) mod offline;
 mod remote;
 mod restore;
-mod save;
+pub(crate) mod save;
 mod show;
-mod undo;
+pub(crate) mod undo;
 
 use crate::{failure::Failure, output::Output, progress::progress};
 use roadstead_backup::Destination;

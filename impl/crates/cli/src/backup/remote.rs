@@ -1,7 +1,8 @@
 //! Reaches a group of a running cluster for a restore: through the admin API for an operator's
-//! decisions, and as an anonymous client for everything else.
+//! decisions, and as an anonymous client for everything else. Tenants reject such clients, so their
+//! restores use only the admin API.
 
-use crate::admin::{Admin, AdminError};
+use crate::admin::{Admin, AdminError, Method};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use roadstead_backup::{Fault, Restorable, Target};
@@ -11,9 +12,11 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_client::{Consistency, GroupClient, Outcome, Rejected};
+use roadstead_spec::tenant::TENANT;
 use serde::{Serialize, de::DeserializeOwned};
+use std::cell::Cell;
 
-pub(super) struct Remote {
+pub(crate) struct Remote {
     pub(super) admin: Admin,
     pub(super) client: GroupClient,
     pub(super) service: String,
@@ -24,6 +27,8 @@ pub(super) struct Remote {
     pub(super) members: Vec<(u32, HostPort)>,
     /// Unless they all have the group.
     pub(super) to_add: Option<GroupSpec>,
+    /// The position in `members` of the node that receives a tenant's next step.
+    pub(super) current: Cell<usize>,
 }
 
 impl Remote {
@@ -90,6 +95,16 @@ impl Remote {
         }
     }
 
+    /// After a failure, the next attempt goes to another member.
+    async fn post_step(&self, message: Bytes) -> Result<Status, Fault> {
+        let (path, at) = (format!("/v1/groups/{}/restore/steps", self.group()), self.current.get());
+        let (_, endpoint) = self.members.get(at).ok_or_else(|| self.silent())?;
+        self.admin.send(Method::POST, endpoint, &path, message).await.map_err(|error| {
+            self.current.set((at + 1) % self.members.len());
+            fault(&error)
+        })
+    }
+
     fn silent(&self) -> Fault {
         Fault::Transient(format!("group {} does not answer", self.group()))
     }
@@ -111,6 +126,9 @@ impl Target for Remote {
     }
 
     async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
+        if self.service == TENANT {
+            return Ok(self.post_step(piece).await?.progress);
+        }
         self.replicate(piece, Progress::decode).await
     }
 }
@@ -146,6 +164,9 @@ impl Restorable for Remote {
     }
 
     async fn status(&self, id: Hash) -> Result<Status, Fault> {
+        if self.service == TENANT {
+            return self.post_step(Message::Status { id }.encode()).await;
+        }
         if let Some(status) = Status::decode(&self.query(Message::Status { id }).await?) {
             return Ok(status);
         }
@@ -157,7 +178,11 @@ impl Restorable for Remote {
     }
 
     async fn advance(&self, id: Hash) -> Result<Status, Fault> {
-        self.replicate(Message::Advance { id }.encode(), Status::decode).await
+        let message = Message::Advance { id }.encode();
+        if self.service == TENANT {
+            return self.post_step(message).await;
+        }
+        self.replicate(message, Status::decode).await
     }
 
     async fn order(&self, order: &Order) -> Result<(), Fault> {

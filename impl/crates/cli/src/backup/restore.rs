@@ -101,6 +101,11 @@ pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure>
             "--to: the file holds several groups; choose one with --group".to_owned(),
         ));
     }
+    if args.to.is_some() && source.parts.iter().any(|it| it.tenant.is_some()) {
+        return Err(Failure::Usage(
+            "--to: the group is a tenant's; use `roadstead tenant restore NAME FILE`".to_owned(),
+        ));
+    }
     Ok(source)
 }
 

@@ -151,19 +151,19 @@ fn of_directory<'a>(args: &'a Args, directory: &Path) -> Result<Backup<'a>, Fail
 
 /// The export of one group of a running cluster.
 #[cfg(feature = "etcd")]
-pub(super) fn fetch(
-    writer: &Writer,
+pub(crate) fn fetch(
+    downloader: &Downloader,
+    inventory: &Inventory,
     group: i32,
-    consistency: Freshness,
+    patience: Duration,
 ) -> Result<Export, Failure> {
-    let (downloader, inventory) = connect(writer, &[group], consistency)?;
     let absent = || Failure::refused(format!("no node that answers has group {group}"));
     let found = inventory.groups.get(&group).ok_or_else(absent)?;
-    try_members(&downloader, found, writer.endpoints.timeout, |it| Ok(Ok(it)))?
+    try_members(downloader, found, patience, |it| Ok(Ok(it)))?
         .map_err(|errors| errors.into_iter().next().map_or_else(absent, Failure::from))
 }
 
-pub(super) fn connect(
+pub(crate) fn connect(
     writer: &Writer,
     named: &[i32],
     consistency: Freshness,

@@ -10,6 +10,8 @@ use roadstead_backup::{
     file::{Header, Totals},
 };
 use roadstead_base::hex;
+use roadstead_kv::tenant::parse_genesis;
+use roadstead_spec::tenant::{TENANT, TenantName};
 use serde::Serialize;
 use std::{
     path::PathBuf,
@@ -64,6 +66,8 @@ struct Row {
 
 #[derive(Serialize)]
 struct Saved {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<TenantName>,
     generation: u64,
     consensus_protocol: String,
     members: Vec<u32>,
@@ -77,7 +81,9 @@ struct Saved {
 impl Saved {
     fn of(header: &Header, totals: &Totals) -> Self {
         let time = UNIX_EPOCH + Duration::from_secs(header.saved_at.min(SECONDS_MAX));
+        let policy = (header.service == TENANT).then(|| parse_genesis(&header.origin.genesis));
         Self {
+            tenant: policy.and_then(Result::ok).map(|it| it.name),
             generation: header.generation,
             consensus_protocol: header.protocol.clone(),
             members: header.members.clone(),
@@ -151,7 +157,9 @@ impl Listing {
                     it.sha256[..16].to_owned(),
                 ]
             });
-            table.add_row([group.to_string(), service.clone()].into_iter().chain(more));
+            let tenant = saved.as_ref().and_then(|it| it.tenant.as_ref());
+            let service = tenant.map_or_else(|| service.clone(), |name| format!("tenant {name}"));
+            table.add_row([group.to_string(), service].into_iter().chain(more));
         }
         lines(&table)
     }

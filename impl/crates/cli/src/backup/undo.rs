@@ -40,16 +40,25 @@ pub(crate) struct Args {
     writer: Writer,
 }
 
+/// Returns the words for the result, unless the step needs a confirmation that is missing.
+pub(crate) fn confirm(what: Undo, yes: bool) -> Result<&'static str, Failure> {
+    match what {
+        Undo::Discard if !yes => Err(Failure::Usage(
+            "this permanently deletes the kept data; add --yes if that is what you want".to_owned(),
+        )),
+        Undo::Discard => Ok("keeps no replaced data"),
+        Undo::Redo => Ok("has the restored data"),
+        _ => Ok("has its data from before the restore"),
+    }
+}
+
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let (what, done) = match args {
-        Args { discard: true, yes: false, .. } => {
-            let why = "this permanently deletes the kept data; add --yes if that is what you want";
-            return Err(Failure::Usage(why.to_owned()));
-        }
-        Args { discard: true, .. } => (Undo::Discard, "keeps no replaced data"),
-        Args { redo: true, .. } => (Undo::Redo, "has the restored data"),
-        _ => (Undo::Revert, "has its data from before the restore"),
+    let what = match args {
+        Args { discard: true, .. } => Undo::Discard,
+        Args { redo: true, .. } => Undo::Redo,
+        _ => Undo::Revert,
     };
+    let done = confirm(what, args.yes)?;
     let wanted = items(&args.group);
     let groups = block_on(async {
         let loader = Loader::new(&args.writer).await?;

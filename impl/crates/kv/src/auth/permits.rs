@@ -7,7 +7,7 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use super::{
-    Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, Provenance, ROOT,
+    Access, Asker, AuthError, AuthRequest, AuthResponse, Origin, Permission, Provenance, ROOT,
     UsersVersion,
     ranges::{Ranges, Union},
     users::{User, Users},
@@ -31,6 +31,7 @@ pub(in super::super) struct Auth {
     users: Users,
     version: UsersVersion,
     opens: BTreeMap<String, Opens>,
+    stored_bytes: u64,
 }
 
 /// By which rules a request is checked.
@@ -82,7 +83,22 @@ impl Auth {
         }
         let digest = if users.revision == 0 { [0; 32] } else { Sha256::digest(stored).into() };
         let (revision, enabled) = (users.revision, users.enabled);
-        Self { users, version: UsersVersion { provenance, revision, enabled, digest }, opens }
+        let version = UsersVersion { provenance, revision, enabled, digest };
+        Self { users, version, opens, stored_bytes: stored.len() as u64 }
+    }
+
+    /// For a tenant, whose users are its own, and whose log never had the rules of release 0.2.
+    pub(in super::super) fn assume_unrouted(&mut self) {
+        let own = Provenance { origin: Origin::Unrouted, has_private_key: false };
+        self.version.provenance.get_or_insert(own);
+    }
+
+    pub(in super::super) const fn stored_bytes(&self) -> u64 {
+        self.stored_bytes
+    }
+
+    pub(in super::super) fn growth(&self, request: &AuthRequest) -> usize {
+        self.users.growth(request)
     }
 
     pub(in super::super) const fn version(&self) -> UsersVersion {

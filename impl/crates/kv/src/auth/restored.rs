@@ -4,6 +4,26 @@ use super::{Auth, AuthError, Provenance, Users, UsersVersion};
 use roadstead_base::state_machine::StateWrite;
 
 impl Auth {
+    /// Whether authentication is enabled with a key that others may know.
+    pub(in super::super) fn needs_token_key(&self) -> bool {
+        let version = self.version();
+        version.enabled && !version.provenance.is_some_and(|it| it.has_private_key)
+    }
+
+    /// Replaces such a key.
+    pub(in super::super) fn set_token_key(
+        &mut self,
+        key: [u8; 32],
+        state: &mut dyn StateWrite,
+    ) -> Result<(), AuthError> {
+        if !self.needs_token_key() {
+            return Ok(());
+        }
+        let provenance =
+            self.version().provenance.map(|it| Provenance { has_private_key: true, ..it });
+        self.replace(self.users().unwrap_or_default().with_secret(key), provenance, state)
+    }
+
     /// Makes the current users, or `kept` after an undo, a successor of the `sealed` version. Nodes
     /// and routed groups take a lower revision for an outdated replica.
     pub(in super::super) fn succeed(

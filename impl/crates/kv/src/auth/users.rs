@@ -148,6 +148,21 @@ impl Users {
         Ok(is_new.then_some(changed))
     }
 
+    /// About how many bytes a request adds. A hash of the usual length replaces another for free.
+    pub(super) fn growth(&self, request: &AuthRequest) -> usize {
+        match request {
+            AuthRequest::AddUser { .. }
+            | AuthRequest::AddRole(_)
+            | AuthRequest::GrantRole { .. }
+            | AuthRequest::GrantPermission { .. } => crate::codec::size(request),
+            AuthRequest::SetPassword { name, password } => {
+                let old = self.users.get(name).and_then(|user| user.password.as_ref());
+                old.map_or(0, |old| password.len().saturating_sub(old.len()))
+            }
+            _ => 0,
+        }
+    }
+
     /// As they are stored.
     pub(super) fn encode(&self) -> Result<Bytes, AuthError> {
         match postcard::to_allocvec(self) {

@@ -2,6 +2,7 @@
 
 use super::JwtError;
 use crate::Asker;
+use roadstead_spec::tenant::TenantId;
 use std::time::Duration;
 
 /// Keys of tokens. There are none in this build.
@@ -13,6 +14,12 @@ impl Jwt {
     /// Always [`JwtError::NotBuilt`].
     pub const fn new(_: &str, _: &[u8], _: Option<&[u8]>, _: Duration) -> Result<Self, JwtError> {
         Err(JwtError::NotBuilt)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn for_tenant(&self, _: TenantId) -> Self {
+        match *self {}
     }
 
     #[doc(hidden)]

@@ -3,6 +3,7 @@
 use super::{JwtError, method::Method};
 use crate::Asker;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
+use roadstead_spec::tenant::TenantId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{fmt, ops::Range, sync::Arc, time::Duration};
@@ -12,7 +13,11 @@ const TOKEN_BYTES_MAX: usize = 8 << 10;
 
 /// Keys of tokens. Cheap to clone; equal to its clones only.
 #[derive(Clone)]
-pub struct Jwt(Arc<Keys>);
+pub struct Jwt {
+    keys: Arc<Keys>,
+    /// Whose tokens it signs and accepts; `None`: those of the cluster.
+    tenant: Option<TenantId>,
+}
 
 struct Keys {
     algorithm: String,
@@ -23,7 +28,8 @@ struct Keys {
 
 #[derive(Serialize, Deserialize)]
 struct Claims {
-    username: String,
+    #[serde(flatten)]
+    subject: Subject,
     /// Of users and roles, when the password was checked.
     revision: u64,
     /// Seconds since 1970.
@@ -31,6 +37,14 @@ struct Claims {
     /// Without it, a token that was signed while the clock was a year ahead would last for a year.
     #[serde(skip_deserializing)]
     nbf: u64,
+}
+
+/// A tenant's token has no `username`, so an etcd or an earlier release with the same key rejects it.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Subject {
+    Tenant { roadstead_tenant: TenantId, sub: String },
+    Cluster { username: String },
 }
 
 /// How far a node's clock may be behind that of the node that signs a token.
@@ -63,7 +77,15 @@ impl Jwt {
     /// Issues no token, and accepts none.
     #[doc(hidden)]
     pub fn disabled() -> Self {
-        Self(Arc::new(Keys { algorithm: String::new(), method: None, ttl: Duration::ZERO }))
+        let keys = Keys { algorithm: String::new(), method: None, ttl: Duration::ZERO };
+        Self { keys: Arc::new(keys), tenant: None }
+    }
+
+    /// The same keys, for the tokens of one tenant and no others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_tenant(&self, tenant: TenantId) -> Self {
+        Self { keys: Arc::clone(&self.keys), tenant: Some(tenant) }
     }
 
     /// Like [`Self::new`], but as in etcd either key suffices, and `private` may be a shared secret.
@@ -75,7 +97,8 @@ impl Jwt {
         ttl: Duration,
     ) -> Result<Self, JwtError> {
         let method = Some(Method::new(algorithm, public, private)?);
-        let jwt = Self(Arc::new(Keys { algorithm: algorithm.to_owned(), method, ttl }));
+        let keys = Arc::new(Keys { algorithm: algorithm.to_owned(), method, ttl });
+        let jwt = Self { keys, tenant: None };
         if private.is_some() {
             let trial = jwt.sign_for(String::new(), 0, 0..u32::MAX.into());
             jwt.check(&trial.ok_or(JwtError::PrivateKey)?).ok_or(JwtError::NoPair)?;
@@ -91,14 +114,18 @@ impl Jwt {
 
     fn sign_at(&self, user: String, revision: u64, now: u64) -> Option<String> {
         let from = now.saturating_sub(SKEW_SECONDS_MAX);
-        self.sign_for(user, revision, from..now.saturating_add(self.0.ttl.as_secs()))
+        self.sign_for(user, revision, from..now.saturating_add(self.keys.ttl.as_secs()))
     }
 
     fn sign_for(&self, username: String, revision: u64, valid: Range<u64>) -> Option<String> {
-        let header = json!({ "typ": "JWT", "alg": self.0.algorithm });
-        let claims = Claims { username, revision, exp: valid.end, nbf: valid.start };
+        let header = json!({ "typ": "JWT", "alg": self.keys.algorithm });
+        let subject = match self.tenant {
+            Some(tenant) => Subject::Tenant { roadstead_tenant: tenant, sub: username },
+            None => Subject::Cluster { username },
+        };
+        let claims = Claims { subject, revision, exp: valid.end, nbf: valid.start };
         let message = format!("{}.{}", encode(&header)?, encode(&claims)?);
-        let signature = self.0.method.as_ref()?.sign(message.as_bytes())?;
+        let signature = self.keys.method.as_ref()?.sign(message.as_bytes())?;
         Some(format!("{message}.{signature}"))
     }
 
@@ -107,16 +134,21 @@ impl Jwt {
         let token = Some(token).filter(|token| token.len() <= TOKEN_BYTES_MAX)?;
         let (message, signature) = token.rsplit_once('.')?;
         // The configuration selects the algorithm; the token never does.
-        if !self.0.method.as_ref()?.verifies(message.as_bytes(), signature) {
+        if !self.keys.method.as_ref()?.verifies(message.as_bytes(), signature) {
             return None;
         }
         let (header, claims) = message.split_once('.')?;
         let (header, claims) = (decode(header)?, decode(claims)?);
         // Other issuers omit `nbf`, or give it a fraction.
         let not_before = claims.get("nbf").and_then(Value::as_f64).map_or(0, |it| it as u64);
-        let Claims { username: user, revision, exp, .. } = serde_json::from_value(claims).ok()?;
+        let Claims { subject, revision, exp, .. } = serde_json::from_value(claims).ok()?;
+        let (tenant, user) = match subject {
+            Subject::Tenant { roadstead_tenant, sub } => (Some(roadstead_tenant), sub),
+            Subject::Cluster { username } => (None, username),
+        };
         // As in etcd, there is no leeway, and the audience is not checked.
-        let is_valid = header.get("alg")?.as_str()? == self.0.algorithm
+        let is_valid = header.get("alg")?.as_str()? == self.keys.algorithm
+            && tenant == self.tenant
             && (not_before..=exp).contains(&jsonwebtoken::get_current_timestamp());
         is_valid.then_some(Asker::Jwt { user, revision })
     }
@@ -132,13 +164,13 @@ fn decode(part: &str) -> Option<Value> {
 
 impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Jwt").field(&self.0.algorithm).finish_non_exhaustive()
+        f.debug_tuple("Jwt").field(&self.keys.algorithm).finish_non_exhaustive()
     }
 }
 
 impl PartialEq for Jwt {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(&self.keys, &other.keys) && self.tenant == other.tenant
     }
 }
 
@@ -169,8 +201,8 @@ mod tests {
             assert_eq!(jwt.check(&token), Some(Asker::Jwt { user: "ann".to_owned(), revision: 7 }));
 
             let past = jsonwebtoken::get_current_timestamp() - 1;
-            let claims =
-                Claims { username: "root".to_owned(), revision: 7, exp: u32::MAX.into(), nbf: 0 };
+            let subject = Subject::Cluster { username: "root".to_owned() };
+            let claims = Claims { subject, revision: 7, exp: u32::MAX.into(), nbf: 0 };
             let public_as_secret = EncodingKey::from_secret(pairs[0].public_key_raw());
             // `{"alg":"none"}`
             let unsigned = format!("eyJhbGciOiJub25lIn0.{}.", token.split('.').nth(1).unwrap());

@@ -3,7 +3,9 @@
 mod commands;
 pub(super) mod loader;
 mod queries;
+pub(super) mod quota;
 mod restores;
+pub(super) mod tenant;
 #[cfg(test)]
 mod tests;
 
@@ -96,7 +98,7 @@ impl StateMachine for Kv {
             self.load(Revision::of_key(key)?, Item::decode(&value)?);
             Ok(ControlFlow::Continue(()))
         })?;
-        self.publish_size();
+        self.publish_size(self.index.bytes());
         Ok(())
     }
 
@@ -136,10 +138,7 @@ impl StateMachine for Kv {
     }
 
     fn makes_room(&self) -> Predicate {
-        |command| {
-            codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
-                || matches!(NodeRequest::decode(command), Some(Ok(NodeRequest::ReturnLeases(_))))
-        }
+        makes_room
     }
 
     fn is_renewal(&self) -> Predicate {
@@ -159,7 +158,7 @@ impl StateMachine for Kv {
     }
 
     fn describes(&self) -> Describes {
-        |command| internal::describe(command).or_else(|| super::describe::describe(command))
+        describe
     }
 
     fn apply(
@@ -177,33 +176,20 @@ impl StateMachine for Kv {
                 answers.push(node_answer(answer)?);
                 continue;
             }
-            let limits = RequestLimits::of(&command.payload);
-            let answer = match codec::decode_command(&command.payload) {
-                Ok(((_, request), _)) if command.payload.len() > limits.bytes_for(&request) => {
-                    Err(KvError::TooLarge)
-                }
-                Ok(((asker, request), counting)) => {
-                    let budget = Budget::of_command(counting);
-                    let permitted =
-                        self.check(asker, &request, limits, self.auth.rules_of_commands());
-                    answer(permitted.and_then(|()| self.command(&request, state, command, budget)))?
-                }
-                Err(codec::Malformed) => Err(KvError::Malformed),
-            };
+            let permitted = self.permitted_command(&command.payload);
+            let answer = answer(
+                permitted.and_then(|(it, budget)| self.command(&it, state, command, budget)),
+            )?;
             self.compaction.step(command.id.index, &mut self.index, state)?;
-            answers.push(if command.awaited {
-                batch.admit(codec::encode_with(&mut self.scratch, &answer))
-            } else {
-                Bytes::new()
-            });
+            answers.push(batch.admit(self.encode_if_awaited(&answer, command)));
         }
-        self.publish_size();
+        self.publish_size(self.index.bytes());
         Ok(())
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
         if let Some(request) = NodeRequest::decode(query) {
-            return node_answer(self.node_query(request, state));
+            return node_answer(self.node_query(request, self.auth.version(), state));
         }
         let answer = match codec::decode_request(query) {
             Ok((asker, request)) => {
@@ -267,6 +253,15 @@ impl StateMachine for Kv {
     }
 }
 
+fn makes_room(command: &[u8]) -> bool {
+    codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
+        || matches!(NodeRequest::decode(command), Some(Ok(NodeRequest::ReturnLeases(_))))
+}
+
+fn describe(command: &[u8]) -> Option<String> {
+    internal::describe(command).or_else(|| super::describe::describe(command))
+}
+
 fn is_too_expensive(cost: Result<(), KvError>) -> bool {
     matches!(cost, Err(KvError::TooManyKeys | KvError::AnswerTooLarge))
 }
@@ -311,8 +306,28 @@ impl Kv {
         self.current = self.current.max(revision.main);
     }
 
-    fn publish_size(&self) {
-        self.size.set(self.index.live_keys(), self.index.bytes());
+    fn publish_size(&self, bytes: u64) {
+        self.size.set(self.index.live_keys(), bytes);
+        self.size.set_leases_and_alarm(self.leases.len(), self.alarms.is_out_of_space());
+    }
+
+    /// Decodes and checks a command that is not a [`NodeRequest`].
+    fn permitted_command<'a>(
+        &self,
+        bytes: &'a [u8],
+    ) -> Result<(Request<&'a [u8]>, Budget), Failure> {
+        let limits = RequestLimits::of(bytes);
+        let ((asker, request), counting) =
+            codec::decode_command(bytes).map_err(|_| KvError::Malformed)?;
+        if bytes.len() > limits.bytes_for(&request) {
+            return Err(KvError::TooLarge.into());
+        }
+        self.check(asker, &request, limits, self.auth.rules_of_commands())?;
+        Ok((request, Budget::of_command(counting)))
+    }
+
+    fn encode_if_awaited(&mut self, answer: &Answer, command: &Command) -> Bytes {
+        if command.awaited { codec::encode_with(&mut self.scratch, answer) } else { Bytes::new() }
     }
 
     fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {

@@ -3,7 +3,7 @@
 use super::{Kv, done};
 use crate::{
     alarms::{AlarmRequest, AlarmResponse},
-    auth::AuthResponse,
+    auth::{AuthResponse, UsersVersion},
     changes::Search,
     codec,
     command::{HashKvRequest, Request},
@@ -78,9 +78,9 @@ impl Kv {
     pub(super) fn node_query(
         &self,
         request: Result<NodeRequest<&[u8]>, codec::Malformed>,
+        version: UsersVersion,
         state: &dyn StateRead,
     ) -> Result<Bytes, Failure> {
-        let version = self.auth.version();
         Ok(match request.map_err(|_| KvError::Malformed)? {
             NodeRequest::UsersVersion => done(version),
             NodeRequest::Users => done((version, self.auth.users().unwrap_or_default())),
@@ -92,7 +92,10 @@ impl Kv {
             NodeRequest::Members => done(members::all(state)?),
             NodeRequest::PeerUrls => done(members::peer_urls(state)?),
             NodeRequest::Size => done(self.index.bytes()),
-            NodeRequest::ReplaceUsers { .. }
+            NodeRequest::Policy => return Err(KvError::Malformed.into()),
+            NodeRequest::SetPolicy(_)
+            | NodeRequest::SetTokenKey(_)
+            | NodeRequest::ReplaceUsers { .. }
             | NodeRequest::BorrowLease { .. }
             | NodeRequest::ReturnLeases(_)
             | NodeRequest::Restored(_)

@@ -18,4 +18,5 @@ mod model;
 mod naive;
 mod script;
 mod semantics;
+mod tenant;
 mod transactions;

@@ -27,13 +27,21 @@ use std::{
 };
 use tokio::sync::Semaphore;
 
-/// Groups that are saved at once. Each holds a view, which keeps old data from being reclaimed.
+/// Groups that are saved at once for each kind of [`Requester`]. Each holds a view, which keeps old
+/// data from being reclaimed.
 const SAVINGS_MAX: usize = 4;
+
+/// Who wants an export. Slow downloads of clients must not prevent the cluster's backups.
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
+enum Requester {
+    Operator,
+    Client,
+}
 
 /// What the handles of one node share.
 #[derive(Debug)]
 pub(crate) struct Backups {
-    savings: std::sync::Arc<Semaphore>,
+    savings: [std::sync::Arc<Semaphore>; 2],
     /// A moment, and the age that the schedule's last good backup had then.
     last: Mutex<Option<(Instant, Duration)>>,
     /// `None` without a schedule.
@@ -44,7 +52,7 @@ pub(crate) struct Backups {
 impl Default for Backups {
     fn default() -> Self {
         Self {
-            savings: Semaphore::new(SAVINGS_MAX).into(),
+            savings: std::array::from_fn(|_| Semaphore::new(SAVINGS_MAX).into()),
             last: Mutex::default(),
             duty: Mutex::default(),
             transfers: Mutex::default(),

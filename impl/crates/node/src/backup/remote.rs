@@ -2,7 +2,7 @@
 //!
 //! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
 
-use super::{Saving, lock, retention::Position, stream::STALL_MAX};
+use super::{Requester, Saving, lock, retention::Position, stream::STALL_MAX};
 use crate::{Handle, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question};
 use bytes::{Buf, Bytes};
 use futures_util::future::join_all;
@@ -33,7 +33,7 @@ pub(super) enum Call {
     /// Returns an optional [`super::duty::Report`].
     Duty,
     /// Returns [`Opened`].
-    Open(GroupId, Consistency),
+    Open(GroupId, Consistency, Requester),
     /// Returns the next chunk of a transfer, or an empty one at its end.
     Read(u64),
     Close(u64),
@@ -57,7 +57,7 @@ pub(crate) fn serve(node: &Handle, to: ReplyTo, call: &[u8]) -> bool {
     roadstead_rt::spawn(async move {
         let response = match call {
             Call::Duty => encode(Ok(lock(&node.backups.duty).as_ref().map(|it| it.report()))),
-            Call::Open(group, consistency) => encode(open(&node, group, consistency).await),
+            Call::Open(group, consistency, by) => encode(open(&node, group, consistency, by).await),
             Call::Read(transfer) => encode(read(&node, transfer).await),
             Call::Close(transfer) => {
                 lock(&node.backups.transfers).remove(&transfer);
@@ -73,8 +73,14 @@ fn encode(response: Result<impl Serialize, String>) -> Bytes {
     postcard::to_allocvec(&response).unwrap_or_default().into()
 }
 
-async fn open(node: &Handle, group: GroupId, consistency: Consistency) -> Result<Opened, String> {
-    let saving = node.save(group, consistency).await.map_err(|error| error.to_string())?;
+async fn open(
+    node: &Handle,
+    group: GroupId,
+    consistency: Consistency,
+    by: Requester,
+) -> Result<Opened, String> {
+    let (saving, _) =
+        node.save_for(by, group, consistency).await.map_err(|error| error.to_string())?;
     let opened = Opened {
         transfer: random::seed(),
         header: saving.export.header.clone(),
@@ -124,7 +130,7 @@ impl Call {
 }
 
 impl Handle {
-    /// Like [`Self::save`], but fetches a group without a local replica from a peer.
+    /// Like [`Self::save`], but for a client. It fetches a group without a local replica from a peer.
     #[doc(hidden)]
     pub async fn save_anywhere(
         &self,
@@ -132,7 +138,7 @@ impl Handle {
         consistency: Consistency,
     ) -> Result<Saving, Fault> {
         if self.group(group).await.is_some() {
-            return self.save(group, consistency).await;
+            return Ok(self.save_twice(group, consistency).await?.0);
         }
         let peers = self.connected_peers().await;
         let reports = join_all(peers.iter().map(|it| self.member_report(Some(*it), group))).await;
@@ -144,7 +150,7 @@ impl Handle {
         hosts.sort_unstable_by(|a, b| b.cmp(a));
         let mut error = format!("group {group}: no connected node hosts it");
         for &(.., peer) in hosts.iter().filter(|it| it.0 == hosts[0].0) {
-            match self.save_from(peer, group, consistency).await {
+            match self.save_from(peer, group, consistency, Requester::Client).await {
                 Ok(saving) => return Ok(saving),
                 Err(why) => error = format!("node {peer}: {why}"),
             }
@@ -157,9 +163,10 @@ impl Handle {
         peer: NodeId,
         group: GroupId,
         consistency: Consistency,
+        by: Requester,
     ) -> Result<Saving, String> {
         let Opened { transfer, header, provenance, position, is_used } =
-            Call::Open(group, consistency).send(self, peer).await?;
+            Call::Open(group, consistency, by).send(self, peer).await?;
         if header.group != group.get() {
             return Err("it has sent another group".to_owned());
         }

@@ -14,7 +14,7 @@ use roadstead_base::{
     state_machine::Genesis,
 };
 use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, Incarnation, wire::body::Consistency};
+use roadstead_spec::{GroupId, Incarnation, tenant::TENANT, wire::body::Consistency};
 use std::time::Duration;
 
 /// How long one step may take. The caller repeats it.
@@ -189,6 +189,9 @@ impl ReadHandler<'_> {
             genesis: record.genesis.clone(),
         };
         let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(own) };
+        if service == TENANT {
+            return refuse("a tenant keeps its genesis; use `roadstead tenant restore`".to_owned());
+        }
         let Some(mut machine) = self.options.services.make(service) else {
             return refuse(
                 "it has another genesis than the backup; add it with that one".to_owned(),

@@ -1,6 +1,6 @@
 //! Takes the [`Export`] of a local replica.
 
-use super::retention::Position;
+use super::{Requester, retention::Position};
 use crate::{
     handle::{Command, Handle},
     open,
@@ -66,13 +66,22 @@ impl Handle {
     /// acknowledged before.
     #[doc(hidden)]
     pub async fn save(&self, group: GroupId, consistency: Consistency) -> Result<Saving, Fault> {
-        self.save_twice(group, consistency).await.map(|(saving, _)| saving)
+        self.save_for(Requester::Operator, group, consistency).await.map(|(saving, _)| saving)
     }
 
-    /// The same with a second export of that view, unless the group has its own database.
+    /// The same for a client, with a second export of that view unless the group has its own database.
     #[doc(hidden)]
     pub async fn save_twice(
         &self,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<(Saving, Option<Export>), Fault> {
+        self.save_for(Requester::Client, group, consistency).await
+    }
+
+    pub(super) async fn save_for(
+        &self,
+        requester: Requester,
         group: GroupId,
         consistency: Consistency,
     ) -> Result<(Saving, Option<Export>), Fault> {
@@ -82,7 +91,8 @@ impl Handle {
         if !self.try_unreserve(group).await {
             return Err(failed(restore::CLOSED.to_owned()));
         }
-        let turn = Arc::clone(&self.backups.savings).try_acquire_owned().map_err(|_| busy())?;
+        let turns = Arc::clone(&self.backups.savings[requester as usize]);
+        let turn = turns.try_acquire_owned().map_err(|_| busy())?;
         let (begun, bytes) = (Instant::now(), Message::Ask { id: [0; 32] }.encode());
         let (query, is_stale) =
             (Operation::Query { bytes, consistency }, consistency == Consistency::Stale);

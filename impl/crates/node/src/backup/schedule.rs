@@ -272,7 +272,9 @@ async fn save_group(
     for host in hosts {
         let saving = match *host {
             None => node.save(group, consistency).await.map_err(|error| error.to_string()),
-            Some(peer) => node.save_from(peer, group, consistency).await,
+            Some(peer) => {
+                node.save_from(peer, group, consistency, super::Requester::Operator).await
+            }
         };
         let written = match saving {
             Ok(it) => writer.group(it.export)?.map(|_| (it.position, it.is_used)),

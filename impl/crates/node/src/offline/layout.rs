@@ -214,7 +214,7 @@ fn as_saved(group: GroupId, part: &Part, asked: &RestoreOptions) -> Option<Place
     let mut placed = Placed::from(GroupOptions {
         generation: asked.generation.or(header.map(|it| it.generation)).unwrap_or(1),
         protocol: asked.protocol.unwrap_or(if is_pbft { Protocol::Pbft } else { Protocol::Raft }),
-        genesis: header.map(|it| it.origin.genesis.clone()).unwrap_or_default(),
+        genesis: part.genesis(),
         ..GroupOptions::raft(group, part.service(), &voters)
     });
     // The voters of a PBFT group differ from its founders only by signed changes.

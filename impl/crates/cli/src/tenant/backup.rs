@@ -1,0 +1,218 @@
+//! `roadstead tenant backup` and `tenant restore` (`docs/operate/tenant-backups.md`).
+
+use crate::{
+    backup::load::{self, How, Loader, Reading, Unfinished},
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    output::Output,
+};
+use indicatif::HumanBytes;
+use roadstead_backup::{Format, Part, Source, Undo};
+use roadstead_command::catalog::Catalog;
+use roadstead_spec::tenant::{Policy, TenantId, TenantName, TenantState};
+use serde_json::json;
+use std::path::{Path, PathBuf};
+
+#[cfg(feature = "etcd")]
+const BACKUP_HELP: &str = "\
+The snapshot has the tenant's keys with their history, and its leases, users and roles. \
+`roadstead tenant restore` and `etcdutl snapshot restore` read it. The tenant may be suspended, \
+full, or deleted and not yet purged. The command needs a temporary file of the same size, in $TMPDIR.
+
+Examples:
+  roadstead tenant backup acme acme.db
+  roadstead tenant backup acme s3://backups/acme.db";
+
+const RESTORE_HELP: &str = "\
+The tenant keeps its certificates and limits. It rejects clients until it has all the data, and \
+keeps the replaced data for --undo. If the command is interrupted, run it again.
+
+Examples:
+  roadstead tenant restore acme acme.db --yes
+  roadstead tenant restore acme all.backup --yes
+  roadstead tenant restore acme --undo
+  roadstead tenant restore acme --discard --yes";
+
+/// Save a tenant as an etcd snapshot
+#[cfg(feature = "etcd")]
+#[derive(clap::Args, Debug)]
+#[command(after_help = BACKUP_HELP)]
+pub(crate) struct Backup {
+    /// The tenant
+    name: TenantName,
+    /// A path or s3://BUCKET/KEY; - is standard output
+    file: PathBuf,
+    /// The id of a deleted tenant whose name is in use again; see `tenant list --deleted`
+    #[arg(long)]
+    id: Option<TenantId>,
+    /// `stale` saves what one member has, and needs no quorum
+    #[arg(long, value_enum, default_value_t = crate::kv::Freshness::Linearizable)]
+    consistency: crate::kv::Freshness,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+/// Replace a tenant's data with an etcd snapshot or a backup
+#[derive(clap::Args, Debug)]
+#[command(after_help = RESTORE_HELP)]
+pub(crate) struct Restore {
+    /// The tenant
+    name: TenantName,
+    /// An etcd snapshot, or a file of `backup save`: a path or s3://BUCKET/KEY
+    #[arg(required_unless_present = "Kept", conflicts_with = "Kept")]
+    file: Option<PathBuf>,
+    /// The tenant's or kv group in a file of `backup save` [default: the tenant of the same name]
+    #[arg(long, value_name = "ID")]
+    from_group: Option<i32>,
+    /// Confirm the restore, or --discard
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    kept: Kept,
+    #[command(flatten)]
+    reading: Reading,
+    #[command(flatten)]
+    unfinished: Unfinished,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+#[derive(clap::Args, Debug)]
+#[group(multiple = false, conflicts_with_all = ["from_group", "bump_revision", "skip_hash_check", "start_over"])]
+struct Kept {
+    /// Return to the data that the last restore has replaced
+    #[arg(long)]
+    undo: bool,
+    /// Return to the data that the last undo has replaced
+    #[arg(long)]
+    redo: bool,
+    /// Delete the replaced data, to free its disk space
+    #[arg(long)]
+    discard: bool,
+}
+
+#[cfg(feature = "etcd")]
+pub(super) fn backup(args: &Backup, output: Output) -> Result<(), Failure> {
+    use crate::backup::{destination, export, save};
+    let Backup { name, file, writer, .. } = args;
+    let destination = destination(file)?;
+    let (downloader, inventory) = save::connect(writer, &[], args.consistency)?;
+    let (group, policy) = find(inventory.catalog.as_ref(), name, args.id)?;
+    if policy.state == TenantState::Deleted {
+        output.warn(&format!("tenant {name} is deleted; saving the data that it has left"));
+    }
+    let data = save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
+    let input = roadstead_backup::EtcdInput::Once(Box::new(data));
+    export::write(input, (file, destination), (group, Some(name)), output)
+}
+
+pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
+    let name = &args.name;
+    block_on(async {
+        let loader = Loader::new(&args.writer).await?;
+        let (group, policy) = find(loader.inventory.catalog.as_ref(), name, None)?;
+        if !loader.inventory.groups.contains_key(&group) {
+            let why = format!("no node that responds has a replica of tenant {name}");
+            return Err(Failure::unavailable(why, "see `roadstead status`"));
+        }
+        let done = match &args.file {
+            Some(file) => replace(args, file, &loader, (group, policy), output).await?,
+            None => undo(args, &loader, group).await?,
+        };
+        output.answer(
+            || json!({ "tenant": name, "group": group }),
+            || format!("tenant {name} {done}\n").into_bytes(),
+        )
+    })
+}
+
+async fn replace(
+    args: &Restore,
+    file: &Path,
+    loader: &Loader<'_>,
+    (group, policy): (i32, &Policy),
+    output: Output,
+) -> Result<&'static str, Failure> {
+    let name = &args.name;
+    if policy.state == TenantState::Deleted {
+        return Err(Failure::refused(format!(
+            "tenant {name} is deleted; run `roadstead tenant create {name}` first"
+        )));
+    }
+    let mut source = args.reading.open(file)?;
+    source.parts = vec![select(&source, args)?.clone().into_tenant(group, policy)];
+    let plan = loader.plan(file, source, Some(group), &args.reading).await?;
+    if let Some(quota) = policy.limits.quota_bytes {
+        let bytes = plan.source().quota_bytes(0).map_err(|error| Failure::of_file(file, &error))?;
+        if bytes > quota {
+            return Err(Failure::refused(format!(
+                "the data takes {}, and the quota of tenant {name} is {}, so nothing was changed; \
+                 raise it with `roadstead tenant set {name} --quota {}MiB`",
+                HumanBytes(bytes),
+                HumanBytes(quota),
+                (bytes + bytes / 4).div_ceil(1 << 20)
+            )));
+        }
+    }
+    if !args.yes {
+        return Err(Failure::Usage(format!(
+            "this replaces the keys, leases and users of tenant {name}; the replaced data is kept \
+             for --undo, and any that was kept before is deleted; add --yes if that is what you want"
+        )));
+    }
+    loader.load(&plan, &How::in_place(args.unfinished), output).await??;
+    Ok("has the restored data")
+}
+
+/// This also works for a deleted tenant, whose unfinished restore would prevent a backup.
+async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'static str, Failure> {
+    let what = match args.kept {
+        Kept { undo: true, .. } => Undo::Revert,
+        Kept { redo: true, .. } => Undo::Redo,
+        Kept { discard: true, .. } => Undo::Discard,
+        Kept { .. } => return Err(Failure::Usage("name a file, or add --undo".to_owned())),
+    };
+    let done = crate::backup::undo::confirm(what, args.yes)?;
+    let (targets, options) = (loader.existing(|id| id == group)?, loader.options().await);
+    roadstead_backup::undo(&targets, what, &options).await.map_err(load::failure)?;
+    Ok(done)
+}
+
+/// The group and policy of the newest tenant of a name, or of the one with `id`.
+fn find<'a>(
+    catalog: Option<&'a Catalog>,
+    name: &TenantName,
+    id: Option<TenantId>,
+) -> Result<(i32, &'a Policy), Failure> {
+    let intent = &catalog.ok_or_else(Catalog::absent)?.intent;
+    let found = match id {
+        None => intent.tenant(name.as_str()),
+        Some(id) => intent.tenants().find(|(_, it)| it.policy.id == id && it.policy.name == *name),
+    };
+    found.map(|(group, it)| (group.get(), &it.policy)).ok_or_else(|| {
+        let id = id.map(|id| format!(" with the id {id}")).unwrap_or_default();
+        Failure::refused(format!(
+            "there is no tenant {name}{id}; see `roadstead tenant list --deleted`"
+        ))
+    })
+}
+
+/// A backup holds the data and password hashes of others, so no part is chosen by a guess.
+fn select<'a>(source: &'a Source, args: &Restore) -> Result<&'a Part, Failure> {
+    let is_wanted = |part: &&Part| match (args.from_group, &part.tenant) {
+        (Some(group), _) => part.group == group && part.has_keys(),
+        (None, Some(tenant)) => tenant.policy.name == args.name,
+        (None, None) => source.format == Format::Etcd,
+    };
+    let why = match (&Vec::from_iter(source.parts.iter().filter(is_wanted))[..], args.from_group) {
+        (&[part], _) => return Ok(part),
+        (_, Some(group)) => format!("no tenant or kv group {group}"),
+        ([], None) => format!("no tenant {}", args.name),
+        (_, None) => format!("several tenants named {}", args.name),
+    };
+    Err(Failure::Usage(format!(
+        "the file has {why}; list its groups with `roadstead backup show`, and choose one with \
+         --from-group"
+    )))
+}

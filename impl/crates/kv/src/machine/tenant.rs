@@ -1,0 +1,372 @@
+//! A tenant's state machine: a key-value store behind a [`Policy`].
+
+use super::{Kv, answer, done, node_answer, quota};
+use crate::{
+    Asker, AuthError, AuthRequest, KvError, LeaseRequest, NodeRequest, Request, Response,
+    UsersVersion, codec,
+    item::corrupt,
+    tenant::{POLICY, Refusal, parse_genesis, split},
+    view::Failure,
+};
+use bytes::Bytes;
+use roadstead_base::{
+    answer_limit::AnswerBatch,
+    state_machine::{
+        Command, Describes, Genesis, Predicate, SizeGauge, StateMachine, StateMachineError,
+        StateRead, StateWrite, Timed,
+    },
+};
+use roadstead_spec::tenant::{Denial, Policy, TenantState};
+use sha2::{Digest, Sha256};
+use std::time::Duration;
+
+/// The service [`TENANT`](roadstead_spec::tenant::TENANT).
+///
+/// It reports no tags, so a search for a lease or an alarm of the cluster never finds a tenant's.
+#[derive(Debug, Default)]
+pub struct Tenant {
+    kv: Kv,
+    genesis: Option<Policy>,
+    /// The effective policy; `None` until the machine is open.
+    policy: Option<Policy>,
+}
+
+impl StateMachine for Tenant {
+    /// A restore calls this again, and must not give the group another identity.
+    fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
+        self.genesis.get_or_insert(parse_genesis(genesis.text)?);
+        Ok(())
+    }
+
+    fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
+        self.policy = Some(self.load_policy(state)?);
+        self.kv.open(state)?;
+        self.kv.auth.assume_unrouted();
+        self.publish_size();
+        Ok(())
+    }
+
+    fn apply(
+        &mut self,
+        commands: &[Command],
+        state: &mut dyn StateWrite,
+        answers: &mut Vec<Bytes>,
+    ) -> Result<(), StateMachineError> {
+        let (mut batch, was_full) = (AnswerBatch::default(), self.kv.alarms.is_out_of_space());
+        for command in commands {
+            answers.push(match self.admit(&command.payload) {
+                Ok(request) => batch.admit(self.execute(request, command, state)?),
+                Err(refusal) => refusal,
+            });
+        }
+        self.publish_size();
+        if let Some(Policy { name: tenant, limits, .. }) = self.policy.as_ref() {
+            let (bytes, quota) = (self.kv.charged_bytes(), limits.quota_bytes);
+            match (was_full, self.kv.alarms.is_out_of_space()) {
+                (false, true) => tracing::warn!(%tenant, bytes, quota, "NOSPACE alarm raised"),
+                (true, false) => tracing::info!(%tenant, bytes, quota, "NOSPACE alarm cleared"),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+        let query = match self.admit(query) {
+            Ok(query) => query,
+            Err(refusal) => return Ok(refusal),
+        };
+        match NodeRequest::decode(query) {
+            Some(Ok(NodeRequest::Policy)) => self.load_policy(state).map(done),
+            Some(Ok(NodeRequest::Size)) => Ok(done(self.kv.charged_bytes())),
+            Some(request) => node_answer(self.kv.node_query(request, self.access_version(), state)),
+            None => self.kv.query(query, state),
+        }
+    }
+
+    fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
+        self.kv.oversized_answer(self.admit(query).ok()?, state, bytes_max)
+    }
+
+    fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
+        self.admit(query)
+            .is_ok_and(|query| self.is_replay(query) || self.kv.takes_long(query, state))
+    }
+
+    /// Clients cannot renew their leases unless the tenant serves, so the leases stand still.
+    fn waits_for_time(&self) -> bool {
+        self.is_serving() && self.kv.waits_for_time()
+    }
+
+    fn has_background_work(&self) -> bool {
+        self.is_serving() && self.kv.has_background_work()
+    }
+
+    fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
+        if self.is_serving() { self.kv.time_passed(elapsed) } else { Vec::new() }
+    }
+
+    fn leader_changed(&mut self) {
+        self.kv.leader_changed();
+    }
+
+    fn size(&self) -> Option<SizeGauge> {
+        self.kv.size()
+    }
+
+    fn changes(&self, state: &dyn StateRead) -> Result<u64, StateMachineError> {
+        self.kv.changes(state)
+    }
+
+    fn outlasts_restore(&self, key: &[u8]) -> bool {
+        self.kv.outlasts_restore(key)
+    }
+
+    /// An unfinished restore must not delay a revocation, or prevent a deletion.
+    fn apply_while_closed(
+        &self,
+        command: &[u8],
+        state: &mut dyn StateWrite,
+    ) -> Result<Option<Bytes>, StateMachineError> {
+        let Some(Ok(NodeRequest::SetPolicy(next))) = NodeRequest::decode(command) else {
+            return Ok(None);
+        };
+        self.store_policy(*next, state).map(|(_, effective)| Some(done(effective)))
+    }
+
+    fn query_while_closed(
+        &self,
+        query: &[u8],
+        state: &dyn StateRead,
+    ) -> Result<Option<Bytes>, StateMachineError> {
+        let is_policy = NodeRequest::decode(query) == Some(Ok(NodeRequest::Policy));
+        is_policy.then(|| self.load_policy(state).map(done)).transpose()
+    }
+
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
+        self.kv.seal_for_restore(state)
+    }
+
+    fn resume_after_restore(
+        &mut self,
+        seal: &[u8],
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        self.kv.resume_after_restore(seal, state).map(|()| self.publish_size())
+    }
+
+    /// On a full disk, operators must be able to suspend or delete a tenant, and its users to log in.
+    fn makes_room(&self) -> Predicate {
+        |command| match NodeRequest::decode(split(command).1) {
+            Some(Ok(NodeRequest::SetPolicy(_) | NodeRequest::SetTokenKey(_))) => true,
+            _ => super::makes_room(split(command).1),
+        }
+    }
+
+    fn is_renewal(&self) -> Predicate {
+        crate::tenant::is_renewal
+    }
+
+    fn is_for_nodes(&self) -> Predicate {
+        |_| true
+    }
+
+    /// A release without envelopes does not have this service either.
+    fn required_features(&self) -> fn(&[u8]) -> u64 {
+        |command| codec::required_features(split(command).1)
+    }
+
+    fn timed(&self) -> Option<Timed> {
+        self.kv.timed()
+    }
+
+    fn describes(&self) -> Describes {
+        |command| super::describe(split(command).1)
+    }
+}
+
+impl Tenant {
+    fn load_policy(&self, state: &dyn StateRead) -> Result<Policy, StateMachineError> {
+        let policy =
+            state.get(POLICY)?.map_or_else(|| self.genesis.clone(), |it| codec::decode(&it).ok());
+        policy.ok_or_else(|| corrupt(format_args!("its policy cannot be read")))
+    }
+
+    /// Stores `next` if the current policy accepts it. Returns the policies before and after.
+    fn store_policy(
+        &self,
+        next: Policy,
+        state: &mut dyn StateWrite,
+    ) -> Result<(Policy, Policy), StateMachineError> {
+        let current = self.load_policy(state)?;
+        if !current.accepts(&next) {
+            return Ok((current.clone(), current));
+        }
+        if current.state != next.state {
+            tracing::info!(tenant = %next.name, state = ?next.state, "tenant state changed");
+        }
+        state.put(Bytes::from_static(POLICY), codec::encode(&next));
+        Ok((current, next))
+    }
+
+    /// Whether a query reads a page of old changes for a watch. That takes milliseconds, which other
+    /// tenants should not wait for. The reader that follows the group has the empty key.
+    fn is_replay(&self, query: &[u8]) -> bool {
+        const RECENT_REVISIONS: i64 = 16;
+        matches!(
+            NodeRequest::decode(query),
+            Some(Ok(NodeRequest::Changes(it)))
+                if !it.key.is_empty() && it.from < self.kv.current - RECENT_REVISIONS
+        )
+    }
+
+    fn is_serving(&self) -> bool {
+        self.policy.as_ref().is_some_and(|it| it.state == TenantState::Serving)
+    }
+
+    fn publish_size(&self) {
+        self.kv.publish_size(self.kv.charged_bytes());
+    }
+
+    /// Changes with the users and with the policy. Watches check their clients again when it does.
+    fn access_version(&self) -> UsersVersion {
+        let (users, policy) =
+            (self.kv.auth.version(), self.policy.as_ref().map_or(0, |it| it.version));
+        let digest = Sha256::new_with_prefix(users.digest).chain_update(policy.to_be_bytes());
+        UsersVersion { digest: digest.finalize().into(), ..users }
+    }
+
+    /// Returns the request without its envelope, or the response that rejects it.
+    fn admit<'a>(&self, bytes: &'a [u8]) -> Result<&'a [u8], Bytes> {
+        let policy = self.policy.as_ref().ok_or_else(|| denied(Denial::Unknown))?;
+        let (caller, request) = split(bytes);
+        let is_allowed = match NodeRequest::decode(request) {
+            Some(request) => request.is_ok_and(|it| is_allowed(&it, caller.is_some())),
+            None => caller.is_some() || (self.is_serving() && is_maintenance(request)),
+        };
+        if !is_allowed {
+            return Err(denied(Denial::Unknown));
+        }
+        if let Some(caller) = caller {
+            policy.admit(&caller, self.kv.auth.version().enabled).map_err(denied)?;
+        }
+        self.check_token_key(request).map(|()| request)
+    }
+
+    /// A token key from a backup is known to whoever has the file, and to every group that was
+    /// restored from it. It neither signs nor verifies.
+    fn check_token_key(&self, request: &[u8]) -> Result<(), Bytes> {
+        if !self.kv.auth.needs_token_key() {
+            return Ok(());
+        }
+        match codec::decode_request(request) {
+            Ok((Some(Asker::Token(_)), _)) => {
+                Err(Response::encode(&Err(AuthError::InvalidToken.into())))
+            }
+            Ok((_, Request::Auth(AuthRequest::Login(_)))) => Err(Refusal::NoTokenKey.encode()),
+            _ => Ok(()),
+        }
+    }
+
+    fn execute(
+        &mut self,
+        request: &[u8],
+        command: &Command,
+        state: &mut dyn StateWrite,
+    ) -> Result<Bytes, StateMachineError> {
+        let answer = node_answer(match NodeRequest::decode(request) {
+            Some(Ok(NodeRequest::SetPolicy(next))) => self.set_policy(*next, state),
+            Some(Ok(NodeRequest::SetTokenKey(key))) => self
+                .kv
+                .auth
+                .set_token_key(key, state)
+                .map(done)
+                .map_err(|it| KvError::from(it).into()),
+            Some(request) => self.kv.node_command(request, state, command.id.index.0),
+            None => self.execute_within_limits(request, command, state),
+        })?;
+        self.kv.compaction.step(command.id.index, &mut self.kv.index, state)?;
+        Ok(answer)
+    }
+
+    fn execute_within_limits(
+        &mut self,
+        request: &[u8],
+        command: &Command,
+        state: &mut dyn StateWrite,
+    ) -> Result<Bytes, Failure> {
+        // Permissions come first, so that a stranger cannot raise the alarm.
+        let (request, budget) = self.kv.permitted_command(request)?;
+        let limits = self.policy.as_ref().map(|it| it.limits).unwrap_or_default();
+        match request {
+            // These would bypass the limits.
+            Request::Import(_) | Request::Auth(AuthRequest::Install(_)) => {
+                return Ok(denied(Denial::Unknown));
+            }
+            // PBFT members do not confirm an expiry inside an envelope.
+            Request::Lease(LeaseRequest::Expire { .. }) if split(&command.payload).0.is_some() => {
+                return Ok(denied(Denial::Unknown));
+            }
+            Request::Lease(LeaseRequest::Grant { id, ttl }) => {
+                self.kv.leases.check_grant(id, ttl)?;
+                if limits.leases.is_some_and(|max| self.kv.leases.len() >= max) {
+                    return Ok(Refusal::TooManyLeases.encode());
+                }
+            }
+            _ => {}
+        }
+        self.kv.enforce_quota(limits.quota_bytes, &request, state)?;
+        let answer = answer(self.kv.command(&request, state, command, budget))?;
+        Ok(self.kv.encode_if_awaited(&answer, command))
+    }
+
+    fn set_policy(&mut self, next: Policy, state: &mut dyn StateWrite) -> Result<Bytes, Failure> {
+        let (old, new) = self.store_policy(next, state)?;
+        let [before, after] = [&old, &new].map(|it| it.limits.quota_bytes.unwrap_or(u64::MAX));
+        if old.state != new.state {
+            self.kv.leases.restart_timers();
+        }
+        // An operator has no credentials of the tenant, and so could not disarm the alarm.
+        if after > before.max(self.kv.charged_bytes()) {
+            self.kv.alarms.set(quota::ALARM, false, state)?;
+        }
+        Ok(done(self.policy.insert(new)))
+    }
+}
+
+fn denied(denial: Denial) -> Bytes {
+    Refusal::Denied(denial).encode()
+}
+
+/// Whether a node may send this on a client's behalf, or else on its own.
+const fn is_allowed(request: &NodeRequest<&[u8]>, has_caller: bool) -> bool {
+    match request {
+        // One feed of changes serves the watches of many clients.
+        NodeRequest::Policy
+        | NodeRequest::Size
+        | NodeRequest::UsersVersion
+        | NodeRequest::Changes(_) => true,
+        NodeRequest::Leases(_)
+        | NodeRequest::Members
+        | NodeRequest::PeerUrls
+        | NodeRequest::SetTokenKey(_) => has_caller,
+        NodeRequest::SetPolicy(_) | NodeRequest::Restored(_) => !has_caller,
+        // A tenant shares neither users nor leases, and has no members of its own.
+        NodeRequest::Users
+        | NodeRequest::ReplaceUsers { .. }
+        | NodeRequest::BorrowLease { .. }
+        | NodeRequest::BorrowedLeases
+        | NodeRequest::ReturnLeases(_)
+        | NodeRequest::Publish { .. }
+        | NodeRequest::SetPeerUrls { .. } => false,
+    }
+}
+
+/// Whether a node sends this because time has passed.
+fn is_maintenance(request: &[u8]) -> bool {
+    let Ok((Some(Asker::Node), request)) = codec::decode_request(request) else { return false };
+    matches!(
+        request,
+        Request::Lease(LeaseRequest::Expire { .. }) | Request::Compact(_) | Request::Sweep
+    )
+}

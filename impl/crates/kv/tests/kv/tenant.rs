@@ -1,0 +1,305 @@
+//! A tenant's policy, limits and tokens.
+
+use crate::member::Store;
+use bytes::Bytes;
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_base::state_machine::{Command, Genesis, StateMachine};
+use roadstead_kv::{
+    Alarm, AlarmRequest, Answer, Asker, AuthError, AuthRequest, CompactRequest, DeleteRangeRequest,
+    KvError, LeaseRequest, NodeRequest, PutRequest, RangeRequest, Request, RequestOp, Response,
+    TxnRequest, UsersVersion, decode,
+    restore::{self, Opening},
+    tenant::{Refusal, Tenant, charge_of_record, envelop, genesis},
+};
+use roadstead_spec::{
+    EntryId,
+    tenant::{Caller, Denial, Policy, TenantId, TenantState},
+};
+use std::time::Duration;
+
+const ID: TenantId = TenantId::new(7);
+const DISARM: Request = Request::Alarm(AlarmRequest::Deactivate(Alarm::NoSpace(0)));
+
+fn caller() -> Caller {
+    Caller::new(ID, Some([1; 32].into()))
+}
+
+fn first_policy() -> Policy {
+    let mut policy = Policy::new("acme".parse().unwrap(), ID);
+    policy.certificates.extend(caller().certificate);
+    policy.limits.quota_bytes = Some(2_000);
+    policy
+}
+
+fn put(key: &str, bytes: usize) -> PutRequest {
+    PutRequest::new(key.to_owned(), vec![0; bytes])
+}
+
+fn grant(id: i64) -> Request {
+    Request::Lease(LeaseRequest::Grant { id, ttl: 10 })
+}
+
+#[derive(Default)]
+struct Member {
+    machine: Tenant,
+    store: Store,
+    applied: EntryId,
+}
+
+impl Member {
+    fn new() -> Self {
+        let mut member = Self::default();
+        member.restart();
+        member
+    }
+
+    fn restart(&mut self) {
+        self.machine = Tenant::default();
+        self.machine
+            .genesis(&Genesis { text: &genesis(&first_policy()), ..Genesis::default() })
+            .unwrap();
+        self.machine.open(&self.store).unwrap();
+    }
+
+    fn apply(&mut self, payload: Bytes) -> Bytes {
+        self.applied.index = self.applied.index.next();
+        let (command, mut answers) =
+            (Command { id: self.applied, payload, awaited: true }, Vec::new());
+        self.machine.apply(&[command], &mut self.store, &mut answers).unwrap();
+        answers.remove(0)
+    }
+
+    fn query(&self, query: &[u8]) -> Bytes {
+        self.machine.query(query, &self.store).unwrap()
+    }
+
+    fn write(&mut self, request: &Request) -> Answer {
+        decode(&self.apply(envelop(&caller(), &request.encode()))).unwrap()
+    }
+
+    fn ask<T: serde::de::DeserializeOwned>(&self, query: &NodeRequest) -> T {
+        decode::<Result<T, KvError>>(&self.query(&query.encode())).unwrap().unwrap()
+    }
+
+    fn next_policy(&self, change: impl FnOnce(&mut Policy)) -> Bytes {
+        let mut policy: Policy = self.ask(&NodeRequest::Policy);
+        policy.version += 1;
+        change(&mut policy);
+        NodeRequest::SetPolicy(policy.into()).encode()
+    }
+
+    fn set(&mut self, change: impl FnOnce(&mut Policy)) {
+        self.apply(self.next_policy(change));
+    }
+
+    #[track_caller]
+    fn denies(&mut self, request: Bytes, denial: Denial) {
+        let before = self.store.clone();
+        assert_eq!(Refusal::of(&self.query(&request)), Some(denial.into()));
+        assert_eq!(Refusal::of(&self.apply(request)), Some(denial.into()));
+        assert_eq!(self.store, before);
+    }
+}
+
+#[test]
+fn only_an_admitted_caller_reaches_the_data() {
+    let mut member = Member::new();
+    for request in [Request::Put(put("k", 1)), Request::Range(RangeRequest::key("k"))] {
+        for bytes in [request.encode(), request.encode_for(&Asker::Node)] {
+            let other = Caller::new(TenantId::new(8), caller().certificate);
+            for stranger in [other, Caller::new(ID, None), Caller::new(ID, Some([2; 32].into()))] {
+                member.denies(envelop(&stranger, &bytes), Denial::Unknown);
+            }
+            let enveloped = envelop(&caller(), &bytes);
+            let mut plain = crate::member::Member::default();
+            assert_eq!(plain.query_bytes(&enveloped), Err(KvError::Malformed));
+            plain.apply([enveloped.clone()]);
+            assert_eq!(plain.store, Store::default());
+            member.denies(envelop(&caller(), &enveloped), Denial::Unknown);
+            member.denies(bytes, Denial::Unknown);
+        }
+        member.write(&request).unwrap();
+    }
+    member.denies(envelop(&caller(), &member.next_policy(|_| ())), Denial::Unknown);
+}
+
+#[test]
+fn the_policy_in_the_log_outlasts_a_restart_and_alerts_watches() {
+    let (mut member, request) = (Member::new(), envelop(&caller(), &grant(1).encode()));
+    let stamp = |it: &Member| it.ask::<UsersVersion>(&NodeRequest::UsersVersion).stamp();
+    let first = stamp(&member);
+    for (state, denial) in [
+        (TenantState::Suspended, Denial::Suspended),
+        (TenantState::Deleted, Denial::Deleted),
+        (TenantState::Serving, Denial::Deleted),
+    ] {
+        member.set(|it| it.state = state);
+        member.denies(request.clone(), denial);
+        member.restart();
+        member.denies(request.clone(), denial);
+        assert_ne!(stamp(&member), first);
+    }
+}
+
+#[test]
+fn a_revocation_during_a_restore_holds_afterwards() {
+    let (mut member, request) = (Member::new(), envelop(&caller(), &grant(1).encode()));
+    for (command, is_served) in
+        [(request.clone(), false), (member.next_policy(|it| it.certificates.clear()), true)]
+    {
+        let answer = member.machine.apply_while_closed(&command, &mut member.store).unwrap();
+        assert_eq!(answer.is_some(), is_served);
+    }
+    member.store.0.retain(|key, _| member.machine.outlasts_restore(key));
+    member.machine.open(&member.store).unwrap();
+    member.denies(request, Denial::Unknown);
+}
+
+#[test]
+fn leases_stand_still_while_the_tenant_is_suspended() {
+    let mut member = Member::new();
+    let wait = |it: &mut Member, seconds| it.machine.time_passed(Duration::from_secs(seconds));
+    member.write(&grant(1)).unwrap();
+    wait(&mut member, 0);
+    let expiry = wait(&mut member, 10).remove(0);
+    member.set(|it| it.state = TenantState::Suspended);
+    member.denies(expiry, Denial::Unknown);
+    assert!(!member.machine.waits_for_time() && wait(&mut member, 100).is_empty());
+
+    member.set(|it| it.state = TenantState::Serving);
+    assert!(wait(&mut member, 0).is_empty() && wait(&mut member, 9).is_empty());
+    let expiry = wait(&mut member, 1).remove(0);
+    member.apply(expiry);
+    assert_eq!(member.machine.size().unwrap().leases(), 0);
+}
+
+#[test]
+fn a_lease_beyond_the_limit_is_rejected_without_an_alarm() {
+    let mut member = Member::new();
+    member.set(|it| it.limits.leases = Some(1));
+    member.write(&grant(1)).unwrap();
+    let answer = member.apply(envelop(&caller(), &grant(2).encode()));
+    assert_eq!(Refusal::of(&answer), Some(Refusal::TooManyLeases));
+    member.write(&Request::Lease(LeaseRequest::Revoke { id: 1 })).unwrap();
+    member.write(&grant(2)).unwrap();
+}
+
+#[test]
+fn every_kind_of_growth_meets_the_quota() {
+    let kinds: [fn(i64) -> Request; 7] = [
+        grant,
+        |_| Request::Put(put("e", 0)),
+        |_| Request::Put(PutRequest { ignore_value: true, ..put("k", 0) }),
+        |_| {
+            let txn = |op| TxnRequest { success: vec![op], ..TxnRequest::default() };
+            Request::Txn(txn(RequestOp::Txn(txn(RequestOp::Put(put("t", 99))))))
+        },
+        |n| Request::Auth(AuthRequest::AddRole(format!("{n:99}"))),
+        |n| Request::Auth(AuthRequest::AddUser { name: format!("{n:99}"), password: None }),
+        |n| {
+            Request::Auth(AuthRequest::SetPassword {
+                name: "ann".into(),
+                password: "x".repeat(99 * n as usize),
+            })
+        },
+    ];
+    for kind in kinds {
+        let mut member = Member::new();
+        let ann = AuthRequest::AddUser { name: "ann".into(), password: Some(String::new()) };
+        member.write(&Request::Auth(ann)).unwrap();
+        member.write(&Request::Put(put("k", 500))).unwrap();
+        assert_eq!((1..30).find_map(|n| member.write(&kind(n)).err()), Some(KvError::NoSpace));
+        let size = member.machine.size().unwrap();
+        assert!(size.is_out_of_space() && size.bytes() <= 2_000, "{:?}: {size:?}", kind(1));
+
+        member.set(|it| it.limits.quota_bytes = None);
+        member.write(&Request::Put(put("k", 5_000))).unwrap();
+    }
+}
+
+#[test]
+fn members_charge_the_same_whenever_they_restart() {
+    let (mut steady, mut restarted) = (Member::new(), Member::new());
+    let (mut random, mut revision, mut rejected) = (StdRng::seed_from_u64(1), 1, 0);
+    for _ in 0..2_000 {
+        let id = random.random_range(1..6);
+        let request = match random.random_range(0..14) {
+            0 => Request::Compact(CompactRequest { revision }),
+            1 => Request::Sweep,
+            2 => grant(id),
+            3 => Request::Lease(LeaseRequest::Revoke { id }),
+            4 => Request::DeleteRange(DeleteRangeRequest::key(id.to_string())),
+            5 => Request::Auth(AuthRequest::AddRole(id.to_string())),
+            6 | 7 => DISARM,
+            _ => Request::Put(PutRequest {
+                lease: id / 4,
+                ..put(&id.to_string(), random.random_range(0..200))
+            }),
+        };
+        let answer = steady.write(&request);
+        assert_eq!(answer, restarted.write(&request));
+        restarted.restart();
+        let charged: u64 =
+            steady.store.0.iter().map(|(key, value)| charge_of_record(key, value)).sum();
+        assert_eq!([&steady, &restarted].map(|it| it.ask::<u64>(&NodeRequest::Size)), [charged; 2]);
+        rejected += usize::from(answer == Err(KvError::NoSpace));
+        if let Ok(Response::Put(put)) = answer {
+            revision = put.revision;
+        }
+    }
+    assert_eq!(steady.store, restarted.store);
+    assert!(rejected > 50 && revision > 200, "{rejected} {revision}");
+}
+
+#[test]
+fn groups_that_were_restored_from_one_file_share_no_tokens() {
+    let root = ("root".to_owned(), Some("hash".to_owned()), vec!["root".to_owned()]);
+    let users = Some(restore::users(vec![root], Vec::new(), 1, Some([9; 32])).unwrap());
+    let restored = Opening { users, ..Opening::default() }.command();
+    let login = Request::Auth(AuthRequest::Login("root".into())).encode_for(&Asker::Node);
+    let read_with = |login: Answer| {
+        let Ok(Response::Auth(it)) = login else { panic!("{login:?}") };
+        Request::Range(RangeRequest::key("k")).encode_for(&Asker::Token(it.login.unwrap().token))
+    };
+    let ask = |it: &Member, query: &[u8]| {
+        decode::<Answer>(&it.query(&envelop(&caller(), query))).unwrap()
+    };
+    let (mut cluster, invalid) =
+        (crate::member::Member::default(), Err(AuthError::InvalidToken.into()));
+    cluster.apply([restored.clone()]);
+    let of_cluster = read_with(cluster.query_bytes(&login));
+
+    let [a, b] = [1, 2].map(|key| {
+        let mut member = Member::new();
+        member.apply(restored.clone());
+        assert_eq!(ask(&member, &of_cluster), invalid);
+        assert_eq!(
+            Refusal::of(&member.query(&envelop(&caller(), &login))),
+            Some(Refusal::NoTokenKey)
+        );
+        // Only the first key counts.
+        for key in [key, 9] {
+            member.apply(envelop(&caller(), &NodeRequest::SetTokenKey([key; 32]).encode()));
+        }
+        member
+    });
+    let of_a = read_with(ask(&a, &login));
+    assert!(ask(&a, &of_a).is_ok());
+    for answer in [ask(&b, &of_a), cluster.query_bytes(&of_a), ask(&a, &of_cluster)] {
+        assert_eq!(answer, invalid);
+    }
+}
+
+#[test]
+#[cfg(feature = "jwt")]
+fn a_jwt_is_valid_only_where_it_was_issued() {
+    use roadstead_kv::jwt::{Jwt, asker};
+    let cluster = Jwt::with_keys("HS256", None, Some(b"secret"), Duration::from_secs(600)).unwrap();
+    let all = [cluster.for_tenant(ID), cluster.for_tenant(TenantId::new(8)), cluster];
+    for (issuer, jwt) in all.iter().enumerate() {
+        let token = jwt.sign("root".to_owned(), 1).unwrap();
+        let accepted =
+            all.each_ref().map(|it| matches!(asker(Some(it), &token), Asker::Jwt { .. }));
+        assert_eq!(accepted, [0, 1, 2].map(|it| it == issuer));
+    }
+}

@@ -1,0 +1,226 @@
+//! Backups and restores of one tenant, and of a cluster with tenants.
+
+use crate::{
+    quota::{call, fill},
+    support::{Client, Fixture, until},
+};
+use roadstead_harness::cluster::free_endpoint;
+use roadstead_tools::{Tool, require};
+use serde_json::{Value, json};
+use std::{
+    fs,
+    process::{Child, Command, Stdio},
+};
+
+/// "key" in base64.
+const KEY: &str = "a2V5";
+
+#[track_caller]
+fn write(client: &Client, value: &str) {
+    call(client, "kv/put", &json!({ "key": KEY, "value": value })).unwrap();
+}
+
+fn read(client: &Client) -> Result<Value, String> {
+    call(client, "kv/range", &json!({ "key": KEY })).map(|it| it["kvs"][0]["value"].clone())
+}
+
+fn add_user(client: &Client, name: &str) {
+    call(client, "auth/user/add", &json!({ "name": name, "options": { "no_password": true } }))
+        .unwrap();
+}
+
+fn field(fixture: &Fixture, tenant: &str, name: &str) -> Value {
+    fixture.operator().json(1, &format!("/v1/tenants/{tenant}?usage=false"))["tenant"][name].clone()
+}
+
+#[test]
+fn a_tenant_is_saved_and_restored_in_every_state() {
+    saves_and_restores(&Fixture::start(1), "");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_pbft_tenant_is_saved_and_restored_in_every_state() {
+    saves_and_restores(&Fixture::start(4), "--protocol pbft");
+}
+
+fn saves_and_restores(fixture: &Fixture, options: &str) {
+    let acme = fixture.create("acme", &format!("--quota 1MiB {options}"));
+    let other = fixture.create("other", "--quota 1MiB");
+    add_user(&acme, "ann");
+    add_user(&fixture.operator(), "staff");
+    write(&acme, "good");
+    write(&other, "mine");
+    fixture.does("tenant backup acme good.db");
+    write(&acme, "oops");
+    fill(&acme);
+
+    fixture.does("tenant suspend acme");
+    fixture.does("tenant backup acme full.db");
+    fixture.refuses("tenant restore acme good.db", "add --yes");
+    fixture.does("tenant restore acme good.db --yes");
+    assert!(read(&acme).unwrap_err().contains("suspended"));
+    fixture.does("tenant resume acme");
+    assert_eq!(read(&acme).unwrap(), "good");
+    write(&acme, "next");
+    fixture.refuses("tenant restore acme good.db --yes", "add --start-over");
+    fixture.does("tenant restore acme --undo");
+    assert_eq!(read(&acme).unwrap(), "oops");
+    fixture.does("tenant restore acme --redo");
+    assert_eq!(read(&acme).unwrap(), "next");
+
+    fixture.does("tenant set other --quota 512KiB");
+    fixture.refuses("tenant restore other full.db --yes", "tenant set other --quota 2MiB");
+    assert_eq!(read(&other).unwrap(), "mine");
+
+    let id = field(fixture, "acme", "id");
+    fixture.does("tenant delete acme --yes");
+    fixture.refuses("tenant restore acme good.db --yes", "is deleted");
+    fixture.does("tenant create acme --out second");
+    fixture.does(&format!("tenant backup acme last.db --id {}", id.as_str().unwrap()));
+    fixture.does("tenant restore acme last.db --yes");
+    let second = fixture.client("second");
+    assert_eq!(read(&second).unwrap(), "next");
+    assert_eq!(call(&second, "auth/user/list", &json!({})).unwrap()["users"], json!(["ann"]));
+    assert!(read(&acme).is_err());
+}
+
+#[test]
+fn an_offline_restore_of_the_cluster_brings_its_tenants_back() {
+    survives_the_loss_of(Fixture::start(1), "", true);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn an_offline_restore_of_the_cluster_brings_pbft_tenants_back() {
+    survives_the_loss_of(Fixture::start(4), "--protocol pbft", true);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn an_online_restore_of_the_cluster_brings_its_tenants_back() {
+    survives_the_loss_of(Fixture::start(4), "--protocol pbft", false);
+}
+
+fn survives_the_loss_of(mut fixture: Fixture, options: &str, is_offline: bool) {
+    let (revoked, gone) = (fixture.create("acme", options), fixture.create("gone", ""));
+    write(&revoked, "kept");
+    write(&gone, "left");
+    fixture.does("tenant cert issue acme --out current");
+    fixture.does("tenant cert revoke acme acme/client.pem");
+    fixture.does("tenant delete gone --yes");
+    let notes = |it: &Fixture| [field(it, "acme", "certificates"), field(it, "gone", "state")];
+    let before = notes(&fixture);
+    assert!(fixture.does("backup save all.backup").contains("tenant acme"));
+
+    fixture.cluster.kill_all();
+    for node in &fixture.cluster.nodes {
+        fs::remove_dir_all(node.data()).unwrap();
+        if is_offline {
+            fixture
+                .does(&format!("backup restore all.backup --config {}", node.config().display()));
+        }
+    }
+    fixture.cluster.start_all();
+    fixture.cluster.nodes.iter().for_each(|node| fixture.wait_until_ready(node.id));
+    if !is_offline {
+        fixture.does("backup restore all.backup --timeout 30");
+    }
+    let current = fixture.client("current");
+    assert_eq!(read(&current).unwrap(), "kept");
+    assert!(read(&revoked).is_err() && read(&gone).is_err());
+    assert_eq!(notes(&fixture), before);
+    fixture.does("tenant backup gone gone.db");
+    fixture.does("tenant suspend acme");
+    assert!(read(&current).unwrap_err().contains("suspended"));
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_scheduled_backup_restores_a_tenant_and_never_another_with_its_group_id() {
+    let source =
+        Fixture::with(1, "[backup]\nfolder = \"../saved\"\ninterval_seconds = 1\nkeep = 100");
+    let target = Fixture::start(1);
+    write(&source.create("acme", ""), "kept");
+    let other = target.create("other", "");
+    // Any file with this tenant is newer than the write.
+    source.create("marker", "");
+    until("a scheduled backup", || {
+        let newest = source.command("backup list saved --newest").output().unwrap().stdout;
+        let newest = source.path(str::from_utf8(&newest).unwrap().trim());
+        fs::copy(newest, target.path("all.backup")).ok()?;
+        target.does("backup show all.backup").contains("tenant marker").then_some(())
+    });
+    for options in ["", "--in-place --yes"] {
+        target.refuses(&format!("backup restore all.backup {options}"), "another tenant");
+    }
+    target.refuses("tenant restore other all.backup --yes", "has no tenant other");
+    assert_eq!(read(&other).unwrap(), Value::Null);
+    let acme = target.create("acme", "");
+    target.does("tenant restore acme all.backup --yes");
+    assert_eq!(read(&acme).unwrap(), "kept");
+}
+
+struct Etcd(Child);
+
+impl Drop for Etcd {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_tenant_moves_to_etcd_and_back() {
+    require(Tool::Etcd);
+    let fixture = Fixture::start(1);
+    let acme = fixture.create("acme", "");
+    write(&acme, "b3V0");
+    call(&acme, "lease/grant", &json!({ "ID": 5, "TTL": 600 })).unwrap();
+    fixture.does("tenant backup acme out.db");
+
+    let (client, peer) = (free_endpoint(), free_endpoint());
+    let run = |program, line: &str| {
+        let output =
+            Command::new(program).args(line.split(' ')).current_dir(fixture.path("")).output();
+        String::from_utf8(output.ok().filter(|it| it.status.success())?.stdout).ok()
+    };
+    let etcdctl = |line| run("etcdctl", &format!("--endpoints {client} {line}"));
+    let member = format!(
+        "--data-dir etcd --initial-cluster default=http://{peer} --initial-advertise-peer-urls http://{peer}"
+    );
+    // Before 3.5, the command was part of etcdctl.
+    let restore = format!("snapshot restore out.db {member}");
+    run("etcdutl", &restore).or_else(|| run("etcdctl", &restore)).unwrap();
+    let flags = format!(
+        "{member} --listen-peer-urls http://{peer} --listen-client-urls http://{client} \
+         --advertise-client-urls http://{client}"
+    );
+    let mut etcd = roadstead_tools::etcd();
+    etcd.args(flags.split(' '))
+        .current_dir(fixture.path(""))
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let _etcd = Etcd(etcd.spawn().unwrap());
+    assert_eq!(until("etcd", || etcdctl("get key")), "key\nout\n");
+    for line in [
+        "put key new --lease 5",
+        "user add root:secret",
+        "auth enable",
+        "--user root:secret snapshot save in.db",
+    ] {
+        etcdctl(line).expect(line);
+    }
+
+    fixture.create("twin", "");
+    let clients = ["acme", "twin"].map(|name| {
+        fixture.does(&format!("tenant restore {name} in.db --yes"));
+        fixture.anonymous().named(name)
+    });
+    assert_eq!(read(&acme).unwrap(), "bmV3");
+    let login =
+        call(&clients[0], "auth/authenticate", &json!({ "name": "root", "password": "secret" }));
+    let header = format!("authorization: {}\r\n", login.unwrap()["token"].as_str().unwrap());
+    let list = |it: Client| it.try_http(1, "POST", "/v3/lease/leases", &header, "{}").unwrap().0;
+    assert_eq!(clients.map(list), [200, 401]);
+}
