@@ -75,7 +75,7 @@ impl Subject {
         };
         let tls = match options.tls {
             Some(false) => None,
-            _ => settings.endpoints.tls()?,
+            _ => settings.endpoints.with_nodes(&endpoints).tls()?,
         };
         if options.tls == Some(true) && tls.is_none() {
             let text = "tls=true needs the authority of the nodes' certificates: --cacert FILE";

@@ -14,7 +14,7 @@ use roadstead_base::{
 };
 use roadstead_config::{CatalogOptions, NodeConfig, Protocol, join::listen_address};
 use roadstead_net::tls::authority::{self, Authority};
-use roadstead_spec::NodeId;
+use roadstead_spec::{NodeId, tenant::Domain};
 use roadstead_store::provision;
 use serde_json::json;
 use std::{
@@ -36,6 +36,7 @@ overwritten.
 
 Examples:
   roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls
+  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls --tenant-domain db.example
   roadstead cluster init --nodes a.example,b.example,c.example,d.example --protocol pbft";
 
 const PORT: u16 = 7400;
@@ -64,6 +65,9 @@ pub(crate) struct Init {
     /// Make an authority and certificates, and accept nothing in plain text
     #[arg(long)]
     tls: bool,
+    /// The host name NAME.DOMAIN selects a tenant; node certificates also cover *.DOMAIN
+    #[arg(long, value_name = "DOMAIN")]
+    tenant_domain: Option<Domain>,
     /// Days that the certificates are valid
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     days: i32,
@@ -159,6 +163,7 @@ fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
         loaded.is_ok_and(|(config, extras)| {
             (extras.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
                 == (Some(address), nodes.len(), init.tls)
+                && extras.tenant_domain == init.tenant_domain
                 && (extras.store.is_some() || !init.create_data)
                 && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
         })
@@ -196,7 +201,8 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
                 [&*address.host]
                     .into_iter()
                     .chain(LOCAL_HOSTS.into_iter().filter(|it| *it != address.host))
-                    .map(str::to_owned),
+                    .map(str::to_owned)
+                    .chain(init.tenant_domain.iter().map(|domain| format!("*.{domain}"))),
             );
             authority
                 .node(NodeId(id), &hosts, init.days)
@@ -211,9 +217,12 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
             provision::create(&data).map_err(|error| Failure::of_file(&data, &error))?;
             tables = format!("\n[storage]\n{STORE_COMMENT}\nid = \"{}\"\n", random(16)?);
         }
+        if let Some(domain) = &init.tenant_domain {
+            let _ = write!(tables, "\n[tenants]\ndomain = \"{domain}\"\n");
+        }
         tables += &(CatalogOptions::table_for(nodes.len()) + &peers);
         secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &tables, nodes.len()))?;
-        NodeConfig::load(&own.join(CONFIG))?;
+        NodeConfig::load_all(&own.join(CONFIG), [])?;
     }
     Ok(())
 }

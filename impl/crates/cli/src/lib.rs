@@ -32,7 +32,11 @@ mod nuraft;
 mod operator;
 mod progress;
 mod repair;
+mod shell;
 mod status;
+mod tenant;
+mod tenant_table;
+mod time;
 mod top;
 mod trace;
 
@@ -50,7 +54,8 @@ static VERSION: LazyLock<String> =
 
 const AFTER_HELP: &str = "\
 Examples:
-  roadstead dev                                a cluster of three nodes on this machine
+  roadstead dev --tls                          a cluster of three nodes on this machine
+  roadstead tenant create acme --out acme/     then: . acme/env && etcdctl put hello world
   roadstead kv put hello world
   roadstead kv get hello
   roadstead status                             is there a leader, is a quorum alive, who is behind
@@ -95,6 +100,9 @@ enum Command {
     Config(config::Command),
     Status(status::Args),
     Top(top::Args),
+    /// Manage tenants: separate etcd stores, selected by certificate or host name
+    #[command(subcommand)]
+    Tenant(tenant::Command),
     Group(group::Args),
     Kv(kv::Args),
     /// Deploy and call contracts of a group
@@ -155,6 +163,7 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Man(args) => completions::man(&args),
         Command::Status(args) => status::run(&args, output),
         Command::Top(args) => top::run(&args, output),
+        Command::Tenant(command) => tenant::run(&command, output),
         Command::Group(args) => group::run(&args, output),
         Command::Kv(args) => kv::run(&args, output),
         #[cfg(feature = "evm")]

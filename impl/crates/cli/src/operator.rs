@@ -11,15 +11,10 @@ use roadstead_command::{
 };
 use roadstead_spec::cluster::{Operator, Request};
 use serde_json::Value;
-use std::{
-    path::{Path, PathBuf},
-    time::{Duration, UNIX_EPOCH},
-};
+use std::path::{Path, PathBuf};
 
 /// As for etcd's users.
 const BCRYPT_COST: u32 = 10;
-/// The end of the year 9999, beyond which RFC 3339 has no dates.
-const TIME_MAX: u64 = 253_402_300_799;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -114,8 +109,8 @@ fn list(
 
 /// A time, or text that cannot pose as another row.
 fn cell(value: &Value) -> String {
-    match value.as_u64().map(|it| UNIX_EPOCH + Duration::from_secs(it.min(TIME_MAX))) {
-        Some(time) => humantime::format_rfc3339_seconds(time).to_string(),
+    match value.as_u64() {
+        Some(time) => crate::time::rfc3339(time),
         None => value.as_str().unwrap_or_default().replace(char::is_control, "\u{fffd}"),
     }
 }

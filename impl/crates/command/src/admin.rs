@@ -6,8 +6,9 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use http_body_util::{BodyExt, Full, Limited};
+pub use hyper::Method;
 use hyper::{
-    Method, Request, Response, StatusCode,
+    Request, Response, StatusCode,
     body::Incoming,
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT},
 };
@@ -102,12 +103,12 @@ impl From<AdminError> for Failure {
 }
 
 impl Admin {
-    /// A client that only asks.
+    /// A client without a token or password, for the routes that any client may use.
     pub fn reader(options: &Endpoints) -> Result<Self, Failure> {
         Self::with(options.timeout, None, options.tls()?)
     }
 
-    /// A client that may change something.
+    /// A client with all credentials. A cluster with tenants requires them even for its status.
     pub fn writer(options: &Writer) -> Result<Self, Failure> {
         let basic = options.user.credentials()?.map(|it| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
@@ -166,10 +167,21 @@ impl Admin {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, AdminError> {
+        self.send_json(Method::POST, endpoint, path, body).await
+    }
+
+    /// Any request with a JSON body.
+    pub async fn send_json<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        endpoint: &HostPort,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, AdminError> {
         let body = serde_json::to_vec(body).map_err(|error| {
             unreachable(endpoint, format!("the request makes no JSON: {error}"))
         })?;
-        self.send(Method::POST, endpoint, path, body.into()).await
+        self.send(method, endpoint, path, body.into()).await
     }
 
     /// `DELETE path`.
@@ -266,7 +278,8 @@ impl Admin {
         self.in_time(endpoint, exchange).await
     }
 
-    async fn send<T: DeserializeOwned>(
+    /// Any request whose body is already encoded.
+    pub async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
         endpoint: &HostPort,
@@ -351,8 +364,12 @@ fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> 
 /// know one is older, whatever version it reports: 0.1 and 0.2 report the same.
 fn explained(body: ErrorBody, path: &str) -> ErrorBody {
     let lacks = match (body.code, unknown_field(&body)) {
-        // These paths also use the code for a missing catalog, and for an unknown node.
-        (ErrorCode::NotFound, _) if path.starts_with("/v1/catalog") => return body,
+        // These paths also use the code for a missing catalog, and an unknown node or tenant.
+        (ErrorCode::NotFound, _)
+            if ["/v1/catalog", "/v1/tenants"].iter().any(|it| path.starts_with(it)) =>
+        {
+            return body;
+        }
         (ErrorCode::NotFound | ErrorCode::MethodNotAllowed, _) => format!("no such path: {path}"),
         (_, Some(field)) => format!("{UNKNOWN_FIELD}{field}`"),
         _ => return body,

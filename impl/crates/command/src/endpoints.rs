@@ -13,10 +13,13 @@ use roadstead_base::{
     settings::{HostPort, NotHostPort},
 };
 use roadstead_client::Members;
-use roadstead_net::{access::Credentials, tls::ClientTls};
+use roadstead_net::{
+    access::Credentials,
+    tls::{ClientTls, authority},
+};
 use roadstead_spec::GroupId;
 
-use super::failure::Failure;
+use super::{dev, failure::Failure};
 
 /// The ports of `roadstead dev`: a fresh clone needs no option, and one dead node hides nothing.
 pub const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402";
@@ -35,7 +38,8 @@ pub struct Endpoints {
     /// How long to wait for answers, in seconds or with a unit: 500ms, 2m
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = positive_seconds)]
     pub timeout: Duration,
-    /// Speak TLS, with nodes whose certificates come from an authority in this PEM file
+    /// Speak TLS, with nodes whose certificates come from an authority in this PEM file. Not needed
+    /// for a `roadstead dev --tls` that runs in the current directory
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_CACERT", help_heading = "TLS")]
     cacert: Option<PathBuf>,
     /// The certificate to show to the nodes
@@ -183,10 +187,33 @@ impl Endpoints {
         items(&self.endpoints).into_iter().map(|endpoint| endpoint.node).collect()
     }
 
+    /// The same options for other nodes.
+    #[must_use]
+    pub fn with_nodes(&self, nodes: &[HostPort]) -> Self {
+        let https = items(&self.endpoints).iter().find_map(|it| it.https);
+        let nodes = nodes.iter().map(|node| Endpoint { node: node.clone(), https });
+        Self { endpoints: vec![List(nodes.collect())], ..self.clone() }
+    }
+
+    /// The file with the CAs that [`Self::tls`] trusts.
+    pub fn ca_file(&self) -> Option<PathBuf> {
+        self.cacert.clone().or_else(|| Some(authority::files(&self.dev_certificates()?, "ca").0))
+    }
+
+    /// Any TLS option, or `http://`, turns this default off.
+    fn dev_certificates(&self) -> Option<PathBuf> {
+        let is_explicit = [&self.cacert, &self.cert, &self.key].iter().any(|it| it.is_some())
+            || items(&self.endpoints).iter().any(|it| it.https == Some(false));
+        if is_explicit { None } else { dev::certificates(&self.nodes()) }
+    }
+
     /// How to speak TLS with them; `None`: plain text. Nothing that the user wrote about TLS is
     /// passed over: he would believe that it protects him.
     pub fn tls(&self) -> Result<Option<ClientTls>, Failure> {
         let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
+        if let Some(tls) = self.dev_certificates() {
+            return dev::client(&tls).map(Some).or_else(|error| usage(&error.to_string()));
+        }
         let says =
             |https| items(&self.endpoints).iter().any(|endpoint| endpoint.https == Some(https));
         let identity = match (&self.cert, &self.key) {

@@ -7,6 +7,7 @@ pub mod abi;
 pub mod admin;
 pub mod catalog;
 pub mod connector;
+pub mod dev;
 pub mod endpoints;
 pub mod failure;
 pub mod ids;

@@ -2,7 +2,10 @@
 
 use super::{admin::Admin, endpoints::Endpoints, failure::Failure};
 use futures_util::future::join_all;
-use roadstead_base::{api_types::NodeStatus, settings::HostPort};
+use roadstead_base::{
+    api_types::{ErrorCode, NodeStatus},
+    settings::HostPort,
+};
 use std::collections::BTreeMap;
 
 /// Where each node of the cluster is reached: the endpoints themselves, and the peers that they
@@ -21,7 +24,9 @@ pub async fn addresses(
         }
     }
     if own.is_empty() {
-        return Err(options.nobody(&reasons));
+        let mut errors = answers.into_iter().filter_map(Result::err);
+        let refusal = errors.find(|it| it.code() == Some(ErrorCode::Forbidden));
+        return Err(refusal.map_or_else(|| options.nobody(&reasons), Failure::from));
     }
     let mut all = others(admin, &own).await;
     all.extend(own.into_iter().map(|(endpoint, status)| (status.node, endpoint.clone())));

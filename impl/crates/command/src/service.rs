@@ -9,7 +9,7 @@ use roadstead_client::{
     CallFailure, Client, ClientOptions, Rejected, ServiceClient, VerifyingClient,
 };
 use roadstead_kv::{AuthError, KvError};
-use roadstead_spec::GroupId;
+use roadstead_spec::{GroupId, cluster::FIRST_TENANT_GROUP};
 use std::{
     any::Any,
     path::{Path, PathBuf},
@@ -84,11 +84,23 @@ impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
             | CallFailure::Refused(_)
             | CallFailure::OtherService(_) => ErrorCode::BadRequest,
         };
-        let lacks_user = matches!(&failure, CallFailure::Refused(why)
-            if (why as &dyn Any).downcast_ref() == Some(&KvError::Auth(AuthError::NoUserName)));
-        let hint = lacks_user.then(|| {
-            "users are on; add --user NAME:PASSWORD, or a user's certificate (--cert, --key)".into()
-        });
-        Self::Failed(ErrorBody { error: failure.to_string(), code, hint })
+        let hint = match &failure {
+            CallFailure::Refused(why)
+                if (why as &dyn Any).downcast_ref()
+                    == Some(&KvError::Auth(AuthError::NoUserName)) =>
+            {
+                Some(
+                    "users are on; add --user NAME:PASSWORD, or a user's certificate (--cert, \
+                     --key)",
+                )
+            }
+            CallFailure::Rejected(Rejected::NoSuchGroup { group })
+                if *group >= FIRST_TENANT_GROUP =>
+            {
+                Some("this command cannot reach a tenant; use etcdctl with the tenant's env file")
+            }
+            _ => None,
+        };
+        Self::Failed(ErrorBody { error: failure.to_string(), code, hint: hint.map(str::to_owned) })
     }
 }

@@ -36,8 +36,19 @@ const OF_THE_SYSTEM: [&str; 8] = [
 
 #[test]
 fn fields_of_json_stay() {
-    let parts: [fn() -> Lines; 10] =
-        [groups, rekey, services, one_run, comparison, dev, rare_states, nuraft, trace, catalog];
+    let parts: [fn() -> Lines; 11] = [
+        groups,
+        rekey,
+        services,
+        one_run,
+        comparison,
+        dev,
+        rare_states,
+        nuraft,
+        trace,
+        catalog,
+        tenants,
+    ];
     let lines: Lines = thread::scope(|scope| {
         let parts = parts.map(|part| scope.spawn(part));
         parts.into_iter().flat_map(|part| part.join().unwrap()).collect()
@@ -114,6 +125,35 @@ fn catalog() -> Lines {
     session.run("operator add", "oncall --new-password-file password");
     session.run("operator list", "--user oncall:secret");
     session.run("operator remove", "oncall --user oncall:secret");
+    session.lines
+}
+
+fn tenants() -> Lines {
+    let address = roadstead_tools::free_address();
+    let mut session = Session::new(&[address.to_string()]);
+    let mut dev =
+        session.command(&format!("dev --tls --nodes 1 --groups 1 --port {}", address.port()));
+    let _supervisor = Supervisor(dev.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap());
+    until("the node", || {
+        session.command("tenant list").output().unwrap().status.success().then_some(())
+    });
+    for (command, arguments) in [
+        ("create", "acme --rate 500 --out acme"),
+        ("set", "acme --quota 1GiB"),
+        ("list", ""),
+        ("show", "acme"),
+        ("cert issue", "acme --out ada --common-name ada"),
+        ("cert rotate", "acme ada"),
+        ("cert revoke", "acme ada/previous.pem"),
+        ("cert add", "acme ada/previous.pem"),
+        ("suspend", "acme"),
+        ("resume", "acme"),
+        ("backup", "acme acme.db"),
+        ("restore", "acme acme.db --yes"),
+        ("delete", "acme --yes"),
+    ] {
+        session.run(&format!("tenant {command}"), arguments);
+    }
     session.lines
 }
 

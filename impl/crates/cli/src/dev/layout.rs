@@ -13,13 +13,14 @@ use roadstead_base::{
     keys::{PublicKey, SecretKey},
     settings::{ClusterId, HostPort, PBFT_MEMBERS_MIN},
 };
+use roadstead_command::dev::TLS;
 use roadstead_config::{CatalogOptions, GroupConfig, NodeConfig, Protocol};
 use roadstead_net::tls::{authority, authority::Plan};
 use roadstead_services as service;
 
 use super::{
     super::{certs::LOCAL_HOSTS, failure::Failure},
-    Args, users,
+    Args, CLUSTER, users,
 };
 
 const NODES: u32 = 3;
@@ -27,12 +28,11 @@ const NODES: u32 = 3;
 const PBFT_NODES: u32 = PBFT_MEMBERS_MIN as u32;
 const GROUPS: u32 = 8;
 const PORT: u16 = 7400;
-const CLUSTER: &str = "dev";
 /// Name of a node's key, in its folder.
 const KEY: &str = "node.key";
-/// Folder of the certificates, beside those of the nodes.
-const TLS: &str = "tls";
-/// How long they are valid: a cluster to try things with may lie around.
+/// Many resolvers map all names below `localhost` to loopback. OpenSSL rejects `*.localhost`.
+const TENANT_DOMAIN: &str = "db.localhost";
+/// How long the certificates are valid: a cluster to try things with may lie around.
 const CERTIFICATE_DAYS: i32 = 3650;
 
 /// All of it: the files are written, the ports were free.
@@ -218,7 +218,8 @@ fn choose<T: PartialEq + fmt::Display>(
 fn certificates(dir: &Path, nodes: u32) -> Result<PathBuf, Failure> {
     let folder = dir.join(TLS);
     if !folder.exists() {
-        let hosts = LOCAL_HOSTS.map(str::to_owned).to_vec();
+        let mut hosts = LOCAL_HOSTS.map(str::to_owned).to_vec();
+        hosts.push(format!("*.{TENANT_DOMAIN}"));
         let plan = Plan { nodes, hosts, client: "client".to_owned(), days: CERTIFICATE_DAYS };
         authority::init(&folder, &plan)?;
     }
@@ -237,9 +238,13 @@ fn find(dir: &Path) -> Result<Vec<NodeConfig>, Failure> {
         if !config.exists() {
             break;
         }
-        nodes.push(NodeConfig::load(&config)?);
+        nodes.push(load_config(&config)?);
     }
     Ok(nodes)
+}
+
+fn load_config(file: &Path) -> Result<NodeConfig, Failure> {
+    Ok(NodeConfig::load_all(file, [])?.0)
 }
 
 fn count(nodes: &[NodeConfig]) -> Option<u32> {
@@ -321,9 +326,9 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
     let file = place.config();
     let text = config_text(place, content);
     fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
-    let new = NodeConfig::parse(&file, &text)?;
+    let new = NodeConfig::parse_all(&file, &text)?.0;
     if file.exists() {
-        let old = NodeConfig::load(&file)?;
+        let old = load_config(&file)?;
         if (old.node, old.listen, &old.peers, &old.groups, old.tls.is_some())
             == (new.node, new.listen, &new.peers, &new.groups, content.tls)
         {
@@ -344,7 +349,10 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
          addr = \"{}\"\n",
         place.id, place.endpoint
     );
-    text.extend(has_catalog.then(|| CatalogOptions::table_for(places.len())));
+    if *has_catalog {
+        text += &CatalogOptions::table_for(places.len());
+        let _ = write!(text, "\n[tenants]\ndomain = \"{TENANT_DOMAIN}\"\n");
+    }
     for peer in *places {
         let _ = write!(text, "\n[[peer]]\nid = {}\naddr = \"{}\"\n", peer.id, peer.endpoint);
         if let Some(key) = keys.as_ref().and_then(|keys| keys.get(&peer.id)) {
@@ -378,9 +386,9 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Args, Layout};
+    use super::{Args, Layout, load_config};
     use crate::failure::Failure;
-    use roadstead_config::{NodeConfig, Protocol};
+    use roadstead_config::Protocol;
     use roadstead_tools::free_ports;
     use std::{fs, net::TcpListener, path::Path};
 
@@ -420,7 +428,7 @@ mod tests {
             Args { nodes: Some(5), groups: Some(2), port: Some(free_ports(8)), ..args(dir.path()) };
         let made = prepare(&first);
         assert_eq!((made.nodes.len(), made.groups), (5, vec![1, 2]));
-        let config = NodeConfig::load(&made.nodes[4].config()).unwrap();
+        let config = load_config(&made.nodes[4].config()).unwrap();
         assert_eq!(
             config.etcd.default_group.map(|group| group.get()),
             Some(1),
@@ -461,7 +469,7 @@ mod tests {
         let made = prepare(&Args { tls: true, ..args(dir.path()) });
         let folder = made.tls.unwrap();
         let certificate = fs::read(folder.join("node-3.pem")).unwrap();
-        let config = NodeConfig::load(&made.nodes[2].config()).unwrap();
+        let config = load_config(&made.nodes[2].config()).unwrap();
         assert_eq!(fs::read(config.tls.unwrap().cert).unwrap(), certificate);
         assert_eq!(prepare(&args(dir.path())).tls, Some(folder.clone()));
         assert_eq!(fs::read(folder.join("node-3.pem")).unwrap(), certificate);
@@ -489,7 +497,7 @@ mod tests {
         let port = Some(free_ports(8));
         let pbft = Args { protocol: Some(Protocol::Pbft), port, ..args(dir.path()) };
         let made = prepare(&pbft);
-        let load = |at: usize| NodeConfig::load(&made.nodes[at].config()).unwrap();
+        let load = |at: usize| load_config(&made.nodes[at].config()).unwrap();
         let (first, last) = (load(0), load(3));
         assert_eq!((made.nodes.len(), first.groups[0].protocol), (4, Protocol::Pbft));
         let (one, other) = (first.keys.unwrap(), last.keys.unwrap());

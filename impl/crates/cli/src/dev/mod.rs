@@ -20,6 +20,9 @@ use self::{layout::Layout, screen::Screen};
 use super::{block_on, failure::Failure, output::Output};
 use roadstead_config::Protocol;
 
+/// The name of the cluster.
+pub(crate) const CLUSTER: &str = "dev";
+
 const AFTER_HELP: &str = "\
 Each node's folder DIR/nN/ holds node.toml, pid, log and data/. What is there already is started \
 again; --fresh begins anew.
@@ -28,6 +31,7 @@ Examples:
   roadstead dev
   roadstead dev --nodes 5 --groups 64 --dir /tmp/five --port 7500
   roadstead dev --fresh
+  roadstead dev --tls                          then: roadstead tenant create acme --out acme/
   roadstead dev --protocol pbft --dir /tmp/pbft     four nodes whose groups survive one that lies
   roadstead dev --service utxo --dir /tmp/coins     with the keys of two users who have coins
   roadstead dev --tls --dir /tmp/secure --port 7600
@@ -52,7 +56,7 @@ pub(crate) struct Args {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     groups: Option<u32>,
     /// Folder of the cluster
-    #[arg(long, default_value = "roadstead-dev")]
+    #[arg(long, default_value = roadstead_command::dev::DIR)]
     dir: PathBuf,
     /// Port of the first node; the others listen on the next ones [default: that of the folder,
     /// else 7400]

@@ -10,12 +10,14 @@ use comfy_table::{Cell, Color};
 use crossterm::{cursor, execute, terminal};
 
 use roadstead_base::api_types::Role;
+use roadstead_command::dev;
 
 use super::{
     super::{
         cluster::GroupView,
         failure::Failure,
         output::{Output, lines, table},
+        shell::quoted,
     },
     layout::{Layout, Place},
     watch::{Event, Watch},
@@ -93,6 +95,9 @@ impl Screen {
             let scheme = if self.tls.is_some() { "https" } else { "http" };
             out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
         }
+        if self.tls.is_some() {
+            out.line("  with tenants, it needs a login; `roadstead operator add` creates one")?;
+        }
         if cfg!(debug_assertions) {
             out.line(
                 "this is a debug build, and many times slower; `cargo install --locked --path \
@@ -101,7 +106,7 @@ impl Screen {
         }
         let endpoints = self.endpoints_option();
         out.line("try, in another terminal:")?;
-        if let Some(folder) = &self.tls {
+        if let Some(folder) = self.tls.as_ref().filter(|_| self.dir != Path::new(dev::DIR)) {
             let file = |name: &str| quoted(&folder.join(name));
             out.line(&format!(
                 "  export ROADSTEAD_CACERT={} ROADSTEAD_CERT={} ROADSTEAD_KEY={}",
@@ -113,6 +118,10 @@ impl Screen {
         for command in ["status"].into_iter().chain(self.to_try) {
             let command = command.replace("DIR", &quoted(&self.dir));
             out.line(&format!("  {} {command}{endpoints}", self.program))?;
+        }
+        if self.tls.is_some() {
+            out.line(&format!("  {} tenant create acme --out acme/{endpoints}", self.program))?;
+            out.line("  . acme/env && etcdctl put hello world")?;
         }
         let first = self.places.first().map(Place::pid).unwrap_or_default();
         out.line(&format!("  kill -9 $(cat {})", quoted(&first)))?;
@@ -267,23 +276,9 @@ fn shown(path: &Path) -> String {
     quoted(relative.as_deref().unwrap_or(path))
 }
 
-/// A path that a shell takes as one word.
-fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = text.chars().all(|c| c.is_alphanumeric() || "/._-+@:".contains(c));
-    if plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Event, quoted, text};
-    use std::path::Path;
-
-    #[test]
-    fn paths_can_be_pasted_into_a_shell() {
-        assert_eq!(quoted(Path::new("a/b-1.toml")), "a/b-1.toml");
-        assert_eq!(quoted(Path::new("my dir/it's")), r"'my dir/it'\''s'");
-    }
+    use super::{Event, text};
 
     /// Scripts wait for the line that begins with "ready".
     #[test]

@@ -8,8 +8,8 @@ use std::{
 use rustix::process::Signal;
 
 use roadstead_base::settings::HostPort;
+use roadstead_command::dev;
 use roadstead_config::ClusterId;
-use roadstead_net::tls::ClientTls;
 
 use super::{
     super::{
@@ -57,7 +57,7 @@ struct Supervisor {
 /// Runs the cluster until a signal asks for its end.
 pub(super) async fn run(program: &Path, layout: Layout, screen: Screen) -> Result<(), Failure> {
     let mut end = Stop::listen()?;
-    let tls = layout.tls.as_deref().map(|folder| ClientTls::load(&folder.join("ca.pem"), None));
+    let tls = layout.tls.as_deref().map(dev::client);
     let tls = tls.transpose().map_err(|error| Failure::failed(error.to_string()))?;
     let mut supervisor = Supervisor {
         nodes: Vec::new(),
@@ -71,6 +71,8 @@ pub(super) async fn run(program: &Path, layout: Layout, screen: Screen) -> Resul
         watch: Watch::new(layout.groups),
         screen,
     };
+    // Without the announcement, as on a file system without locks, commands need --cacert.
+    let _announced = layout.tls.map(|tls| dev::announce(&tls, &supervisor.endpoints));
     let watched = supervisor.start_and_watch(program, layout.nodes, &mut end).await;
     // Whatever happened, no child stays behind.
     let closed = supervisor.screen.close();

@@ -1,7 +1,7 @@
 //! `roadstead group list`, `group show` and `node list`. None of them needs the catalog's quorum.
 
 use crate::{
-    endpoints::Endpoints,
+    endpoints::Writer,
     failure::Failure,
     intent::numbers,
     members::Nodes,
@@ -12,6 +12,7 @@ use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{GroupState, NodeState},
+    tenant::TenantName,
 };
 use serde::Serialize;
 use serde_json::json;
@@ -27,11 +28,14 @@ struct Listed {
     elsewhere: Vec<GroupStatus>,
     /// The groups in the catalog that no node that answers has.
     missing: Vec<i32>,
+    /// The tenants' names, by group.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tenants: BTreeMap<i32, TenantName>,
 }
 
-pub(super) async fn groups(endpoints: &Endpoints, output: Output) -> Result<(), Failure> {
-    let nodes = Nodes::read(endpoints).await?;
-    let (_, here): (_, GroupList) = nodes.admin.get_any(endpoints, "/v1/groups").await?;
+pub(super) async fn groups(writer: &Writer, output: Output) -> Result<(), Failure> {
+    let nodes = Nodes::find(writer).await?;
+    let (_, here): (_, GroupList) = nodes.admin.get_any(&writer.endpoints, "/v1/groups").await?;
     output.warn_of_silent(&nodes.silent, "groups that no other node has are not in the table");
     let lacks = |all: &[GroupStatus], id| all.binary_search_by_key(&id, |it| it.id).is_err();
     let mut elsewhere = Vec::from_iter(nodes.all().map(|it| it.status));
@@ -39,10 +43,12 @@ pub(super) async fn groups(endpoints: &Endpoints, output: Output) -> Result<(), 
     let listed = catalog.iter().flat_map(Catalog::groups).map(|it| it.0);
     let missing = listed.filter(|id| lacks(&elsewhere, *id)).collect();
     elsewhere.retain(|it| lacks(&here.groups, it.id));
-    output.value(&Listed { here, elsewhere, missing }, text)
+    let tenants = catalog.iter().flat_map(|it| it.intent.tenants());
+    let tenants = tenants.map(|(id, it)| (id.get(), it.policy.name.clone())).collect();
+    output.value(&Listed { here, elsewhere, missing, tenants }, text)
 }
 
-fn text(Listed { here, elsewhere, missing }: &Listed) -> String {
+fn text(Listed { here, elsewhere, missing, tenants }: &Listed) -> String {
     let roles = here.groups.iter().map(|it| (it, format!("{:?}", it.role).to_lowercase()));
     let mut rows = Vec::from_iter(roles.chain(elsewhere.iter().map(|it| (it, "-".to_owned()))));
     rows.sort_by_key(|(group, _)| group.id);
@@ -53,7 +59,9 @@ fn text(Listed { here, elsewhere, missing }: &Listed) -> String {
         table.add_row([
             group.id.to_string(),
             group.generation.to_string(),
-            group.service.clone(),
+            tenants
+                .get(&group.id)
+                .map_or_else(|| group.service.clone(), |it| format!("tenant {it}")),
             group.consensus_protocol.clone(),
             members.join(","),
             group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
@@ -77,11 +85,11 @@ pub(super) struct Show {
     #[arg(value_parser = Ids::valid)]
     id: Ids,
     #[command(flatten)]
-    endpoints: Endpoints,
+    writer: Writer,
 }
 
 pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
-    let nodes = Nodes::read(&args.endpoints).await?;
+    let nodes = Nodes::find(&args.writer).await?;
     let catalog = nodes.catalog(args.id).await;
     let mut ids = BTreeSet::from_iter(nodes.all().map(|it| it.status.id));
     ids.extend(catalog.iter().flat_map(Catalog::groups).map(|it| it.0).chain(args.id.single()));
@@ -104,7 +112,11 @@ pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
         }
         if let Some(it) = record {
             let placed = if it.is_pinned { "pinned to" } else { "placed on" };
-            let access = if it.is_public { "public" } else { "private" };
+            let access = match &it.tenant {
+                Some(tenant) => &format!("tenant {}", tenant.policy.name),
+                None if it.is_public => "public",
+                None => "private",
+            };
             let voters = list(&numbers(&it.planned().voters));
             text.push(format!("catalog: {} replicas, {placed} {voters}; {access}", it.replicas));
         }
@@ -125,8 +137,8 @@ pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(crate) async fn nodes(endpoints: &Endpoints, output: Output) -> Result<(), Failure> {
-    let nodes = Nodes::read(endpoints).await?;
+pub(crate) async fn nodes(writer: &Writer, output: Output) -> Result<(), Failure> {
+    let nodes = Nodes::find(writer).await?;
     let catalog = nodes.catalog(Ids::ALL).await;
     let mut all = catalog.as_ref().map_or_else(BTreeMap::new, |it| it.intent.nodes().clone());
     for (id, address) in &nodes.known {

@@ -13,7 +13,7 @@ pub(crate) use add::{add, refuse, same};
 pub(crate) use founders::check_keys;
 pub(crate) use lead::transfer;
 
-use super::{block_on, endpoints::Endpoints, failure::Failure, members, output::Output};
+use super::{block_on, endpoints::Writer, failure::Failure, members, output::Output};
 use clap::{Args as ClapArgs, Subcommand};
 
 /// List, add and remove groups while the cluster runs
@@ -28,7 +28,7 @@ pub(crate) struct Args {
 enum Command {
     /// List the groups of all nodes
     #[command(after_help = "Example:\n  roadstead group list --endpoints 10.0.0.1:7400")]
-    List(Endpoints),
+    List(Writer),
     Show(list::Show),
     Set(set::Args),
     /// Add groups on all their members

@@ -63,6 +63,16 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let mut ids = BTreeSet::from_iter(lists.flat_map(|it| &it.groups).map(|it| it.id));
     ids.extend(catalog.iter().flat_map(Catalog::groups).map(|it| it.0));
     ids.retain(|id| args.id.contains(*id));
+    let tenant = catalog
+        .iter()
+        .flat_map(Catalog::groups)
+        .find_map(|(id, it)| ids.contains(&id).then_some((id, &it.tenant.as_ref()?.policy.name)));
+    if let Some((id, name)) = tenant {
+        return Err(Failure::refused(format!(
+            "group {id} belongs to a tenant, so nothing was removed; use `roadstead tenant delete \
+             {name}`"
+        )));
+    }
     // No list has the catalog's own group, so that is deleted directly, and never by a range.
     let (catalog, count) = (catalog.filter(|_| !ids.is_empty() && args.yes), ids.len());
     let is_missing = count == 1 && nodes.all().all(|it| !ids.contains(&it.status.id));

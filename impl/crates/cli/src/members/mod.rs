@@ -10,7 +10,7 @@ pub(super) mod recover;
 use super::{
     admin::{Admin, UPGRADE},
     copies::{Answers, ask_each, current},
-    endpoints::{Endpoints, Writer},
+    endpoints::Writer,
     failure::Failure,
     nodes::{addresses, pick},
 };
@@ -141,13 +141,6 @@ impl Nodes {
     /// All nodes with their groups.
     pub(super) async fn find(writer: &Writer) -> Result<Self, Failure> {
         Ok(Self::reach(writer, &[]).await?.with_groups().await)
-    }
-
-    /// The same without an operator's credentials.
-    pub(super) async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
-        let admin = Admin::reader(endpoints)?;
-        let known = addresses(&admin, endpoints).await?;
-        Ok(Self::at(admin, known, endpoints.timeout).await.with_groups().await)
     }
 
     /// With `are_own`, no node but the endpoints gets a request, so no other sees the credentials.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     block_on,
-    endpoints::{Endpoints, Writer},
+    endpoints::Writer,
     failure::Failure,
     output::{Output, list},
 };
@@ -82,7 +82,7 @@ Example:
 pub(crate) enum Command {
     /// List the nodes with their zones, states and replicas
     #[command(after_help = "Example:\n  roadstead node list")]
-    List(Endpoints),
+    List(Writer),
     /// Put a new node in the place of an old one, in all its groups
     #[command(after_help = REPLACE_HELP)]
     Replace {
@@ -173,7 +173,7 @@ pub(crate) enum Command {
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     block_on(async {
         match command {
-            Command::List(endpoints) => crate::group::list::nodes(endpoints, output).await,
+            Command::List(writer) => crate::group::list::nodes(writer, output).await,
             Command::Address { node, addr, own, writer } => {
                 set_address(Nodes::of(writer, *own).await?, *node, Some(addr), output).await
             }

@@ -1,0 +1,190 @@
+//! `roadstead tenant cert`.
+
+use super::{
+    api::Tenants,
+    credentials::{CERT, Credentials, ROOT},
+    directory::Directory,
+    env::{self, Env},
+    pem, report, show,
+};
+use crate::{admin::Method, endpoints::Writer, failure::Failure, output::Output};
+use roadstead_spec::{
+    cluster::TenantSettings,
+    tenant::{Fingerprint, TenantName},
+};
+use std::path::{Path, PathBuf};
+
+const ISSUE_HELP: &str = "\
+The user's roles apply only once the tenant has run `etcdctl auth enable`. Until then, every \
+certificate has full access to the tenant.
+
+Example:
+  roadstead tenant cert issue acme --common-name ada --out ada/";
+
+const ADD_HELP: &str = "\
+The certificate needs the subject alternative name URI:roadstead://tenant/NAME. Its common name is \
+the user. Only its fingerprint, user and expiry are sent.
+
+Example:
+  roadstead tenant cert add acme app.pem";
+
+const ROTATE_HELP: &str = "\
+The old certificate becomes previous.pem, and stays valid until you revoke it.
+
+Example:
+  roadstead tenant cert rotate acme acme/
+  roadstead tenant cert revoke acme acme/previous.pem      once all clients have the new files";
+
+/// The upper bound of a common name, RFC 5280 appendix A.1.
+const COMMON_NAME_MAX: usize = 64;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    Issue(Issue),
+    Add(Add),
+    Rotate(Rotate),
+    Revoke(Revoke),
+}
+
+/// Write a further certificate, with its key and env file
+#[derive(Debug, clap::Args)]
+#[command(after_help = ISSUE_HELP)]
+pub(crate) struct Issue {
+    /// Write ca.pem, client.pem, client-key.pem and env here
+    #[arg(long, value_name = "DIR")]
+    out: PathBuf,
+    /// The user inside the tenant
+    #[arg(long, value_name = "USER", default_value = ROOT, value_parser = common_name)]
+    common_name: String,
+    #[command(flatten)]
+    validity: Validity,
+    #[command(flatten)]
+    env: env::Options,
+    #[command(flatten)]
+    target: super::Target,
+}
+
+/// Register a certificate from your own CA
+#[derive(Debug, clap::Args)]
+#[command(after_help = ADD_HELP)]
+pub(crate) struct Add {
+    /// The tenant's name
+    name: TenantName,
+    /// The certificate, as PEM; `-` reads standard input
+    file: PathBuf,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+/// Replace the certificate and key in a directory
+#[derive(Debug, clap::Args)]
+#[command(after_help = ROTATE_HELP)]
+pub(crate) struct Rotate {
+    /// The tenant's name
+    name: TenantName,
+    /// A directory that `tenant create` or `tenant cert issue` has written
+    dir: PathBuf,
+    #[command(flatten)]
+    validity: Validity,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+/// Stop accepting a certificate, also on open connections
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  roadstead tenant cert revoke acme ada/client.pem")]
+pub(crate) struct Revoke {
+    /// The tenant's name
+    name: TenantName,
+    /// Its file, or the fingerprint that `tenant show` prints
+    certificate: PathBuf,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Validity {
+    /// Days that the new certificate is valid
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
+    pub(super) days: i32,
+}
+
+pub(super) async fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    match command {
+        Command::Issue(args) => issue(args, output).await,
+        Command::Add(args) => add(args, output).await,
+        Command::Rotate(args) => rotate(args, output).await,
+        Command::Revoke(args) => revoke(args, output).await,
+    }
+}
+
+async fn issue(args: &Issue, output: Output) -> Result<(), Failure> {
+    let (name, tenants) = (&args.target.name, &Tenants::new(&args.target.writer)?);
+    if tenants.endpoints.ca_file().is_none() {
+        return Err(Failure::Usage("certificates need TLS; connect with --cacert".to_owned()));
+    }
+    let dir = &Directory::open(&args.out)?;
+    let env = Env::prepare(tenants, name, dir, &args.env).await?;
+    let credentials = Credentials { tenants, name, dir, days: args.validity.days };
+    let response =
+        credentials.ensure(&args.common_name, Method::PATCH, TenantSettings::default()).await?;
+    report(&response, format!("{}\n{}", published(&credentials)?, env.write(output)?), output)
+}
+
+async fn add(Add { name, file, writer }: &Add, output: Output) -> Result<(), Failure> {
+    let (certificate, mut request) =
+        (pem::describe_unexpired(file, name)?, TenantSettings::default());
+    let text = format!(
+        "tenant {name} accepts {}: {}",
+        certificate.fingerprint,
+        show::validity(&certificate)
+    );
+    request.certificates.push(certificate);
+    report(&Tenants::new(writer)?.send(Method::PATCH, name, &request).await?, text, output)
+}
+
+async fn rotate(args: &Rotate, output: Output) -> Result<(), Failure> {
+    let (tenants, dir) = (&Tenants::new(&args.writer)?, &Directory::open(&args.dir)?);
+    let credentials = Credentials { tenants, name: &args.name, dir, days: args.validity.days };
+    let response = credentials.rotate().await?;
+    let (new, next) = (published(&credentials)?, credentials.revoke_previous_command());
+    report(&response, format!("{new}\nonce all clients have reconnected with it: {next}"), output)
+}
+
+async fn revoke(args: &Revoke, output: Output) -> Result<(), Failure> {
+    let (name, mut request) = (&args.name, TenantSettings::default());
+    let fingerprint = fingerprint(&args.certificate, name)?;
+    request.revoke.push(fingerprint);
+    let response = Tenants::new(&args.writer)?.send(Method::PATCH, name, &request).await?;
+    if !response.changed {
+        output.warn(&format!(
+            "this certificate was not registered, or is already revoked; `roadstead tenant show \
+             {name}` lists the valid ones"
+        ));
+    }
+    report(&response, format!("tenant {name} rejects {fingerprint}"), output)
+}
+
+fn fingerprint(argument: &Path, name: &TenantName) -> Result<Fingerprint, Failure> {
+    if argument == "-" || argument.exists() {
+        return Ok(pem::describe(argument, name)?.fingerprint);
+    }
+    argument.to_string_lossy().parse().map_err(|_| {
+        Failure::Usage(format!(
+            "{} is neither a file nor a SHA-256 fingerprint of 64 hexadecimal digits",
+            argument.display()
+        ))
+    })
+}
+
+fn published(credentials: &Credentials<'_>) -> Result<String, Failure> {
+    let file = credentials.dir.file(CERT);
+    Ok(format!("{}: {}", file.display(), show::validity(&pem::describe(&file, credentials.name)?)))
+}
+
+fn common_name(text: &str) -> Result<String, String> {
+    if (1..=COMMON_NAME_MAX).contains(&text.len()) && !text.contains(char::is_control) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("write 1 to {COMMON_NAME_MAX} bytes, without control characters"))
+}

@@ -1,0 +1,99 @@
+//! `roadstead tenant delete`.
+
+use super::{Target, api::Tenants, report};
+use crate::{failure::Failure, nodes, output::Output, time::rfc3339};
+use roadstead_base::{api_types::ErrorCode, input, tenants::TenantInfo};
+use roadstead_config::Protocol;
+use roadstead_spec::tenant::TenantId;
+use serde::de::IgnoredAny;
+use std::time::Duration;
+
+const HELP: &str = "\
+A deleted tenant never serves again, and its name is free at once. During the grace period, \
+`roadstead tenant backup` can still save its data. To stop a tenant for a while, suspend it.
+
+Examples:
+  roadstead tenant delete acme --yes
+  roadstead tenant delete acme --purge --yes";
+
+/// Delete a tenant; its data is kept for a grace period
+#[derive(Debug, clap::Args)]
+#[command(after_help = HELP)]
+pub(crate) struct Args {
+    /// Confirm the deletion
+    #[arg(long)]
+    yes: bool,
+    /// How long to keep its data, such as 12h or 30d [default: 7d]
+    #[arg(long, value_name = "TIME", value_parser = grace)]
+    grace: Option<Duration>,
+    /// Remove its data now
+    #[arg(long, conflicts_with = "grace")]
+    purge: bool,
+    /// Which tenant of this name, from `tenant list --deleted` [default: the newest]
+    #[arg(long)]
+    id: Option<TenantId>,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    let name = &args.target.name;
+    if !args.yes {
+        let when = if args.purge { "now" } else { "after the grace period" };
+        return Err(Failure::Usage(format!(
+            "this permanently stops tenant {name}, and removes its data {when}; add --yes to \
+             confirm"
+        )));
+    }
+    let query = [
+        args.grace.map(|grace| format!("grace_seconds={}", grace.as_secs())),
+        args.purge.then(|| "purge=true".to_owned()),
+        args.id.map(|id| format!("id={id}")),
+    ];
+    let tenants = Tenants::new(&args.target.writer)?;
+    let response =
+        tenants.delete(name, &Vec::from_iter(query.into_iter().flatten()).join("&")).await?;
+    let Some(tenant) = &response.tenant else {
+        return report(&response, format!("no such tenant: {name}; nothing was deleted"), output);
+    };
+    let is_pbft = tenant.protocol == Protocol::Pbft.name();
+    if is_pbft && tenant.is_purging {
+        remove_replicas(&tenants, tenant).await?;
+    }
+    let data = match tenant.purge_at.filter(|_| !tenant.is_purging) {
+        Some(_) if is_pbft => {
+            format!("is kept until you repeat this with --purge --id {}", tenant.id)
+        }
+        Some(at) => format!("is kept until {}", rfc3339(at)),
+        None => "is being removed".to_owned(),
+    };
+    report(&response, format!("deleted tenant {name}; its data {data}"), output)
+}
+
+/// A PBFT member does not let the controller delete its replica, so the operator has to.
+async fn remove_replicas(tenants: &Tenants, tenant: &TenantInfo) -> Result<(), Failure> {
+    let nodes = nodes::addresses(&tenants.admin, &tenants.endpoints).await?;
+    let (path, mut errors) = (format!("/v1/groups/{}", tenant.group), Vec::new());
+    for node in tenant.members.iter().filter_map(|member| nodes.get(&member.0)) {
+        if let Err(error) = tenants.admin.delete::<IgnoredAny>(node, &path).await
+            && !matches!(error.code(), Some(ErrorCode::NoSuchGroup | ErrorCode::Removed))
+        {
+            errors.push(error.to_string());
+        }
+    }
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::unavailable(
+        format!("tenant {} is deleted, but replicas remain: {}", tenant.name, errors.join("; ")),
+        format!("repeat the command with --id {} when those nodes are up", tenant.id),
+    ))
+}
+
+/// Requires a unit, because `--grace 30` must not purge after 30 seconds if days were meant. `M`
+/// could be minutes or months.
+fn grace(text: &str) -> Result<Duration, &'static str> {
+    let is_ambiguous = text.trim().parse::<f64>().is_ok() || text.contains('M');
+    let time = input::duration(text, Duration::ZERO).filter(|_| !is_ambiguous);
+    time.ok_or("write a time with its unit, such as 30min, 12h or 30d")
+}

@@ -1,0 +1,75 @@
+//! `roadstead tenant`. Each change is one idempotent request to `/v1/tenants`.
+
+mod api;
+mod backup;
+mod cert;
+mod create;
+mod credentials;
+mod delete;
+mod directory;
+mod env;
+mod pem;
+mod settings;
+mod show;
+
+use self::api::Tenants;
+use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
+use roadstead_base::tenants::TenantResponse;
+use roadstead_spec::tenant::TenantName;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    Create(create::Args),
+    List(show::List),
+    Show(show::Show),
+    Set(settings::Set),
+    /// Reject all clients of a tenant, and keep its data and leases
+    #[command(after_help = "Example:\n  roadstead tenant suspend acme")]
+    Suspend(Target),
+    /// Serve the clients of a suspended tenant again
+    #[command(after_help = "Example:\n  roadstead tenant resume acme")]
+    Resume(Target),
+    Delete(delete::Args),
+    #[cfg(feature = "etcd")]
+    Backup(backup::Backup),
+    Restore(backup::Restore),
+    /// Issue, register, rotate and revoke a tenant's client certificates
+    #[command(subcommand)]
+    Cert(cert::Command),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Target {
+    /// The tenant's name
+    name: TenantName,
+    #[command(flatten, next_help_heading = "Connection")]
+    writer: Writer,
+}
+
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    match command {
+        Command::Create(args) => block_on(create::run(args, output)),
+        Command::List(args) => block_on(show::list(args, output)),
+        Command::Show(args) => block_on(show::show(args, output)),
+        Command::Set(args) => block_on(settings::set(args, output)),
+        Command::Suspend(target) => block_on(switch(target, "suspend", "suspended", output)),
+        Command::Resume(target) => block_on(switch(target, "resume", "serving", output)),
+        Command::Delete(args) => block_on(delete::run(args, output)),
+        #[cfg(feature = "etcd")]
+        Command::Backup(args) => backup::backup(args, output),
+        Command::Restore(args) => backup::restore(args, output),
+        Command::Cert(command) => block_on(cert::run(command, output)),
+    }
+}
+
+async fn switch(target: &Target, verb: &str, state: &str, output: Output) -> Result<(), Failure> {
+    let response = Tenants::new(&target.writer)?.post(&target.name, verb).await?;
+    let is = if response.changed { "is" } else { "was already" };
+    report(&response, format!("tenant {} {is} {state}", target.name), output)
+}
+
+/// Prints the node's warnings, and then its response or `text`.
+fn report(response: &TenantResponse, text: String, output: Output) -> Result<(), Failure> {
+    response.warnings.iter().for_each(|warning| output.warn(warning));
+    output.value(response, |_| text)
+}

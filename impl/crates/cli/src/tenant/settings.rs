@@ -1,0 +1,104 @@
+//! The options that `tenant create` and `tenant set` share.
+
+use super::{Target, api::Tenants, report};
+use crate::{admin::Method, failure::Failure, output::Output};
+use roadstead_base::input;
+use roadstead_spec::cluster::{Limit, TenantSettings};
+
+/// How options and tables write the absence of a limit.
+pub(super) const UNLIMITED: &str = "unlimited";
+
+const SET_HELP: &str = "\
+Each limit also takes the word `unlimited`. Settings that you leave out stay as they are.
+
+Example:
+  roadstead tenant set acme --quota 8GiB --rate unlimited";
+
+/// Change a tenant's limits, while it serves
+#[derive(Debug, clap::Args)]
+#[command(after_help = SET_HELP, override_usage = "roadstead tenant set [OPTIONS] <NAME>")]
+#[command(mut_group("Settings", |group| group.required(true)))]
+pub(crate) struct Set {
+    #[command(flatten)]
+    settings: Settings,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Settings {
+    /// Bytes of keys and values, including their history, such as 2GiB
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    quota: Option<Bound>,
+    /// Requests per second, on each node
+    #[arg(long, value_name = "COUNT", value_parser = rate)]
+    rate: Option<Bound>,
+    /// Connections, on each node
+    #[arg(long, value_name = "COUNT", value_parser = count)]
+    connections: Option<Bound>,
+    /// Watches, on each node
+    #[arg(long, value_name = "COUNT", value_parser = count)]
+    watches: Option<Bound>,
+    /// Leases
+    #[arg(long, value_name = "COUNT", value_parser = count)]
+    leases: Option<Bound>,
+    /// Admit anyone who uses the tenant's host name, until the tenant enables authentication
+    #[arg(long)]
+    public: bool,
+    /// Require a certificate or a login: the opposite of --public
+    #[arg(long, conflicts_with = "public")]
+    private: bool,
+}
+
+impl Settings {
+    pub(super) fn request(&self) -> TenantSettings {
+        let limits = [
+            (Limit::QuotaBytes, self.quota),
+            (Limit::Rate, self.rate),
+            (Limit::Connections, self.connections),
+            (Limit::Watches, self.watches),
+            (Limit::Leases, self.leases),
+        ];
+        let mut request = TenantSettings::default();
+        request.limits.extend(limits.into_iter().filter_map(|(limit, it)| Some((limit, it?.0))));
+        request.is_public = (self.public || self.private).then_some(self.public);
+        request
+    }
+}
+
+pub(super) async fn set(args: &Set, output: Output) -> Result<(), Failure> {
+    let Target { name, writer } = &args.target;
+    let response =
+        Tenants::new(writer)?.send(Method::PATCH, name, &args.settings.request()).await?;
+    let text = if response.changed {
+        format!("updated tenant {name}")
+    } else {
+        format!("tenant {name} already has these settings")
+    };
+    report(&response, text, output)
+}
+
+/// A limit, or `None` for unlimited.
+#[derive(Clone, Copy, Debug)]
+struct Bound(Option<u64>);
+
+fn size(text: &str) -> Result<Bound, String> {
+    bound(text, input::size(text), "a size above 0, such as 512MiB or 2GiB")
+}
+
+fn rate(text: &str) -> Result<Bound, String> {
+    count(text.trim().strip_suffix("/s").unwrap_or(text))
+}
+
+fn count(text: &str) -> Result<Bound, String> {
+    bound(text, text.trim().replace('_', "").parse().ok(), "a whole number above 0, such as 5000")
+}
+
+/// Rejects 0, which other programs read as either "nothing" or "no limit".
+fn bound(text: &str, number: Option<u64>, expected: &str) -> Result<Bound, String> {
+    match number {
+        Some(1..) => Ok(Bound(number)),
+        _ if text.trim().eq_ignore_ascii_case(UNLIMITED) => Ok(Bound(None)),
+        _ => Err(format!("write {expected}, or `{UNLIMITED}`")),
+    }
+}
