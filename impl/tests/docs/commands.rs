@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, env, fs, process, sync::LazyLock};
 use crate::tree::{assert_same, code, read, root, rows, section};
 
 const PAGE: &str = "docs/reference/command-line.md";
+const TABLE: &str = "docs/reference/commands.md";
 
 /// Every command, each before its subcommands; the first is the program itself.
 static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| Command::with_subcommands(Vec::new()));
@@ -91,14 +92,15 @@ fn unknown_commands_and_options_are_noticed() {
 fn the_table_of_commands_is_the_programs_help() {
     let page = read(PAGE);
     let common = rows(section(&page, "Common options")).flat_map(|row| code(row[0])).collect();
+    let page = read(TABLE);
     let (written, _) = page.split_once(" -->\n").expect("the comment before the generated table");
     let table = String::from_iter(COMMANDS.iter().filter_map(|command| command.row(&common)));
     let expected =
         format!("{written} -->\n\n| command | purpose | further options |\n|---|---|---|\n{table}");
     if env::var_os("ROADSTEAD_REWRITE").is_some() {
-        return fs::write(root().join(PAGE), expected).unwrap();
+        return fs::write(root().join(TABLE), expected).unwrap();
     }
-    assert!(page == expected, "run with ROADSTEAD_REWRITE=1; {PAGE} should end with\n{table}");
+    assert!(page == expected, "run with ROADSTEAD_REWRITE=1; {TABLE} should end with\n{table}");
 }
 
 #[test]
