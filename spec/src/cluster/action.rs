@@ -51,6 +51,8 @@ pub enum Operation {
     },
     /// Transfer the leadership to this node.
     Lead(NodeId),
+    /// Start the first election of a new Raft group now. It only saves an election timeout.
+    Campaign,
 }
 
 /// What a group that differs from the intent is waiting for.
@@ -104,12 +106,14 @@ pub enum Wait {
     Approval,
     #[error("the catalog does not list it; run `roadstead cluster adopt --yes`")]
     Unlisted,
+    #[error("its tenant's settings are being applied")]
+    Policy,
 }
 
 impl Wait {
     /// Whether the controller is working on it, rather than blocked.
     pub const fn is_progress(self) -> bool {
-        use Wait::{Creating, Deleting, Moving, Recording, Transferring};
-        matches!(self, Recording | Creating | Deleting | Moving | Transferring)
+        use Wait::{Creating, Deleting, Moving, Policy, Recording, Transferring};
+        matches!(self, Recording | Creating | Deleting | Moving | Transferring | Policy)
     }
 }

@@ -2,8 +2,9 @@
 //! one. Safety depends on none of this state, and a new controller starts without it.
 
 use super::{
-    Action, CATALOG, Group, Intent, NodeReport, Observed, Operation, Plan, Presence, Production,
-    Record, Replica, ReplicaState, Wait, has_too_many_down, rebalance, reconcile,
+    Action, CATALOG, Group, GroupState, Intent, NodeReport, Observed, Operation, Plan, Presence,
+    Production, Record, Replica, ReplicaState, Wait, has_too_many_down, leaders, rebalance,
+    reconcile,
 };
 use crate::{GroupId, NodeId};
 use alloc::{
@@ -158,6 +159,13 @@ impl Controller {
         }
     }
 
+    /// Notes why a tenant's group has not confirmed its policy.
+    pub fn policy_failed(&mut self, group: GroupId, error: String) {
+        if let Some(task) = self.tasks.get_mut(&group).filter(|it| it.wait == Wait::Policy) {
+            task.error = Some(error);
+        }
+    }
+
     /// What to do now. The driver calls this after any change, and a few times a second while there
     /// are tasks.
     pub fn step(&mut self, now: u64, intent: &Intent) -> Plan {
@@ -177,12 +185,34 @@ impl Controller {
         for id in due {
             let own = core::iter::from_fn(|| actions.next_if(|it| it.group == id)).collect();
             self.update_task(now, id, plan.waits.get(&id).copied(), own);
+            plan.actions.extend(self.first_campaign(id, intent));
         }
-        plan.actions = self.start_actions(now, intent);
+        plan.actions.extend(self.start_actions(now, intent));
         if plan.records.is_empty() {
             plan.records = self.balance(now, intent);
         }
         plan
+    }
+
+    /// Once all founders have a new group, the one that should lead it need not wait for a timeout.
+    fn first_campaign(&self, group: GroupId, intent: &Intent) -> Option<Action> {
+        let record = intent.groups().get(&group).filter(|it| it.state == GroupState::Creating)?;
+        let is_ready = |node| self.observed.replica(group, node).is_some_and(|it| it.term.0 == 0);
+        if self.replace_after_ms.is_none()
+            || record.is_pbft
+            || !record.members.voters.iter().all(is_ready)
+        {
+            return None;
+        }
+        let preferred =
+            || leaders::candidates(&self.observed, group, record, None).first().copied();
+        let node = record.next_leader.or_else(preferred)?;
+        Some(Action {
+            node,
+            group,
+            incarnation: record.incarnation,
+            operation: Operation::Campaign,
+        })
     }
 
     fn watch_nodes(&mut self, now: u64, intent: &Intent) {

@@ -1,17 +1,20 @@
 //! What a cluster should be: the content of its catalog.
 
-use super::{Replica, placement::Counts};
+use super::{Replica, Tenant, placement::Counts, tenant::TenantIndex};
 use crate::{
     GroupId, Incarnation, Index, NodeId,
     raft::{Goal, NodeSet},
+    tenant::{TENANT, TenantId},
 };
-use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, format, string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 /// The service name of the group that stores the catalog.
 pub const CATALOG: &str = "roadstead.catalog";
 /// How many entries of the audit log are kept.
 pub const AUDIT_MAX: u64 = 1_000;
+/// A replica of an older incarnation is reported instead of deleted.
+const TOMBSTONES_MAX: usize = 16;
 
 /// The latest version of each [`Record`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,6 +28,7 @@ pub struct Intent {
     pub(super) load: Counts,
     /// Pending leadership transfers per target.
     pub(super) next_leaders: Counts,
+    pub(super) tenants: TenantIndex,
 }
 
 /// The unit in which the intent changes. Each replaces the one about the same subject.
@@ -66,6 +70,9 @@ pub struct Settings {
     pub is_paused: bool,
     /// The catalog was restored or rebuilt, and may be outdated. Resuming clears this.
     pub is_restored: bool,
+    /// Not every node has reported its tenants since the catalog was restored.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub may_lack_tenants: bool,
     /// Overrides `replace_after` of the configuration.
     pub replace_after_ms: Option<u64>,
     /// How many groups change their members at a time, if not the default.
@@ -134,6 +141,12 @@ pub struct Group {
     pub next_leader: Option<NodeId>,
     /// Deleted incarnations of this id. Nothing else lets a controller delete a replica.
     pub tombstones: Vec<Incarnation>,
+    /// The tenant that it stores. An adopted group has none until it has reported its policy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<Box<Tenant>>,
+    /// The tenant that it stored, whose id is never used again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purged_tenant: Option<TenantId>,
 }
 
 /// Whether a group should exist.
@@ -179,19 +192,43 @@ impl Group {
     /// The record of a group that exists already. It is pinned, unless it succeeds one that was not.
     pub(super) fn adopted(replica: &Replica, before: Option<&Self>) -> Self {
         let listed = before.filter(|it| it.is_listed());
+        let is_placed_by_hand = ![CATALOG, TENANT].contains(&replica.service.as_str());
         Self {
             generation: replica.generation,
             incarnation: replica.incarnation,
             service: replica.service.clone(),
             is_pbft: replica.is_pbft,
             replicas: replica.goal.voters.len(),
-            is_pinned: listed.map_or(replica.service != CATALOG, |it| it.is_pinned),
+            is_pinned: listed.map_or(is_placed_by_hand, |it| it.is_pinned),
             is_public: listed.is_some_and(|it| it.is_public && it.generation == replica.generation),
             members: replica.goal.clone(),
             index: if replica.is_changing { Index(0) } else { replica.index },
             tombstones: before.map(|it| it.tombstones.clone()).unwrap_or_default(),
+            tenant: listed.filter(|_| replica.service == TENANT).and_then(Self::unconfirmed_tenant),
             ..Self::default()
         }
+    }
+
+    /// Its tenant, for when the group or the catalog may have gone back in time.
+    pub fn unconfirmed_tenant(&self) -> Option<Box<Tenant>> {
+        self.tenant.as_deref().map(|it| Box::new(Tenant { effective: 0, ..it.clone() }))
+    }
+
+    /// With tombstones for its own incarnation, and for those that were `seen`.
+    pub(super) fn deleted(mut self, seen: impl Iterator<Item = Incarnation>) -> Self {
+        for incarnation in seen.chain([self.incarnation]) {
+            self.tombstones.retain(|it| *it != incarnation);
+            self.tombstones.push(incarnation);
+        }
+        self.tombstones.drain(..self.tombstones.len().saturating_sub(TOMBSTONES_MAX));
+        Self { state: GroupState::Deleted, genesis: None, target: None, next_leader: None, ..self }
+    }
+
+    /// Whether it is a tenant's group that has not confirmed the recorded policy.
+    pub fn awaits_policy(&self) -> bool {
+        self.service == TENANT
+            && self.is_listed()
+            && self.tenant.as_ref().is_none_or(|it| !it.is_effective())
     }
 
     /// Whether it is a group of the user that is not deleted.
@@ -276,9 +313,15 @@ impl Intent {
             // The controller adopts the group that stores the catalog now.
             let state = if it.is_listed() { GroupState::Serving } else { GroupState::Deleted };
             let (target, next_leader, index) = (None, None, Index(0));
-            Record::Group(*id, Group { state, target, next_leader, index, ..it.clone() })
+            let tenant = it.unconfirmed_tenant();
+            Record::Group(*id, Group { state, target, next_leader, index, tenant, ..it.clone() })
         });
-        let settings = Settings { is_paused: true, is_restored: true, ..self.settings.clone() };
+        let settings = Settings {
+            is_paused: true,
+            is_restored: true,
+            may_lack_tenants: true,
+            ..self.settings.clone()
+        };
         reset.chain([Record::Settings(settings)]).collect()
     }
 
@@ -287,10 +330,11 @@ impl Intent {
             Record::Settings(settings) => self.settings = settings,
             Record::Node(id, node) => _ = self.nodes.insert(id, node),
             Record::Group(id, group) => {
-                self.count(&group, 1);
-                if let Some(before) = self.groups.insert(id, group) {
-                    self.count(&before, -1);
+                if let Some(before) = self.groups.remove(&id) {
+                    self.count(id, &before, -1);
                 }
+                self.count(id, &group, 1);
+                self.groups.insert(id, group);
             }
             Record::Operator(name, Some(operator)) => _ = self.operators.insert(name, operator),
             Record::Operator(name, None) => _ = self.operators.remove(&name),
@@ -303,7 +347,8 @@ impl Intent {
         }
     }
 
-    fn count(&mut self, group: &Group, change: isize) {
+    fn count(&mut self, id: GroupId, group: &Group, change: isize) {
+        self.tenants.update(id, group, change > 0);
         if group.is_listed() {
             self.load.add(members(group.planned()), change);
             self.next_leaders.add(group.next_leader, change);

@@ -23,6 +23,7 @@ mod reconcile;
 mod refusal;
 mod request;
 mod rules;
+mod tenant;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +37,10 @@ pub use observed::{NodeReport, Observed, Presence, Replica, ReplicaState};
 pub use placement::catalog_founders;
 pub use rebalance::rebalance;
 pub use reconcile::{has_too_many_down, reconcile};
-pub use refusal::Refusal;
-pub use request::{GROUPS_MAX, NewGroups, Request, decide};
+pub use refusal::{Refusal, TenantRefusal};
+pub use request::{GROUPS_MAX, NewGroups, Request, decide, decide_tenant};
 pub use rules::{Production, Rules};
+pub use tenant::{
+    CERTIFICATES_MAX, Certificate, FIRST_TENANT_GROUP, Limit, Tenant, TenantChange, TenantInputs,
+    TenantRequest, TenantSettings, confirm_policy, expire_tenants,
+};

@@ -39,6 +39,10 @@ pub struct NodeReport {
     pub group_priorities: BTreeMap<GroupId, u8>,
     /// Groups that it was configured with, together with the catalog. They are adopted unpinned.
     pub configured: BTreeSet<GroupId>,
+    /// Ids that its configuration names, so that no tenant may get them.
+    pub reserved: BTreeSet<GroupId>,
+    /// Its copy is that of an earlier catalog, whose actions it would still execute.
+    pub has_replaced_catalog: bool,
 }
 
 /// What a node reports about one of its replicas.
@@ -186,6 +190,16 @@ impl Observed {
     /// The ids of a node's replicas.
     pub fn groups_on(&self, node: NodeId) -> impl Iterator<Item = GroupId> {
         self.replicas.keys().filter(move |it| it.1 == node).map(|it| it.0)
+    }
+
+    /// The id of each replica of a service.
+    pub(super) fn groups_of(&self, service: &str) -> impl Iterator<Item = GroupId> {
+        self.replicas.iter().filter(move |it| it.1.service == service).map(|(key, _)| key.0)
+    }
+
+    /// Whether any replica with this id leads.
+    pub fn has_leader(&self, group: GroupId) -> bool {
+        self.replicas(group).any(|it| it.1.leads)
     }
 
     /// The replicas with this id, of any incarnation.

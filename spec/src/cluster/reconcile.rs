@@ -5,7 +5,7 @@ use super::{
     Presence, Record, Replica, Rules, Wait,
     placement::{Planner, catalog_replicas},
 };
-use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal};
+use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal, tenant::TENANT};
 use alloc::vec::Vec;
 use core::marker::PhantomData;
 
@@ -152,7 +152,7 @@ impl<R: Rules> Pass<'_, R> {
             Some((node, leader)) => self.converge(id, record, node, leader),
             None => Some(Wait::NoLeader),
         };
-        creation.or(wait)
+        creation.or(wait).or_else(|| record.awaits_policy().then_some(Wait::Policy))
     }
 
     /// Records a group that was added directly on its nodes.
@@ -164,7 +164,9 @@ impl<R: Rules> Pass<'_, R> {
     ) -> Option<Wait> {
         // The lost members of a group that was recovered and then deleted have no tombstone.
         let is_stray = before.is_some_and(|it| leader.generation <= it.generation);
-        if (self.intent.settings().is_restored || is_stray) && leader.service != CATALOG {
+        // A tenant's own log says whether it was deleted, and its clients need the record.
+        let may_be_deleted = self.intent.settings().is_restored && leader.service != TENANT;
+        if (may_be_deleted || is_stray) && leader.service != CATALOG {
             return Some(Wait::Unlisted);
         }
         let mut group = Group::adopted(leader, before);

@@ -1,6 +1,6 @@
 //! Why a request is refused.
 
-use super::GROUPS_MAX;
+use super::{CERTIFICATES_MAX, GROUPS_MAX};
 use crate::{GroupId, NodeId};
 use alloc::string::String;
 
@@ -30,8 +30,8 @@ pub enum Refusal {
     Replicas { id: GroupId, least: usize, most: usize },
     #[error(
         "--replicas {replicas} needs as many nodes; {nodes} nodes answer, are connected with the \
-         others, and have room (and for pbft, each other's keys); ask for fewer replicas, or add \
-         nodes"
+         others, and have room (and for pbft, each other's keys); add such nodes, or ask for fewer \
+         replicas (pbft needs 4)"
     )]
     TooFewNodes { replicas: usize, nodes: usize },
     #[error(
@@ -59,11 +59,86 @@ pub enum Refusal {
          status`, and run `roadstead cluster resume`"
     )]
     Restored,
+    #[error("only `roadstead tenant create` creates a tenant's group")]
+    TenantService,
+    #[error("group {0} belongs to a tenant; nothing was changed, use `roadstead tenant` instead")]
+    TenantGroup(GroupId),
+    #[error(transparent)]
+    Tenant(#[from] TenantRefusal),
+}
+
+/// Why a request about a tenant is refused. The messages are meant to follow the tenant's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum TenantRefusal {
+    #[error("{0}")]
+    Invalid(&'static str),
+    #[error("a tenant can have at most {CERTIFICATES_MAX} certificates; revoke unused ones")]
+    TooManyCertificates,
+    #[error("no such tenant; `roadstead tenant list` shows the tenants")]
+    NotFound,
+    #[error(
+        "several tenants have this name; add the --id of the one you mean, from `roadstead tenant \
+         show` or `roadstead tenant list --deleted`"
+    )]
+    Ambiguous,
+    #[error(
+        "it already exists with {0}; change it with `roadstead tenant set` or `roadstead tenant \
+         cert`, or choose another name"
+    )]
+    Exists(&'static str),
+    #[error("it has been deleted; to get its data back, restore its backup into a new tenant")]
+    Deleted,
+    #[error("the id belongs to a deleted tenant, or to another name; use a new id and certificate")]
+    IdUsed,
+    #[error("a newer tenant has the same name; back this one up, or purge the newer one")]
+    Displaced,
+    #[error(
+        "group {0} has the restored tenant's name or group id; create a tenant, and restore the \
+         data into it with `roadstead tenant restore`"
+    )]
+    Conflict(GroupId),
+    #[error(
+        "its group {0} has not confirmed its current settings, so nothing was changed; check \
+         `roadstead status`, and try again"
+    )]
+    Pending(GroupId),
+    #[error(
+        "the name is taken until group {0} confirms its deletion; start that group's nodes, or if \
+         they are lost, purge the tenant and run `roadstead node remove` for them"
+    )]
+    NotSealed(GroupId),
+    #[error(
+        "the catalog was restored, and node {0} may host tenants that it does not list; start that \
+         node, or run `roadstead node remove {0}` if it is lost"
+    )]
+    UnknownNode(NodeId),
+    #[error(
+        "group {0} stores a tenant whose name the catalog does not know yet; start that group's \
+         nodes, or run `roadstead group remove {0} --yes` if it is lost"
+    )]
+    UnknownGroup(GroupId),
+    #[error(
+        "node {0} does not respond to the controller, and may run a release without tenants; \
+         upgrade all nodes first"
+    )]
+    SilentNode(NodeId),
+    #[error("all group ids for tenants have been used")]
+    NoGroupId,
 }
 
 impl Refusal {
     /// Whether the same request may succeed once more nodes are up.
     pub const fn is_about_availability(&self) -> bool {
-        matches!(self, Self::NodeDown(_) | Self::TooFewNodes { .. } | Self::NoReplacement { .. })
+        use TenantRefusal::{NotSealed, Pending, SilentNode, UnknownGroup, UnknownNode};
+        matches!(
+            self,
+            Self::Tenant(Pending(_) | NotSealed(_) | SilentNode(_))
+                | Self::Tenant(UnknownNode(_) | UnknownGroup(_))
+                | Self::NodeDown(_)
+                | Self::TooFewNodes { .. }
+                | Self::NoReplacement { .. }
+        )
     }
 }

@@ -2,10 +2,12 @@
 
 use super::{
     Action, Group, GroupState, Intent, Observed, Operation, Presence, Replica, ReplicaState,
+    Tenant, TenantRefusal, tenant::unlisted,
 };
 use crate::{
     GroupId, Index, NodeId,
     raft::{Goal, NodeSet},
+    tenant::Policy,
 };
 
 /// The rules that production uses.
@@ -56,6 +58,32 @@ pub trait Rules {
         intent.nodes().get(&node)?.zone.as_deref()
     }
 
+    /// Whether a tenant's next version may be recorded. Several unconfirmed versions could overtake
+    /// one that the catalog has lost, and so undo a revocation.
+    fn may_change(tenant: &Tenant) -> bool {
+        tenant.is_effective()
+    }
+
+    /// Whether the catalog takes over a group's policy. If the group would still accept the wanted
+    /// one, its response is outdated, or it has gone back in time.
+    fn follows(wanted: &Policy, effective: &Policy) -> bool {
+        !effective.accepts(wanted)
+    }
+
+    /// Whether another tenant may have this one's name. Until its group is sealed, a node with a
+    /// stale catalog would still write to it.
+    fn frees_name(tenant: &Tenant) -> bool {
+        tenant.is_sealed()
+    }
+
+    /// Checks that a name which the catalog does not list is unused.
+    ///
+    /// # Errors
+    /// If the catalog may have lost a tenant.
+    fn check_names(intent: &Intent, observed: &Observed) -> Result<(), TenantRefusal> {
+        unlisted(intent, observed).map_or(Ok(()), Err)
+    }
+
     /// Whether a node executes an action, given its own copy of the group's record and its own
     /// replica. It also never creates an incarnation that it has hosted before.
     ///
@@ -80,6 +108,7 @@ pub trait Rules {
                         && target.is_some_and(|it| Self::next_goal(replica, it) == *goal)
                 }
                 Operation::Lead(_) => replica.leads,
+                Operation::Campaign => true,
             }
     }
 }

@@ -4,6 +4,7 @@ mod controller;
 mod fake;
 mod placement;
 mod requests;
+mod tenants;
 
 use crate::{GroupId, NodeId, raft::NodeSet};
 

@@ -3,7 +3,7 @@
 
 use super::{
     backup, catalog, cluster, console, error::ApiError, health, join, members, memory, metrics,
-    nuraft, old_commands, operators, restore,
+    nuraft, old_commands, operators, restore, tenants,
 };
 use crate::refusal::Refusal;
 use axum::{
@@ -12,7 +12,7 @@ use axum::{
     http::HeaderMap,
     middleware::{self, Next},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::{get, patch, post},
 };
 use roadstead_base::api_types::{
     AlarmsCleared, ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX,
@@ -71,6 +71,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/restore", post(restore::begin))
         .route("/v1/groups/{id}/restore/orders", post(restore::order))
         .route("/v1/groups/{id}/restore/approvals", post(restore::approve))
+        .route("/v1/groups/{id}/restore/steps", post(restore::step))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/v1/groups/{id}/members", post(members::change))
         .route("/v1/groups/{id}/approvals", get(members::approvals).post(members::approve))
@@ -81,6 +82,11 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/catalog/join", post(join::join))
         .route("/v1/catalog/operators", get(operators::list))
         .route("/v1/catalog/audit", get(operators::audit))
+        .route("/v1/tenants", get(tenants::list))
+        .route("/v1/tenants/{id}", get(tenants::show).put(tenants::create))
+        .route("/v1/tenants/{id}", patch(tenants::set).delete(tenants::delete))
+        .route("/v1/tenants/{id}/suspend", post(tenants::suspend))
+        .route("/v1/tenants/{id}/resume", post(tenants::resume))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
         .route("/v1/alarms/clear", post(clear_alarms))
@@ -176,6 +182,7 @@ async fn add_group(
     let id = config.id;
     let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
+    admin.handle.check_added_group(&options, creation.closed).await?;
     let incarnation = if creation.closed {
         admin.handle.add_closed_group(options).await?
     } else {
@@ -190,6 +197,7 @@ async fn remove_group(
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
+    admin.handle.check_removed_group(id).await?;
     let incarnation = admin.handle.remove_group(id).await?;
     roadstead_rt::spawn(catalog::record_deletion(admin.handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))

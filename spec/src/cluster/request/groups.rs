@@ -9,12 +9,11 @@ use crate::{
     },
     pbft,
     raft::{Goal, VOTERS_MAX},
+    tenant::TENANT,
 };
 use alloc::{format, string::ToString, vec::Vec};
 
 const GENESIS_BYTES_MAX: usize = 64 << 20;
-/// A replica of an older incarnation is reported instead of deleted.
-const TOMBSTONES_MAX: usize = 16;
 
 fn ids((first, last): (GroupId, GroupId)) -> Result<Vec<GroupId>, Refusal> {
     if !(0..GROUPS_MAX).contains(&(last.get() - first.get())) {
@@ -51,6 +50,7 @@ impl Cluster<'_> {
             let group = self
                 .existing(id)
                 .filter(|it| it.is_listed() && Some(it) != self.intent.groups().get(&id))?;
+            let is_public = is_public && group.service != TENANT;
             Some(Record::Group(id, Group { is_public, ..group }))
         });
         unlisted.collect()
@@ -75,6 +75,9 @@ impl Cluster<'_> {
                 continue;
             }
             let before = self.intent.groups().get(&id);
+            if before.is_some_and(|it| it.service == TENANT) {
+                return Err(Refusal::TenantGroup(id));
+            }
             if let Some(before) = before.filter(|it| it.generation >= new.generation) {
                 return Err(Refusal::Deleted { id, generation: before.generation });
             }
@@ -159,15 +162,11 @@ impl Cluster<'_> {
         is_pinned: Option<bool>,
         is_public: Option<bool>,
     ) -> Decision {
-        let nodes = self.intent.nodes().keys().filter(|it| !self.intent.is_leaving(**it)).count();
         let set = |(id, mut group): (GroupId, Group)| {
-            if let Some(replicas) = replicas {
-                check_replicas(id, group.is_pbft, replicas)?;
-                if replicas > nodes {
-                    return Err(Refusal::TooFewNodes { replicas, nodes });
-                }
-                (group.replicas, group.is_pinned) = (replicas, false);
+            if group.service == TENANT && is_public == Some(true) {
+                return Err(Refusal::TenantGroup(id));
             }
+            replicas.map_or(Ok(()), |it| self.set_replicas(id, &mut group, it))?;
             if is_pinned == Some(true) {
                 group.replicas = group.planned().voters.len();
             }
@@ -179,27 +178,40 @@ impl Cluster<'_> {
         groups.ok_or(Refusal::NoSuchGroup)?.into_iter().map(set).collect()
     }
 
+    pub(super) fn set_replicas(
+        self,
+        id: GroupId,
+        group: &mut Group,
+        replicas: usize,
+    ) -> Result<(), Refusal> {
+        check_replicas(id, group.is_pbft, replicas)?;
+        let nodes = self.intent.nodes().keys().filter(|it| !self.intent.is_leaving(**it)).count();
+        if replicas > nodes {
+            return Err(Refusal::TooFewNodes { replicas, nodes });
+        }
+        (group.replicas, group.is_pinned) = (replicas, false);
+        Ok(())
+    }
+
     pub(super) fn remove_groups(
         self,
         range: (GroupId, GroupId),
         only: Option<Incarnation>,
     ) -> Decision {
         let remove = |(id, group): (GroupId, Group)| {
-            let mut tombstones = group.tombstones.clone();
-            let seen = self.observed.replicas(id).map(|(_, it)| it.incarnation);
-            for incarnation in seen.filter(|_| only.is_none()).chain([group.incarnation]) {
-                tombstones.retain(|it| *it != incarnation);
-                tombstones.push(incarnation);
+            // Such a group cannot report its name, so no request about a tenant can remove it.
+            let is_orphan = group.tenant.is_none() && !self.observed.has_leader(id);
+            if group.service == TENANT && !(is_orphan && range.0 == range.1) {
+                return Err(Refusal::TenantGroup(id));
             }
-            tombstones.drain(..tombstones.len().saturating_sub(TOMBSTONES_MAX));
-            let (state, genesis, target, next_leader) = (GroupState::Deleted, None, None, None);
-            Record::Group(id, Group { state, genesis, target, next_leader, tombstones, ..group })
+            let seen = self.observed.replicas(id).map(|(_, it)| it.incarnation);
+            Ok(Record::Group(id, group.deleted(seen.filter(|_| only.is_none()))))
         };
         let listed = self.listed(range)?.into_iter();
-        Ok(listed
+        listed
             .filter(|(_, it)| only.is_none_or(|only| only == it.incarnation))
             .map(remove)
-            .collect())
+            .collect()
     }
 }
 

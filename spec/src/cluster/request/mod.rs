@@ -2,13 +2,16 @@
 
 mod groups;
 mod nodes;
+mod tenants;
+
+pub use tenants::decide_tenant;
 
 use super::{
-    Intent, Observed, Operator, Production, Record, Refusal, Settings, rebalance,
+    Intent, Observed, Operator, Production, Record, Refusal, Settings, Tenant, rebalance,
     reconcile::node_records,
 };
-use crate::{GroupId, Incarnation, NodeId, raft::NodeSet};
-use alloc::{string::String, vec, vec::Vec};
+use crate::{GroupId, Incarnation, NodeId, raft::NodeSet, tenant::TENANT};
+use alloc::{boxed::Box, string::String, vec, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 /// The most ids in a range.
@@ -48,6 +51,8 @@ pub enum Request {
     Set { is_paused: Option<bool>, replace_after_ms: Option<u64>, moves: Option<u16> },
     /// Adds or changes an operator, or removes it.
     SetOperator { name: String, operator: Option<Operator> },
+    /// Gives a group that is being restored the record of its tenant from the backup.
+    RestoreTenant { group: GroupId, tenant: Box<Tenant> },
 }
 
 /// Groups that differ only in their ids and members.
@@ -95,6 +100,7 @@ pub fn decide(
     let cluster = Cluster { intent, observed };
     match *request {
         Request::Adopt => Ok([node_records(intent, observed), cluster.adopt_groups()].concat()),
+        Request::AddGroups(ref new) if new.service == TENANT => Err(Refusal::TenantService),
         Request::AddGroups(ref new) => cluster.add_groups(new),
         Request::SetGroups { first, last, replicas, is_pinned, is_public } => {
             cluster.set_groups((first, last), replicas, is_pinned, is_public)
@@ -106,6 +112,7 @@ pub fn decide(
         Request::Balance { leaders_only } => {
             Ok(rebalance::<Production>(intent, observed, |_| true, |_| !leaders_only, |_| true))
         }
+        Request::RestoreTenant { group, ref tenant } => cluster.restore_tenant(group, tenant),
         Request::DrainLeaders { node } => cluster.drain_leaders(node),
         Request::AddNode { node, ref address } => cluster.add_node(node, address),
         Request::RemoveNode { node, successor } => cluster.remove_node(node, successor),
@@ -117,6 +124,7 @@ pub fn decide(
             Ok(vec![Record::Settings(Settings {
                 is_paused,
                 is_restored: before.is_restored && is_paused,
+                may_lack_tenants: before.may_lack_tenants,
                 replace_after_ms: replace_after_ms.or(before.replace_after_ms),
                 moves: moves.or(before.moves),
             })])

@@ -198,6 +198,7 @@ impl Fake {
             Operation::Change { .. } if group.config.is_joint() => return false,
             Operation::Change { goal, .. } => group.append(group.config.towards(goal).unwrap()),
             Operation::Lead(to) => group.leader = Some(*to),
+            Operation::Campaign => {}
         }
         true
     }

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{GroupOptions, Handle, handle::Command};
 use futures_util::future::{BoxFuture, join_all};
-use roadstead_base::api_types::ErrorBody;
+use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::timeout;
 use roadstead_shard::ReplyTo;
 use roadstead_spec::{
@@ -90,10 +90,16 @@ async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
     check_lineage()?;
     *lock(&shared.leader) = Some(from.node);
     if from.head > known {
-        let returned = shared.copy.sync(handle, from.head).await?;
-        tell(handle, ClusterCommand::AddPeers { returned }).await;
+        catch_up(handle, from.head).await?;
     }
     check_lineage()
+}
+
+/// Brings the copy up to `wanted`, or as far as the catalog goes.
+pub(super) async fn catch_up(handle: &Handle, wanted: Head) -> Result<(), ErrorBody> {
+    let returned = handle.cluster.copy.sync(handle, wanted).await?;
+    tell(handle, ClusterCommand::AddPeers { returned }).await;
+    Ok(())
 }
 
 async fn act(

@@ -16,15 +16,16 @@ use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, Operator, Request},
+    tenant::TENANT,
 };
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::sync::watch;
 
 /// How long a call looks for a controller. It covers an election with the default timers.
-const FAILOVER: Duration = Duration::from_secs(8);
+pub(super) const FAILOVER: Duration = Duration::from_secs(8);
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the controller may take to notice a node that has just started.
-const DISCOVERY: Duration = Duration::from_secs(3);
+pub(super) const DISCOVERY: Duration = Duration::from_secs(3);
 /// What a write of one group's record takes besides the genesis.
 const RECORD_OVERHEAD_BYTES: usize = 768;
 const TEXT_BYTES_MAX: usize = 256;
@@ -162,7 +163,7 @@ impl Handle {
             Request::AddGroups(new) if new.service == CATALOG || new.generation == 0 => {
                 Err("a group needs one of the node's services, and a generation from 1".to_owned())
             }
-            Request::AddGroups(new) => {
+            Request::AddGroups(new) if new.service != TENANT => {
                 let escaped = serde_json::to_string(&new.genesis).unwrap_or_default();
                 if escaped.len() + RECORD_OVERHEAD_BYTES > self.cluster.entry_bytes_max {
                     return Err("the group's record does not fit into a log entry; shorten its \
@@ -197,12 +198,16 @@ impl Handle {
         }
     }
 
-    async fn call_controller(&self, call: Call, timeout: Duration) -> Result<Reply, ErrorBody> {
+    pub(super) async fn call_controller(
+        &self,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<Reply, ErrorBody> {
         if !self.has_catalog() {
             let hint = "`roadstead cluster adopt --yes` creates one";
             return Err(failure(ErrorCode::NotFound, "the cluster has no catalog", Some(hint)));
         }
-        let is_change = matches!(call, Call::Change { .. });
+        let is_change = matches!(call, Call::Change { .. } | Call::Tenant(_));
         let limit = if is_change && timeout >= FAILOVER { CALL_TIMEOUT } else { timeout };
         let (mut retry, mut code) = (Retry::within(timeout), ErrorCode::Unavailable);
         loop {
@@ -239,6 +244,6 @@ fn is_bcrypt(hash: &str) -> bool {
         if rest.len() == 53 && matches!(cost.parse(), Ok(4..=16u8)))
 }
 
-fn shortened(text: &str) -> String {
+pub(super) fn shortened(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }

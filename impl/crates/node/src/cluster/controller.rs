@@ -1,14 +1,18 @@
 //! Runs the controller on the catalog's leader, in a thread of its own.
 
+mod tenants;
+
 use super::{
-    adopt, lock,
-    message::{self, Call, Inventory, Message, Reply, failure, send, unavailable},
+    load::{check_current, load},
+    lock,
+    message::{self, Call, Inventory, Message, Reply, refused, send},
+    policies::{Confirmation, Policies},
     poller, store,
 };
 use crate::Handle;
 use futures_util::future::join_all;
 use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode},
+    api_types::ErrorBody,
     catalog::{Applied, Head, Progress},
     env::clock::unix_time,
 };
@@ -19,8 +23,8 @@ use roadstead_rt::{
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
-        Action, CATALOG, Controller, Group, GroupState, Intent, NodeState, Record, Refusal,
-        Replica, Request, decide,
+        Action, CATALOG, Controller, Group, Intent, NodeState, Production, Record, Request, decide,
+        expire_tenants,
     },
 };
 use std::{
@@ -44,6 +48,7 @@ const FORGET_INTERVAL_MS: u64 = 1_000;
 pub(super) enum Event {
     Polled(NodeId, Option<Box<Inventory>>),
     Failed(Vec<(Action, String)>),
+    Confirmed(Box<Confirmation>),
     Call(Call, oneshot::Sender<Reply>),
 }
 
@@ -67,65 +72,6 @@ pub(super) async fn run(handle: Handle, group: GroupId, stop: oneshot::Receiver<
     }
 }
 
-/// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
-async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBody> {
-    let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
-    let status = handle.group(group).await.ok_or_else(|| unavailable("the catalog has moved"))?;
-    let mut lineage = adopt::next_lineage(known, group, Replica::from(&status).incarnation);
-    let (head, records) = store::read(handle, group, Head::default()).await?;
-    let mut intent = Intent::from_iter(records);
-    let records = if head.lineage == Head::default().lineage {
-        let founded = shared.founded_group().map(|it| it.incarnation(shared.cluster));
-        if founded != Some(lineage.incarnation) || known != Head::default() {
-            return Err(unavailable("the catalog is empty; run `roadstead cluster adopt`"));
-        }
-        // An empty catalog must never replace another.
-        lineage.epoch = 1;
-        vec![Record::Settings(intent.settings().clone())]
-    } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
-        tracing::warn!(
-            "the catalog was restored, so moves are paused; check `roadstead status`, and run \
-             `roadstead cluster resume`"
-        );
-        lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
-        [intent.restored(), deletions(handle, &intent)].concat()
-    } else {
-        return check_current(head, known).map(|()| (head, intent));
-    };
-    let head = store::write(handle, head, lineage, &records).await?;
-    intent.extend(records);
-    Ok((head, intent))
-}
-
-/// What was deleted after the backup stays deleted, as far as this node's copy knows of it.
-fn deletions(handle: &Handle, restored: &Intent) -> Vec<Record> {
-    let is_later = |(id, it): &(&GroupId, &Group)| {
-        it.state == GroupState::Deleted
-            && restored.groups().get(id).is_none_or(|old| old.generation <= it.generation)
-    };
-    let records = handle.with_catalog(|copy| {
-        let deleted = copy.intent.groups().iter().filter(is_later);
-        deleted.map(|(id, it)| Record::Group(*id, it.clone())).collect()
-    });
-    records.unwrap_or_default()
-}
-
-fn check_current(own: Head, copy: Head) -> Result<(), ErrorBody> {
-    if copy.lineage > own.lineage {
-        let group = own.lineage.group;
-        Err(unavailable(format!(
-            "a newer catalog has replaced this one; `roadstead group remove {group} --yes` deletes it"
-        )))
-    } else if copy > own {
-        Err(unavailable(
-            "a node's copy is ahead of the catalog; if that lasts, run `roadstead cluster adopt \
-             --rebuild`",
-        ))
-    } else {
-        Ok(())
-    }
-}
-
 struct Driver<'a> {
     handle: &'a Handle,
     started: Instant,
@@ -138,6 +84,8 @@ struct Driver<'a> {
     /// Nodes whose first poll has not ended. Until it has, they would look like nodes that are down.
     awaited: BTreeSet<NodeId>,
     forget_ms: u64,
+    policies: Policies,
+    clocks: tenants::Clocks,
 }
 
 impl<'a> Driver<'a> {
@@ -155,6 +103,8 @@ impl<'a> Driver<'a> {
             pollers: BTreeMap::new(),
             awaited: BTreeSet::new(),
             forget_ms: 0,
+            policies: Policies::default(),
+            clocks: tenants::Clocks::default(),
         };
         driver.update_pollers();
         while !driver.awaited.is_empty()
@@ -191,6 +141,7 @@ impl<'a> Driver<'a> {
             if self.intent.nodes().get(&node).is_some_and(|it| it.state == NodeState::Removed) {
                 self.pollers.remove(&node).inspect(|it| it.abort());
                 self.controller.set_node(node, None);
+                self.clocks.set(node, None);
                 continue;
             }
             self.pollers.entry(node).or_insert_with(|| {
@@ -206,8 +157,15 @@ impl<'a> Driver<'a> {
         match event {
             Event::Polled(node, inventory) => {
                 self.awaited.remove(&node);
-                self.controller.set_node(node, inventory.as_ref().map(|it| it.node.clone()));
-                let Some(inventory) = inventory else { return Ok(()) };
+                let Some(mut inventory) = inventory else {
+                    self.controller.set_node(node, None);
+                    self.clocks.set(node, None);
+                    return Ok(());
+                };
+                inventory.node.has_replaced_catalog = inventory.head != Head::default()
+                    && inventory.head.lineage != self.head().lineage;
+                self.controller.set_node(node, Some(inventory.node));
+                self.clocks.set(node, Some(inventory.time));
                 check_current(self.head(), inventory.head)?;
                 for (group, replica) in inventory.replicas {
                     let is_own = group == self.head().lineage.group;
@@ -217,6 +175,11 @@ impl<'a> Driver<'a> {
             }
             Event::Failed(all) => {
                 all.into_iter().for_each(|it| self.controller.failed(&it.0, it.1))
+            }
+            Event::Confirmed(confirmation) => self.confirm(*confirmation).await?,
+            Event::Call(Call::Tenant(call), reply) => {
+                self.step().await?;
+                self.change_tenant(*call, reply).await?;
             }
             Event::Call(Call::Progress { first, last }, reply) => {
                 self.step().await?;
@@ -239,17 +202,9 @@ impl<'a> Driver<'a> {
         if let Request::AddGroups(new) = &mut request {
             new.salt = roadstead_store::salt(self.handle.cluster.cluster, &new.genesis);
         }
-        decide(&self.intent, self.controller.observed(), &request).map_err(|refusal| {
-            let code = match refusal {
-                Refusal::Exists { .. } | Refusal::NodeExists(..) => ErrorCode::AlreadyRegistered,
-                Refusal::Deleted { .. } => ErrorCode::Removed,
-                Refusal::NoSuchGroup => ErrorCode::NoSuchGroup,
-                Refusal::NoSuchNode(_) => ErrorCode::NotFound,
-                _ if refusal.is_about_availability() => ErrorCode::Unavailable,
-                _ => ErrorCode::BadRequest,
-            };
-            failure(code, refusal, None)
-        })
+        let records = decide(&self.intent, self.controller.observed(), &request)
+            .map_err(|it| refused(&it))?;
+        records.iter().try_for_each(|it| self.check_size(it)).map(|()| records)
     }
 
     async fn change(
@@ -263,13 +218,23 @@ impl<'a> Driver<'a> {
         let mut applied = Applied::of(&records);
         self.commit(records).await?;
         applied.head = self.head();
+        self.spread(vec![(reply, Reply::Applied(applied))]);
+        Ok(())
+    }
+
+    /// Sends replies once the nodes have the current catalog.
+    fn spread(&self, replies: Vec<(oneshot::Sender<Reply>, Reply)>) {
+        if replies.is_empty() {
+            return;
+        }
         let nodes = self.controller.observed().nodes().keys();
         let spread = join_all(nodes.map(|node| self.act(*node, Vec::new(), Vec::new())));
         roadstead_rt::spawn(async move {
             let _ = timeout(SPREAD_TIMEOUT, spread).await;
-            let _ = reply.send(Reply::Applied(applied));
+            for (to, reply) in replies {
+                let _ = to.send(reply);
+            }
         });
-        Ok(())
     }
 
     async fn commit(&mut self, records: Vec<Record>) -> Result<(), ErrorBody> {
@@ -280,6 +245,12 @@ impl<'a> Driver<'a> {
                 && (before.state, before.is_dead) != (now.state, now.is_dead)
             {
                 tracing::info!(%node, state = ?now.state, dead = now.is_dead, "a node's state changed");
+            }
+            if let Record::Group(group, now) = record
+                && let Some(tenant) = now.tenant.as_ref().filter(|_| !now.is_listed())
+                && self.intent.groups().get(group).is_some_and(Group::is_listed)
+            {
+                tracing::info!(%group, tenant = %tenant.policy.name, "purging a deleted tenant");
             }
         }
         self.controller.recording(&self.intent, &records);
@@ -292,7 +263,9 @@ impl<'a> Driver<'a> {
     async fn step(&mut self) -> Result<(), ErrorBody> {
         loop {
             self.update_pollers();
-            let plan = self.controller.step(self.now(), &self.intent);
+            let replies = self.policies.take_replies(&self.intent, self.now());
+            self.spread(replies);
+            let mut plan = self.controller.step(self.now(), &self.intent);
             let mut work = BTreeMap::<NodeId, (Vec<Action>, Vec<NodeId>)>::new();
             plan.actions.into_iter().for_each(|it| work.entry(it.node).or_default().0.push(it));
             if !plan.forget.is_empty() && self.now() >= self.forget_ms {
@@ -300,6 +273,12 @@ impl<'a> Driver<'a> {
                 plan.forget.iter().for_each(|it| work.entry(it.0).or_default().1.push(it.1));
             }
             work.into_iter().for_each(|(node, it)| drop(self.act(node, it.0, it.1)));
+            let observed = self.controller.observed();
+            self.policies.send(self.handle, (&self.intent, observed), self.now(), &self.events);
+            if plan.records.is_empty() {
+                plan.records =
+                    expire_tenants::<Production>(&self.intent, observed, self.clocks.earliest());
+            }
             if plan.records.is_empty() {
                 return Ok(());
             }

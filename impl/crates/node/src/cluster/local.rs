@@ -6,6 +6,7 @@ use crate::{
     waiting::Added,
 };
 use bytes::Bytes;
+use roadstead_base::env::clock::unix_time;
 use roadstead_config::Protocol;
 use roadstead_net::port::LinkState;
 use roadstead_rt::worker::Executor;
@@ -108,6 +109,7 @@ impl EventLoop {
                 changed.map_err(|why| GroupError::NotChanged { group, why })
             }
             (Operation::Lead(to), _) => self.group_handler().lead(group, to).map(drop),
+            (Operation::Campaign, _) => return self.shard.start_first_election(self.now(), group),
             _ => return,
         };
         let _ = reply.send(done.map(|()| action.incarnation));
@@ -193,9 +195,11 @@ impl StatusView<'_> {
         node.priority = Some(priorities.node).filter(|it| *it != priority::DEFAULT);
         node.group_priorities.clone_from(&priorities.groups);
         node.configured.clone_from(&configured);
+        node.reserved.clone_from(&lock(&shared.reserved));
 
         let (groups, cursor, has_more) = shared.journal.page(since);
         let replicas = groups.into_iter().map(|it| (it, self.replica(it))).collect();
-        Inventory { head: shared.copy.head(), cursor, has_more, node, replicas }
+        let time = unix_time().as_secs();
+        Inventory { head: shared.copy.head(), time, cursor, has_more, node, replicas }
     }
 }

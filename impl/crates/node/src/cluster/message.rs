@@ -8,11 +8,15 @@ use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Head, Progress},
     response::{Rejection, Response},
+    tenants::TenantResponse,
 };
 use roadstead_shard::{Hop, Operation};
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{Action, NodeReport, Replica, Request},
+    cluster::{
+        Action, Intent, NodeReport, Refusal, Replica, Request, TenantRefusal, TenantRequest,
+    },
+    tenant::{TenantId, TenantName},
     wire::body::{Consistency, Relay, RelayKind},
 };
 use serde::{Deserialize, Serialize};
@@ -52,10 +56,41 @@ pub(super) enum Call {
         change: String,
         request: Option<Request>,
     },
+    Tenant(Box<TenantCall>),
     Progress {
         first: GroupId,
         last: GroupId,
     },
+}
+
+/// A call is sent again if no reply comes, so a duplicate can arrive after later calls. `seen` and
+/// `new_id` keep it from undoing those.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct TenantCall {
+    pub(super) caller: String,
+    pub(super) change: String,
+    pub(super) request: TenantRequest,
+    /// The call changes nothing unless the tenant is still at this version.
+    pub(super) seen: Option<TenantVersion>,
+    /// The id of the tenant, if the call creates one.
+    pub(super) new_id: TenantId,
+}
+
+/// Differs whenever a request has changed a tenant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct TenantVersion {
+    pub(super) id: TenantId,
+    policy: u64,
+    purge_at: Option<u64>,
+    replicas: usize,
+}
+
+impl TenantVersion {
+    pub(super) fn of(intent: &Intent, request: &TenantRequest) -> Option<Self> {
+        let (group, it) = intent.find_tenant(request.name.as_str(), request.id)?;
+        let replicas = intent.groups().get(&group)?.replicas;
+        Some(Self { id: it.policy.id, policy: it.policy.version, purge_at: it.purge_at, replicas })
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,6 +100,7 @@ pub(super) enum Reply {
     /// The actions that failed, and why.
     Acted(Vec<(Action, String)>),
     Applied(Applied),
+    Tenant(Box<TenantResponse>),
     Progress(Progress),
     Gossip(Gossip),
     NoController,
@@ -82,6 +118,9 @@ pub(super) enum Reply {
 pub(crate) struct Inventory {
     /// Of its copy of the catalog.
     pub(super) head: Head,
+    /// Its wall clock, as Unix time in seconds.
+    #[serde(default)]
+    pub(super) time: u64,
     pub(super) cursor: Cursor,
     pub(super) has_more: bool,
     pub(super) node: NodeReport,
@@ -94,6 +133,25 @@ pub(super) fn failure(code: ErrorCode, error: impl ToString, hint: Option<&str>)
 
 pub(super) fn unavailable(error: impl ToString) -> ErrorBody {
     failure(ErrorCode::Unavailable, error, None)
+}
+
+pub(super) fn refused(refusal: &Refusal) -> ErrorBody {
+    use TenantRefusal::{Deleted, Exists, IdUsed, NotFound};
+    let code = match refusal {
+        Refusal::Exists { .. } | Refusal::NodeExists(..) | Refusal::Tenant(Exists(_)) => {
+            ErrorCode::AlreadyRegistered
+        }
+        Refusal::Deleted { .. } | Refusal::Tenant(Deleted | IdUsed) => ErrorCode::Removed,
+        Refusal::NoSuchGroup => ErrorCode::NoSuchGroup,
+        Refusal::NoSuchNode(_) | Refusal::Tenant(NotFound) => ErrorCode::NotFound,
+        _ if refusal.is_about_availability() => ErrorCode::Unavailable,
+        _ => ErrorCode::BadRequest,
+    };
+    failure(code, refusal, None)
+}
+
+pub(super) fn refused_tenant(name: &TenantName, refusal: &Refusal) -> ErrorBody {
+    ErrorBody { error: format!("tenant {name}: {refusal}"), ..refused(refusal) }
 }
 
 /// Sends a message to a peer or to this node, through another peer if the direct link is down.

@@ -15,11 +15,15 @@ mod controller;
 mod copy;
 mod current;
 mod journal;
+mod load;
 mod local;
 mod message;
+mod policies;
 mod poller;
+mod refresh;
 pub(crate) mod restored;
 mod store;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
@@ -30,7 +34,10 @@ pub(crate) use store::Machine;
 
 use crate::{GroupOptions, NodeOptions};
 use roadstead_config::CatalogOptions;
-use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{CATALOG, FIRST_TENANT_GROUP},
+};
 use std::{
     collections::BTreeSet,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -51,6 +58,9 @@ pub(crate) struct Shared {
     pub(crate) journal: journal::Journal,
     /// See [`roadstead_spec::cluster::NodeReport::configured`].
     configured: Mutex<BTreeSet<GroupId>>,
+    /// See [`roadstead_spec::cluster::NodeReport::reserved`].
+    reserved: Mutex<BTreeSet<GroupId>>,
+    refresh: Mutex<refresh::Refresh>,
     /// The node whose controller was heard last.
     leader: Mutex<Option<NodeId>>,
     /// The controller that runs here.
@@ -60,12 +70,14 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn open(node: &NodeOptions, options: CatalogOptions) -> Self {
         let configured = node.groups.iter().filter(|_| !options.founders.is_empty());
+        let reserved = node.groups.iter().map(|it| it.group).filter(|it| *it >= FIRST_TENANT_GROUP);
         Self {
             node: node.node,
             cluster: node.cluster,
             entry_bytes_max: node.limits.max_entry_bytes,
             copy: copy::LocalCopy::open(&node.data),
             configured: Mutex::new(configured.map(|it| it.group).collect()),
+            reserved: Mutex::new(reserved.collect()),
             options,
             ..Self::default()
         }

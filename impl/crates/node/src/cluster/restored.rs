@@ -69,6 +69,11 @@ pub(crate) fn rewrite<'a>(
         it.replicas = members.map_or(it.replicas, <[_]>::len);
         it.members = Goal { voters: voters.iter().copied().collect(), ..Goal::default() };
         (it.genesis, it.target, it.next_leader, it.index) = (None, None, None, Index(0));
+        it.tenant = it.unconfirmed_tenant();
+        // The grace period of a deleted tenant may have ended since the backup.
+        if let Some(tenant) = &mut it.tenant {
+            tenant.purge_at = None;
+        }
         Some(Record::Group(options.group, it))
     }));
     let lineage = &mut catalog.head.lineage;

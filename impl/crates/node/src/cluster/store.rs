@@ -181,6 +181,11 @@ pub(super) async fn write(
     Ok(head)
 }
 
+/// Whether a record fits into a log entry, with room for its group's members to change.
+pub(super) fn fits(handle: &Handle, record: &Record) -> bool {
+    row(record).1.len() + 6 * OVERHEAD_BYTES <= handle.cluster.entry_bytes_max
+}
+
 /// One command that fills an empty catalog. It may be too large for a log entry.
 pub(super) fn first_write(lineage: Lineage, records: impl Iterator<Item = Record>) -> Bytes {
     encode(&Write { after: Head::default(), lineage, rows: records.map(|it| row(&it)).collect() })

@@ -1,5 +1,5 @@
 use super::{
-    message::{Controller, Message, Reply, send},
+    message::{Call, Controller, Message, Reply, TenantCall, TenantVersion, send},
     store,
 };
 use crate::{
@@ -9,7 +9,8 @@ use crate::{
 use roadstead_base::catalog::Head;
 use roadstead_spec::{
     NodeId,
-    cluster::{Intent, Operator, Record, Request},
+    cluster::{Intent, Operator, Record, Request, TenantChange, TenantRequest, TenantSettings},
+    tenant::TenantId,
 };
 
 /// Records as format 1 stores them. Later releases must read them like this.
@@ -18,9 +19,19 @@ const FORMAT_1: &str = r#"[
 {"group":[7,{"state":"creating","generation":2,"incarnation":9,"service":"kv","is_pbft":true,
 "genesis":"g","replicas":1,"is_pinned":true,"is_public":true,"members":{"voters":[1],"learners":[2]},
 "index":4,"target":{"voters":[2],"learners":[]},"next_leader":2,"tombstones":[8]}]},
+{"group":[8,{"state":"serving","generation":1,"incarnation":9,"service":"roadstead.tenant",
+"is_pbft":false,"genesis":null,"replicas":1,"is_pinned":false,"is_public":false,
+"members":{"voters":[1],"learners":[]},"index":0,"target":null,"next_leader":null,"tombstones":[],
+"tenant":{"policy":{"name":"acme","id":"00000000000000ab","version":3,"state":"deleted",
+"limits":{"quota_bytes":1,"leases":2,"rate":3,"connections":4,"watches":5},
+"certificates":["cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd"],"is_public":true},
+"effective":2,"created_at":5,"deleted_at":6,"purge_at":7,"certificates":[
+{"fingerprint":"cdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcdcd",
+"user":"root","expires_at":8}]},"purged_tenant":"00000000000000ab"}]},
 {"operator":["a","certificate"]},{"operator":["b",{"password":"hash"}]},
 {"audit":{"number":1,"time":5,"caller":"a","change":"c"}},
-{"settings":{"is_paused":true,"is_restored":true,"replace_after_ms":1000,"moves":3}}]"#;
+{"settings":{"is_paused":true,"is_restored":true,"may_lack_tenants":true,
+"replace_after_ms":1000,"moves":3}}]"#;
 
 #[test]
 fn stored_records_are_read_whole() {
@@ -70,5 +81,27 @@ fn the_copy_outlasts_the_catalog_and_a_restart() {
     run(async {
         let node = start(on_disk(dir.path(), &[])).await;
         assert_eq!(node.with_catalog(|it| it.intent.operators().len()), Some(1));
+    });
+}
+
+#[test]
+fn a_late_duplicate_does_not_undo_a_suspension() {
+    run(async {
+        let node = start(options(&[])).await;
+        node.adopt_cluster("test", false).await.unwrap();
+        let request = |change| TenantRequest::new("acme".parse().unwrap(), change);
+        let create = request(TenantChange::Create(TenantSettings::default()));
+        node.change_tenant("test", create.clone()).await.unwrap();
+        let resume = TenantCall {
+            caller: String::new(),
+            change: String::new(),
+            request: request(TenantChange::Resume),
+            seen: node.with_catalog(|it| TenantVersion::of(&it.intent, &create)).flatten(),
+            new_id: TenantId::new(1),
+        };
+        let resume = Message::Call(Call::Tenant(Box::new(resume)));
+        assert!(matches!(send(&node, NodeId(1), resume.clone(), DEADLINE).await, Reply::Tenant(_)));
+        node.change_tenant("test", request(TenantChange::Suspend)).await.unwrap();
+        assert!(matches!(send(&node, NodeId(1), resume, DEADLINE).await, Reply::Failed(_)));
     });
 }

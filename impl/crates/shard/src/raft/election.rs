@@ -144,6 +144,14 @@ impl ElectionTimer {
         self.deadline = ctx.now.plus(late + wait);
     }
 
+    /// Ends the timeout now if there has never been an election, and so no leader to wait for.
+    pub(super) fn skip_first(&mut self, ctx: &mut Context, core: &Core) {
+        if core.state.hard.term == Term(0) && self.deadline != Millis::NEVER {
+            (self.minimum, self.deadline) = (ctx.now, ctx.now);
+            self.arm(ctx, core);
+        }
+    }
+
     /// A voter is connected again. Its absence may be why elections have failed.
     pub(super) fn end_backoff(&mut self, ctx: &mut Context, core: &Core) {
         let has_backed_off = core.state.hard.term.0 > self.led_in.0 + 1;

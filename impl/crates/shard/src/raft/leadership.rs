@@ -181,6 +181,14 @@ impl Shard {
         }
         result
     }
+
+    /// Starts the first election of a new Raft group, without waiting for a timeout.
+    pub fn start_first_election(&mut self, now: Millis, group: GroupId) {
+        self.ctx.now = now;
+        if let Ok(&local) = self.registry.route_any(group, now.0) {
+            self.with_raft(local, |replica, ctx| replica.election.skip_first(ctx, &replica.core));
+        }
+    }
 }
 
 impl Replica {

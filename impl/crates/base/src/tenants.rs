@@ -1,0 +1,110 @@
+//! The JSON that `/v1/tenants` responds with. Its requests carry
+//! [`TenantSettings`](roadstead_spec::cluster::TenantSettings).
+
+use roadstead_spec::{
+    GroupId, NodeId,
+    cluster::{
+        Certificate, Group,
+        health::{Health, TenantUsage},
+    },
+    tenant::{Limits, TenantId, TenantName, TenantState},
+};
+use serde::{Deserialize, Serialize};
+
+/// A tenant. Times are Unix time in seconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TenantInfo {
+    /// Its name.
+    pub name: TenantName,
+    /// Distinguishes it from earlier and later tenants of that name.
+    pub id: TenantId,
+    /// The group that stores it.
+    pub group: GroupId,
+    /// Whether it serves clients.
+    pub state: TenantState,
+    /// Whether its group has confirmed the state and settings shown here.
+    pub is_effective: bool,
+    /// Whether its replicas are being deleted.
+    pub is_purging: bool,
+    /// `raft` or `pbft`.
+    pub protocol: String,
+    /// How many voters its group should have.
+    pub replicas: usize,
+    /// Its group's voters and learners.
+    pub members: Vec<NodeId>,
+    /// What it may use.
+    pub limits: Limits,
+    /// Whether it accepts anonymous clients while its authentication is disabled.
+    pub is_public: bool,
+    /// The client certificates that it accepts.
+    pub certificates: Vec<Certificate>,
+    /// When it was created, if that is known.
+    pub created_at: Option<u64>,
+    /// When it was deleted.
+    pub deleted_at: Option<u64>,
+    /// When its data will be purged.
+    pub purge_at: Option<u64>,
+    /// What it uses. Only `GET` reports this, `health` and `causes`.
+    pub usage: Option<TenantUsage>,
+    /// The health of its group.
+    pub health: Option<Health>,
+    /// What is wrong with it.
+    #[serde(default)]
+    pub causes: Vec<String>,
+}
+
+impl TenantInfo {
+    /// The tenant in a group's record.
+    pub fn of(id: GroupId, group: &Group) -> Option<Self> {
+        let tenant = group.tenant.as_deref()?;
+        Some(Self {
+            name: tenant.policy.name.clone(),
+            id: tenant.policy.id,
+            group: id,
+            state: tenant.policy.state,
+            is_effective: tenant.is_effective(),
+            is_purging: !group.is_listed(),
+            protocol: if group.is_pbft { "pbft" } else { "raft" }.to_owned(),
+            replicas: group.replicas,
+            members: group.members.voters.iter().chain(group.members.learners.iter()).collect(),
+            limits: tenant.policy.limits,
+            is_public: tenant.policy.is_public,
+            certificates: tenant.certificates.clone(),
+            created_at: tenant.created_at,
+            deleted_at: tenant.deleted_at,
+            purge_at: tenant.purge_at,
+            usage: None,
+            health: None,
+            causes: Vec::new(),
+        })
+    }
+}
+
+/// `GET /v1/tenants`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantList {
+    /// In the order of their names, including deleted ones that are not purged yet.
+    pub tenants: Vec<TenantInfo>,
+    /// The domain below which this node serves tenants by name.
+    pub domain: Option<String>,
+    /// The catalog did not respond, so the list is this node's copy.
+    pub is_stale: bool,
+}
+
+/// The response to any request about one tenant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantResponse {
+    /// `None` if a tenant that was to be deleted does not exist.
+    pub tenant: Option<TenantInfo>,
+    /// False if the tenant already was as requested.
+    pub changed: bool,
+    /// The domain below which this node serves tenants by name.
+    pub domain: Option<String>,
+    /// What the operator should know.
+    pub warnings: Vec<String>,
+}

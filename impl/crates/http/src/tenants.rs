@@ -1,0 +1,208 @@
+//! Admin API handlers for tenants.
+
+use super::{
+    catalog::Caller,
+    cluster,
+    error::ApiError,
+    hosts::Hosts,
+    routes::{Admin, Answer},
+};
+use axum::{
+    Extension, Json,
+    extract::{
+        FromRequestParts, Path, Query, State,
+        rejection::{JsonRejection, QueryRejection},
+    },
+    http::request::Parts,
+};
+use roadstead_base::{
+    api_types::ErrorCode,
+    tenants::{TenantInfo, TenantList, TenantResponse},
+};
+use roadstead_spec::{
+    GroupId,
+    cluster::{Intent, TenantChange, TenantRefusal, TenantRequest, TenantSettings},
+    tenant::{TenantId, TenantName},
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use std::{fmt::Display, sync::Arc};
+
+/// How many groups a warning names.
+const GROUPS_SHOWN: usize = 5;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ListQuery {
+    usage: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ShowQuery {
+    id: Option<TenantId>,
+    usage: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ChangeQuery {
+    id: Option<TenantId>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DeleteQuery {
+    id: Option<TenantId>,
+    grace_seconds: Option<u64>,
+    #[serde(default)]
+    purge: bool,
+}
+
+/// A request about the tenant in its path.
+pub(super) struct Call<Q = ChangeQuery> {
+    admin: Admin,
+    hosts: Arc<Hosts>,
+    name: TenantName,
+    query: Q,
+}
+
+type Body = Result<Json<TenantSettings>, JsonRejection>;
+
+impl<Q: DeserializeOwned> FromRequestParts<Admin> for Call<Q> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, admin: &Admin) -> Result<Self, ApiError> {
+        let Path(name) = Path::<String>::from_request_parts(parts, admin).await.map_err(bad)?;
+        let Extension(hosts) = Extension::from_request_parts(parts, admin).await.map_err(bad)?;
+        let Query(query) = Query::try_from_uri(&parts.uri).map_err(|it| bad(it.body_text()))?;
+        Ok(Self { admin: admin.clone(), hosts, name: name.parse().map_err(bad)?, query })
+    }
+}
+
+impl<Q: Sync> Call<Q> {
+    async fn change(
+        &self,
+        caller: &Caller,
+        id: Option<TenantId>,
+        change: TenantChange,
+    ) -> Answer<TenantResponse> {
+        let mut request = TenantRequest::new(self.name.clone(), change);
+        request.id = id;
+        let mut response = self.admin.handle.change_tenant(caller, request).await?;
+        response.domain = self.hosts.domain().map(ToString::to_string);
+        Ok(Json(response))
+    }
+}
+
+pub(super) async fn list(
+    State(admin): State<Admin>,
+    Extension(hosts): Extension<Arc<Hosts>>,
+    query: Result<Query<ListQuery>, QueryRejection>,
+) -> Answer<TenantList> {
+    let usage = query.map_err(|it| bad(it.body_text()))?.usage;
+    read(&admin, &hosts, usage, |it| it.tenants().map(|it| it.0).collect()).await.map(Json)
+}
+
+pub(super) async fn show(call: Call<ShowQuery>) -> Answer<TenantResponse> {
+    let Call { admin, hosts, name, query } = &call;
+    let find = |it: &Intent| Vec::from_iter(it.find_tenant(name.as_str(), query.id).map(|it| it.0));
+    let mut list = read(admin, hosts, query.usage, find).await?;
+    let mut response = TenantResponse::default();
+    (response.tenant, response.domain) = (list.tenants.pop(), list.domain);
+    let stale = "the catalog did not respond, and this node's copy may be outdated";
+    response.warnings.extend(list.is_stale.then(|| stale.to_owned()));
+    match response.tenant {
+        Some(_) => Ok(Json(response)),
+        None if list.is_stale => Err(ApiError::new(
+            ErrorCode::Unavailable,
+            format!("tenant {name}: not found, but {stale}"),
+        )),
+        None => Err(ApiError::new(
+            ErrorCode::NotFound,
+            format!("tenant {name}: {}", TenantRefusal::NotFound),
+        )),
+    }
+}
+
+pub(super) async fn create(
+    call: Call,
+    caller: Extension<Caller>,
+    body: Body,
+) -> Answer<TenantResponse> {
+    let Json(settings) = body.map_err(|it| bad(it.body_text()))?;
+    if call.hosts.is_reserved(&call.name) {
+        let error = format!("tenant {}: its host name would be that of a node", call.name);
+        return Err(bad(error).with_hint("choose another name"));
+    }
+    let mut response = call.change(&caller, call.query.id, TenantChange::Create(settings)).await?;
+    let open = call.admin.handle.open_groups().await;
+    if !open.is_empty() {
+        let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
+        response.warnings.push(format!(
+            "a tenant that omits its certificate can use the groups that are open to anonymous \
+             clients ({}{}); enable authentication, or require client certificates",
+            ids.join(", "),
+            if open.len() > GROUPS_SHOWN { ", and more" } else { "" },
+        ));
+    }
+    Ok(response)
+}
+
+pub(super) async fn set(
+    call: Call,
+    caller: Extension<Caller>,
+    body: Body,
+) -> Answer<TenantResponse> {
+    let Json(settings) = body.map_err(|it| bad(it.body_text()))?;
+    call.change(&caller, call.query.id, TenantChange::Set(settings)).await
+}
+
+pub(super) async fn suspend(call: Call, caller: Extension<Caller>) -> Answer<TenantResponse> {
+    call.change(&caller, call.query.id, TenantChange::Suspend).await
+}
+
+pub(super) async fn resume(call: Call, caller: Extension<Caller>) -> Answer<TenantResponse> {
+    call.change(&caller, call.query.id, TenantChange::Resume).await
+}
+
+pub(super) async fn delete(
+    call: Call<DeleteQuery>,
+    caller: Extension<Caller>,
+) -> Answer<TenantResponse> {
+    let change = match (call.query.purge, call.query.grace_seconds) {
+        (true, Some(_)) => return Err(bad("specify either purge or grace_seconds, not both")),
+        (true, None) => TenantChange::Purge,
+        (false, grace_seconds) => TenantChange::Delete { grace_seconds },
+    };
+    call.change(&caller, call.query.id, change).await
+}
+
+/// The tenants of the groups that `select` returns.
+async fn read(
+    admin: &Admin,
+    hosts: &Hosts,
+    usage: Option<bool>,
+    select: impl FnOnce(&Intent) -> Vec<GroupId>,
+) -> Result<TenantList, ApiError> {
+    let (handle, mut list) = (&admin.handle, TenantList::default());
+    list.is_stale = handle.has_catalog() && !handle.refresh_catalog().await;
+    list.domain = hosts.domain().map(ToString::to_string);
+    handle.with_catalog(|catalog| {
+        let describe = |id| TenantInfo::of(id, catalog.intent.groups().get(&id)?);
+        list.tenants.extend(select(&catalog.intent).into_iter().filter_map(describe));
+    });
+    if usage != Some(false) && !list.tenants.is_empty() {
+        let mut rows = cluster::tenants(admin).await?;
+        for tenant in &mut list.tenants {
+            if let Some(row) = rows.remove(&tenant.group) {
+                (tenant.usage, tenant.health) = (Some(row.usage), Some(row.health));
+                tenant.causes = row.causes;
+            }
+        }
+    }
+    Ok(list)
+}
+
+fn bad(why: impl Display) -> ApiError {
+    ApiError::new(ErrorCode::BadRequest, why.to_string())
+}

@@ -1,0 +1,74 @@
+//! Reads the catalog for a new controller.
+
+use super::{adopt, message::unavailable, store};
+use crate::Handle;
+use roadstead_base::{api_types::ErrorBody, catalog::Head};
+use roadstead_spec::{
+    GroupId,
+    cluster::{Group, GroupState, Intent, Record, Replica},
+};
+
+/// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
+pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBody> {
+    let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
+    let status = handle.group(group).await.ok_or_else(|| unavailable("the catalog has moved"))?;
+    let mut lineage = adopt::next_lineage(known, group, Replica::from(&status).incarnation);
+    let (head, records) = store::read(handle, group, Head::default()).await?;
+    let mut intent = Intent::from_iter(records);
+    let records = if head.lineage == Head::default().lineage {
+        let founded = shared.founded_group().map(|it| it.incarnation(shared.cluster));
+        if founded != Some(lineage.incarnation) || known != Head::default() {
+            return Err(unavailable("the catalog is empty; run `roadstead cluster adopt`"));
+        }
+        // An empty catalog must never replace another.
+        lineage.epoch = 1;
+        vec![Record::Settings(intent.settings().clone())]
+    } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
+        tracing::warn!(
+            "the catalog was restored, so moves are paused; check `roadstead status`, and run \
+             `roadstead cluster resume`"
+        );
+        lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
+        let later = later_records(handle, &intent);
+        intent.extend(later.clone());
+        [later, intent.restored()].concat()
+    } else {
+        return check_current(head, known).map(|()| (head, intent));
+    };
+    let head = store::write(handle, head, lineage, &records).await?;
+    intent.extend(records);
+    Ok((head, intent))
+}
+
+/// The deletions and tenants' changes since the backup, as far as this node's copy knows of them.
+fn later_records(handle: &Handle, restored: &Intent) -> Vec<Record> {
+    let version = |it: &Group| it.tenant.as_ref().map(|it| it.policy.version);
+    let is_later = |(id, it): &(&GroupId, &Group)| {
+        let old = restored.groups().get(id);
+        let has_later_policy = it.tenant.is_some()
+            && old.is_none_or(|old| old.is_listed() && version(old) <= version(it));
+        (it.state == GroupState::Deleted || has_later_policy)
+            && old.is_none_or(|old| old.generation <= it.generation)
+    };
+    let records = handle.with_catalog(|copy| {
+        let later = copy.intent.groups().iter().filter(is_later);
+        later.map(|(id, it)| Record::Group(*id, it.clone())).collect()
+    });
+    records.unwrap_or_default()
+}
+
+pub(super) fn check_current(own: Head, copy: Head) -> Result<(), ErrorBody> {
+    if copy.lineage > own.lineage {
+        let group = own.lineage.group;
+        Err(unavailable(format!(
+            "a newer catalog has replaced this one; `roadstead group remove {group} --yes` deletes it"
+        )))
+    } else if copy > own {
+        Err(unavailable(
+            "a node's copy is ahead of the catalog; if that lasts, run `roadstead cluster adopt \
+             --rebuild`",
+        ))
+    } else {
+        Ok(())
+    }
+}

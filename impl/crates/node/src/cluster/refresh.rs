@@ -1,0 +1,62 @@
+//! Brings this node's copy of the catalog up to date on demand. Unauthenticated clients can cause
+//! that, so all callers share one read at a time.
+
+use super::{agent, lock};
+use crate::Handle;
+use roadstead_base::catalog::Head;
+use roadstead_rt::time::{sleep, timeout};
+use std::time::Duration;
+use tokio::sync::watch;
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause between two reads.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Default)]
+pub(super) struct Refresh {
+    /// Tells those who wait for the next read whether it has succeeded. The one in progress may
+    /// have begun too early for them.
+    next: Option<watch::Sender<bool>>,
+    is_running: bool,
+}
+
+impl Handle {
+    /// Fetches the changes that the catalog had committed before this call. Returns false if that
+    /// has not succeeded within a second.
+    #[doc(hidden)]
+    pub async fn refresh_catalog(&self) -> bool {
+        if !self.has_catalog() {
+            return false;
+        }
+        let (mut outcome, is_running) = {
+            let mut refresh = lock(&self.cluster.refresh);
+            let outcome = refresh.next.get_or_insert_default().subscribe();
+            (outcome, std::mem::replace(&mut refresh.is_running, true))
+        };
+        if !is_running {
+            roadstead_rt::spawn(run(self.clone()));
+        }
+        timeout(TIMEOUT, async { outcome.wait_for(|it| *it).await.is_ok() }).await.unwrap_or(false)
+    }
+}
+
+async fn run(handle: Handle) {
+    let next = || {
+        let mut refresh = lock(&handle.cluster.refresh);
+        refresh.is_running = refresh.next.is_some();
+        refresh.next.take()
+    };
+    while let Some(outcome) = next() {
+        outcome.send_replace(timeout(TIMEOUT, read(&handle)).await.unwrap_or(false));
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn read(handle: &Handle) -> bool {
+    // Only a controller can tell a node without a copy where the catalog is.
+    let mut copy = handle.watch_catalog();
+    let _ = copy.wait_for(|it| it.as_ref().is_some_and(|it| it.head != Head::default())).await;
+    let mut latest = handle.cluster.copy.head();
+    latest.revision = u64::MAX;
+    agent::catch_up(handle, latest).await.is_ok()
+}
