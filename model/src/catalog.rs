@@ -52,6 +52,7 @@ const MODELS: &[Register] = &[
     crate::watermarks::register,
     crate::quiet::register,
     crate::controller::register,
+    crate::tenants::register,
 ];
 
 /// All models with their configurations, walks and mutants.

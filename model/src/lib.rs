@@ -33,6 +33,7 @@ pub mod report;
 pub mod sessions;
 mod step;
 pub mod storage;
+pub mod tenants;
 pub mod watch;
 pub mod watermarks;
 

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 21] = [
+const MODELS: [(&str, &str); 22] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -32,6 +32,7 @@ const MODELS: [(&str, &str); 21] = [
     ("watermarks", "## Restored snapshots"),
     ("quiet", "## Quiet groups"),
     ("controller", "## The controller"),
+    ("tenants", "## The tenant lifecycle"),
 ];
 
 /// Goal: the document lists every invariant of a model, in its words, and no other. Method: the
