@@ -48,6 +48,14 @@ fn append(more: &str, expected: &str) {
 }
 
 #[test]
+fn the_tenants_domain_is_checked_and_never_dropped() {
+    let file = |domain| format!("{GOOD}[tenants]\ndomain = \"{domain}\"\n");
+    let error = |domain| parse(&file(domain)).unwrap_err().to_string();
+    assert!(error("*.db.example").contains("without a wildcard"));
+    assert!(error("db.example").contains("LauncherBuilder::tenant_domain"));
+}
+
+#[test]
 fn the_good_file_is_good() {
     let config = parse(GOOD).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.data, Path::new("folder/data"));
@@ -101,7 +109,8 @@ fn keys_must_be_known() {
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
          zone, priority, threads, memory_bytes, copy_bytes_per_second, join, advertise, listen, \
-         peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup, catalog",
+         peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup, catalog, \
+         tenants",
     );
     append(
         "[timers]\nheartbeat = 3\n",

@@ -95,7 +95,7 @@ fn the_documentation_explains_every_key() {
     for (table, keys) in KEYS {
         let tables = [
             "listen", "peer", "group", "etcd", "route", "jwt", "timers", "limits", "storage",
-            "tls", "admin", "log", "backup", "catalog",
+            "tls", "admin", "log", "backup", "catalog", "tenants",
         ];
         for key in keys.iter().filter(|key| !(table.is_empty() && tables.contains(key))) {
             let cell = match *table {

@@ -3,7 +3,7 @@
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType,
-    ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, KeyPair, NameConstraints, SigningKey,
+    ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, KeyPair, NameConstraints, SanType, SigningKey,
     date_time_ymd,
 };
 use roadstead::{
@@ -114,6 +114,14 @@ impl Shown {
         (node, ca): (&Launcher, &Authority),
         version: &'static SupportedProtocolVersion,
     ) -> Result<(), AlertDescription> {
+        self.status((node, ca), version).map(|status| assert_eq!(status, 200))
+    }
+
+    fn status(
+        &self,
+        (node, ca): (&Launcher, &Authority),
+        version: &'static SupportedProtocolVersion,
+    ) -> Result<u16, AlertDescription> {
         let mut roots = RootCertStore::empty();
         roots.add(ca.der().clone()).unwrap();
         #[expect(deprecated, reason = "as in the node")]
@@ -137,16 +145,11 @@ impl Shown {
                 other => panic!("{other:?}"),
             };
         }
-        assert_eq!(&answer, b"HTTP/1.1 200");
-        Ok(())
+        Ok(str::from_utf8(&answer[9..]).unwrap().parse().unwrap())
     }
 }
 
-#[tokio::test]
-async fn every_form_of_a_clients_certificate_passes_the_same_checks() {
-    use AlertDescription::{
-        CertificateExpired, CertificateUnknown, DecryptError, UnknownCA, UnsupportedCertificate,
-    };
+async fn start_with_authority() -> (TempDir, Authority, Launcher) {
     let (folder, ca, key) =
         (TempDir::new().unwrap(), authority("ca"), KeyPair::generate().unwrap());
     let own = CertificateParams::new(NODE_NAMES.map(str::to_owned)).unwrap();
@@ -156,6 +159,68 @@ async fn every_form_of_a_clients_certificate_passes_the_same_checks() {
         fs::write(folder.path().join(file), text).unwrap();
     }
     let node = start(folder.path()).await;
+    (folder, ca, node)
+}
+
+#[tokio::test]
+async fn a_tenants_certificate_needs_no_chain_and_gives_no_other_right() {
+    use AlertDescription::{CertificateExpired, CertificateUnknown, DecryptError};
+    const ACME: &str = "roadstead://tenant/acme";
+    let ((_folder, ca, node), other) = (start_with_authority().await, authority("other"));
+    let uri = |text: &str| SanType::URI(text.try_into().unwrap());
+    let naming =
+        |names: &[SanType]| Form::Usual.make(&ca, |it| it.subject_alt_names = names.into());
+    let foreign = |change: fn(&mut CertificateParams)| {
+        Form::Usual.make(&other, |it| {
+            it.subject_alt_names = vec![uri(ACME)];
+            change(it);
+        })
+    };
+    for shown in [naming(&[uri(ACME)]), foreign(|_| {})] {
+        assert_eq!(shown.status((&node, &ca), &TLS13), Err(CertificateUnknown), "no catalog");
+    }
+    node.handle().adopt_cluster("test", false).await.unwrap();
+
+    let mut issuer = named("acme", true);
+    issuer.subject_alt_names.push(uri(ACME));
+    let issuer = Authority::signed_by(issuer, KeyPair::generate().unwrap(), &ca).unwrap();
+    let node_name = SanType::DnsName(NODE_NAMES[0].try_into().unwrap());
+    let server = foreign(|it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]);
+    let stolen = Shown { key: KeyPair::generate().unwrap(), ..foreign(|_| {}) };
+    for (what, shown, expected) in [
+        ("no tenant's", naming(&[uri("spiffe://example/acme")]), Ok(200)),
+        (
+            "foreign, and no tenant's",
+            Form::Usual.make(&other, |_| {}),
+            Err(AlertDescription::UnknownCA),
+        ),
+        ("foreign", foreign(|_| {}), Ok(403)),
+        ("also a node's", naming(&[node_name, uri(ACME)]), Ok(403)),
+        ("two tenants", naming(&[uri(ACME), uri("roadstead://tenant/b")]), Err(CertificateUnknown)),
+        ("a typo", naming(&[uri("Roadstead://tenants/acme")]), Err(CertificateUnknown)),
+        ("no label", naming(&[uri("roadstead://tenant/a.b")]), Err(CertificateUnknown)),
+        ("by a tenant", Form::Usual.make(&issuer, |_| {}).with(&issuer), Err(CertificateUnknown)),
+        ("for servers", server, Err(CertificateUnknown)),
+        ("without its key", stolen, Err(DecryptError)),
+        (
+            "expired",
+            foreign(|it| it.not_after = date_time_ymd(2001, 1, 1)),
+            Err(CertificateExpired),
+        ),
+        ("early", foreign(|it| it.not_before = date_time_ymd(3001, 1, 1)), Err(CertificateExpired)),
+    ] {
+        for version in [&TLS12, &TLS13] {
+            assert_eq!(shown.status((&node, &ca), version), expected, "{what}, {version:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_form_of_a_clients_certificate_passes_the_same_checks() {
+    use AlertDescription::{
+        CertificateExpired, CertificateUnknown, DecryptError, UnknownCA, UnsupportedCertificate,
+    };
+    let (_folder, ca, node) = start_with_authority().await;
     let below = |params| Authority::signed_by(params, KeyPair::generate().unwrap(), &ca).unwrap();
     let (between, no_authority) = (below(named("between", true)), below(named("user", false)));
     let mut narrow = named("narrow", true);

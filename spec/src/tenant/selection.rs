@@ -1,31 +1,94 @@
 //! Which tenant a request is for.
 
 use super::{Denial, TenantName};
+use alloc::string::String;
+use core::{fmt, str::FromStr};
 
-/// The tenant that a client certificate and the hosts of a request name, if they name one. The
-/// hosts are the TLS server name and the HTTP authority, without ports. Every host below `domain`
+/// Leaves room for the longest tenant name in a DNS name of 253 bytes.
+const DOMAIN_BYTES_MAX: usize = 253 - 64;
+
+/// The DNS domain below which server names select tenants: `acme.db.example` in `db.example`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Domain(String);
+
+/// A text is not a [`Domain`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the tenants' domain must be {}", Domain::ALLOWED)]
+#[non_exhaustive]
+pub struct InvalidDomain;
+
+impl Domain {
+    /// Describes the valid values, for error messages.
+    pub const ALLOWED: &'static str =
+        "a DNS name of up to 189 characters, such as \"db.example\", without a wildcard or port";
+
+    /// In lowercase, without a trailing dot.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// What precedes the domain in `host`, if that is below it.
+    pub fn subdomain<'a>(&self, host: &'a str) -> Option<&'a str> {
+        let host = host.trim_end_matches('.');
+        let (head, tail) = host.split_at_checked(host.len().checked_sub(self.0.len())?)?;
+        head.strip_suffix('.').filter(|_| tail.eq_ignore_ascii_case(&self.0))
+    }
+}
+
+impl FromStr for Domain {
+    type Err = InvalidDomain;
+
+    fn from_str(text: &str) -> Result<Self, InvalidDomain> {
+        let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+        // IP addresses would be below a domain that ends in a number.
+        let is_numeric = |label: &str| label.bytes().all(|it| it.is_ascii_digit());
+        let is_valid = name.len() <= DOMAIN_BYTES_MAX
+            && name.split('.').all(|label| label.parse::<TenantName>().is_ok())
+            && !name.rsplit('.').next().is_some_and(is_numeric);
+        is_valid.then_some(Self(name)).ok_or(InvalidDomain)
+    }
+}
+
+impl fmt::Display for Domain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// Whose certificate a client has presented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Certified<'a> {
+    /// It has presented none.
+    Nobody,
+    /// That of a node, an operator or a user of the default group.
+    Cluster,
+    /// One that names this tenant.
+    Tenant(&'a TenantName),
+}
+
+/// The tenant that a client certificate and the hosts of a request name, if they name one.
+/// `subdomains` are [those](Domain::subdomain) of the TLS server name and the HTTP authority. Each
 /// names a tenant, so a mistyped name cannot reach the default group.
 ///
 /// # Errors
-/// If a name is invalid, or two sources name different tenants.
+/// If a name is invalid, or two sources disagree.
 pub fn select<'a>(
-    certified: Option<&'a str>,
-    hosts: impl IntoIterator<Item = &'a str>,
-    domain: Option<&str>,
+    certified: Certified<'_>,
+    subdomains: impl IntoIterator<Item = &'a str>,
 ) -> Result<Option<TenantName>, Denial> {
-    let mut selected = None;
-    for name in hosts.into_iter().filter_map(|host| subdomain(host, domain?)).chain(certified) {
-        let name: TenantName = name.to_ascii_lowercase().parse().or(Err(Denial::InvalidName))?;
-        if selected.is_some_and(|other| other != name) {
-            return Err(Denial::Mismatch);
+    let mut selected = match certified {
+        Certified::Tenant(name) => Some(name.clone()),
+        Certified::Nobody | Certified::Cluster => None,
+    };
+    for name in subdomains {
+        match &selected {
+            Some(known) if known.as_str().eq_ignore_ascii_case(name) => {}
+            None if certified == Certified::Nobody => {
+                selected = Some(name.to_ascii_lowercase().parse().or(Err(Denial::InvalidName))?);
+            }
+            Some(_) | None => return Err(Denial::Mismatch),
         }
-        selected = Some(name);
     }
     Ok(selected)
-}
-
-fn subdomain<'a>(host: &'a str, domain: &str) -> Option<&'a str> {
-    let host = host.trim_end_matches('.');
-    let (head, tail) = host.split_at_checked(host.len().checked_sub(domain.len())?)?;
-    head.strip_suffix('.').filter(|_| tail.eq_ignore_ascii_case(domain))
 }

@@ -199,6 +199,9 @@ pub enum CloseReason {
          which the other end knows signed it"
     )]
     OwnCertificate(String),
+    /// A tenant's certificate or server name was used for something other than HTTP.
+    #[error("tenants can use only etcd's API; connect with etcdctl or another etcd client")]
+    Tenant,
     /// The node was built without its HTTP API.
     #[error(
         "an HTTP request came and this node has no HTTP API; build it with the cargo feature \
@@ -261,6 +264,7 @@ impl CloseReason {
             Self::OtherCertificate { .. } => "other_certificate",
             Self::InvalidCertificate(_) => "invalid_certificate",
             Self::OwnCertificate(_) => "own_certificate",
+            Self::Tenant => "tenant",
             Self::NoHttp => "no_http",
             Self::UnknownFirstByte(_) => "unknown_first_byte",
             Self::TooManyConnections => "too_many_connections",

@@ -1,8 +1,6 @@
 //! `join`: the settings that a node takes from its cluster, and the JSON of `POST /v1/catalog/join`.
 
-use super::{
-    CatalogOptions, ClusterId, ConfigError, EtcdConfig, HostPort, NODE_MAX, Problem, Timers,
-};
+use super::{ClusterId, ConfigError, EtcdConfig, Extras, HostPort, NODE_MAX, Problem, Timers};
 use roadstead_base::{input, settings::section::Section};
 use roadstead_net::tls::{Protection, TlsOptions};
 use roadstead_spec::NodeId;
@@ -16,7 +14,7 @@ use toml::de::DeTable;
 const DATA: &str = "roadstead-data";
 const PORT: u16 = 7400;
 /// The only keys that a cluster can set on a node. None is a path or a secret.
-const SHARED: [&str; 11] = [
+const SHARED: [&str; 12] = [
     "etcd.default_group",
     "route",
     "etcd.history_minutes",
@@ -24,6 +22,7 @@ const SHARED: [&str; 11] = [
     "timers.heartbeat_ms",
     "timers.election_timeout_ms",
     "catalog.replace_after",
+    "tenants.domain",
     "tls.domain",
     "tls.clients",
     "tls.peers",
@@ -95,7 +94,7 @@ pub struct Admission {
     pub keys: BTreeMap<NodeId, String>,
     /// Whether the cluster has a catalog.
     pub has_catalog: bool,
-    /// See [`CatalogOptions::founders`].
+    /// See [`super::CatalogOptions::founders`].
     pub founders: Vec<NodeId>,
     /// See [`shared_settings`].
     pub settings: BTreeMap<String, String>,
@@ -109,7 +108,7 @@ pub struct Admission {
 pub fn shared_settings(
     etcd: &EtcdConfig,
     timers: &Timers,
-    catalog: &CatalogOptions,
+    extras: &Extras,
     tls: Option<&TlsOptions>,
 ) -> BTreeMap<String, String> {
     let routes = etcd.routes.iter().map(|it| {
@@ -122,7 +121,8 @@ pub fn shared_settings(
         etcd.progress.map(|it| it.as_secs().max(1).to_string()),
         Some(timers.heartbeat.as_millis().to_string()),
         Some(timers.election_timeout.as_millis().to_string()),
-        Some(format!("{}ms", catalog.replace_after.as_millis())),
+        Some(format!("{}ms", extras.catalog.replace_after.as_millis())),
+        extras.tenant_domain.as_ref().map(ToString::to_string),
         tls.map(|it| it.domain.clone()),
         tls.map(|it| it.demands.clients.name().to_owned()),
         tls.map(|it| it.demands.peers.name().to_owned()),

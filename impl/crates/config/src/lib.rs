@@ -28,7 +28,7 @@ use std::{
     sync::Arc,
 };
 
-use roadstead_spec::{NodeId, priority::Priorities};
+use roadstead_spec::{NodeId, priority::Priorities, tenant::Domain};
 
 use roadstead_base::{
     input,
@@ -106,6 +106,8 @@ pub struct Extras {
     pub backup: Option<BackupSchedule>,
     /// Its settings for the catalog.
     pub catalog: CatalogOptions,
+    /// Below which server names select tenants.
+    pub tenant_domain: Option<Domain>,
     /// How it joins its cluster.
     pub join: Option<join::JoinOptions>,
     /// The failure domain that the node is in.
@@ -245,6 +247,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "log",
             "backup",
             "catalog",
+            "tenants",
         ],
     ),
     ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
@@ -287,6 +290,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
         ],
     ),
     ("catalog", &["founders", "replace_after"]),
+    ("tenants", &["domain"]),
 ];
 
 /// Every key that a table may have: what the documentation must explain.
@@ -334,6 +338,12 @@ impl NodeConfig {
     /// folder.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
         Sources::of_text(file, text.to_owned()).load_without_extras()
+    }
+
+    /// The same, with the settings that this struct has no field for.
+    #[doc(hidden)]
+    pub fn parse_all(file: &Path, text: &str) -> Result<(Self, Extras), ConfigError> {
+        Sources::of_text(file, text.to_owned()).load_alone()
     }
 
     fn read(
@@ -414,6 +424,7 @@ impl NodeConfig {
             config,
             Extras {
                 catalog,
+                tenant_domain: read_tenant_domain(top)?,
                 etcd,
                 browsers,
                 advertised,
@@ -567,6 +578,11 @@ fn read_token(admin: &Section<'_>) -> Result<Option<Token>, ConfigError> {
         allowed: Token::ALLOWED.to_owned(),
     };
     Token::parse(text.trim()).map(Some).ok_or_else(|| admin.refuse(key, allowed()))
+}
+
+fn read_tenant_domain(top: &Section<'_>) -> Result<Option<Domain>, ConfigError> {
+    let tenants = top.table("tenants", &keys_of("tenants"))?;
+    tenants.parsed("domain", Domain::ALLOWED, |text| text.parse().ok())
 }
 
 fn read_log(top: &Section<'_>) -> Result<LogConfig, ConfigError> {

@@ -86,6 +86,13 @@ impl Sources {
                     .to_owned();
                 return Err(top.table("tls", &keys_of("tls"))?.refuse("crl", Problem::Key { why }));
             }
+            if extras.tenant_domain.is_some() {
+                let why = "only `roadstead node` reads this key; remove it, and call \
+                           `LauncherBuilder::tenant_domain` instead"
+                    .to_owned();
+                let tenants = top.table("tenants", &keys_of("tenants"))?;
+                return Err(tenants.refuse("domain", Problem::Key { why }));
+            }
             Ok(config)
         })
     }

@@ -9,7 +9,7 @@ use crate::{cluster::rollout, routes::Admin};
 use axum::{
     Router,
     extract::{Path, RawQuery, State},
-    http::StatusCode,
+    http::{Extensions, StatusCode},
     routing::get,
 };
 use roadstead_base::api_types::{GroupCounts, NamedAlarm};
@@ -19,6 +19,14 @@ use std::{fmt::Write, time::Duration};
 const CAUGHT_UP: &str = "caught_up";
 const CAN_STOP: &str = "can_stop";
 const WAIT_SECONDS_MAX: u64 = 3_600;
+
+/// A request extension: the caller may be a tenant, so reasons, which name groups, are withheld.
+#[derive(Clone, Copy, Debug)]
+pub struct Terse;
+
+/// A request extension: the caller is a tenant. The checks see only why that is not ready.
+#[derive(Clone, Debug)]
+pub struct TenantHealth(pub Option<String>);
 
 /// What the checks look at.
 #[derive(Default)]
@@ -33,6 +41,8 @@ struct Node {
     behind: Option<String>,
     /// Why it must not stop now.
     needed: Option<String>,
+    /// See [`Terse`].
+    is_terse: bool,
 }
 
 /// A question about a node, and why the answer is no.
@@ -65,19 +75,22 @@ const READY_OF_ETCD: &[Check] = &[
 
 pub(super) fn router(admin: Admin) -> Router {
     let all = |checks: &'static [Check]| {
-        get(move |State(admin): State<Admin>, RawQuery(query): RawQuery| async move {
-            probe(&admin, checks, query).await
+        get(move |State(admin): State<Admin>, RawQuery(query), caller: Extensions| async move {
+            probe(&admin, checks, query, &caller).await
         })
     };
     let one = |known: &'static [&'static [Check]]| {
         get(
-            move |State(admin): State<Admin>, Path(name): Path<String>, RawQuery(query)| async move {
+            move |State(admin): State<Admin>,
+                  Path(name): Path<String>,
+                  RawQuery(query),
+                  caller: Extensions| async move {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
                     let names = Vec::from_iter(checks.iter().map(|check| check.0)).join(", ");
                     return (StatusCode::NOT_FOUND, format!("no such check; there are {names}\n"));
                 };
-                probe(&admin, &[check], query).await
+                probe(&admin, &[check], query, &caller).await
             },
         )
     };
@@ -89,8 +102,18 @@ pub(super) fn router(admin: Admin) -> Router {
         .with_state(admin)
 }
 
-async fn probe(admin: &Admin, checks: &[Check], query: Option<String>) -> (StatusCode, String) {
+async fn probe(
+    admin: &Admin,
+    checks: &[Check],
+    query: Option<String>,
+    caller: &Extensions,
+) -> (StatusCode, String) {
     let query = query.unwrap_or_default();
+    if let Some(TenantHealth(problem)) = caller.get() {
+        let needed = Some("tenants may not make this check".to_owned());
+        let (unready, corrupt) = (problem.clone(), problem.clone());
+        return answer(checks, &Node { unready, corrupt, needed, ..Node::default() }, &query);
+    }
     let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
     let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
     let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
@@ -104,6 +127,7 @@ async fn probe(admin: &Admin, checks: &[Check], query: Option<String>) -> (Statu
     if runs(CAN_STOP) {
         node.needed = rollout::can_stop(admin, Duration::from_secs(wait)).await;
     }
+    node.is_terse = caller.get::<Terse>().is_some();
     answer(checks, &node, &query)
 }
 
@@ -119,7 +143,7 @@ async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option
     } else {
         conditions.unready()
     };
-    Some(Node { groups: status.groups, conditions, corrupt, unready, behind, needed: None })
+    Some(Node { groups: status.groups, conditions, corrupt, unready, behind, ..Node::default() })
 }
 
 fn is_excluded(query: &str, name: &str) -> bool {
@@ -134,6 +158,7 @@ fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
             None => writeln!(lines, "[+]{name} ok"),
             Some(why) => {
                 passed = false;
+                let why = if node.is_terse { "reason withheld" } else { &why };
                 writeln!(lines, "[-]{name} failed: {why}")
             }
         };
@@ -192,6 +217,8 @@ mod tests {
                        status` says why\n\
                        [+]apply ok\n[+]caught_up ok\n";
         assert_eq!(ready(&cut_off, ""), (StatusCode::SERVICE_UNAVAILABLE, text(refused)));
+        let terse = Node { is_terse: true, ..node(cut_off.groups) };
+        assert!(answer(READY, &terse, "").1.contains("[-]leader failed: reason withheld\n"));
         assert_eq!(
             answer(LIVE, &cut_off, ""),
             (StatusCode::OK, text("ok\n")),

@@ -44,8 +44,7 @@ impl Template {
         it.cluster = ClusterId(options.cluster).to_string();
         it.keys = keys.map(|(id, key)| (*id, key.to_string())).collect();
         it.founders.clone_from(&extras.catalog.founders);
-        it.settings =
-            shared_settings(&etcd, &options.timers, &extras.catalog, options.tls.as_ref());
+        it.settings = shared_settings(&etcd, &options.timers, extras, options.tls.as_ref());
         (it.has_token, it.has_jwt) = (options.admin_token.is_some(), etcd.jwt.is_some());
         Self { admission: it, advertised: extras.advertised.clone() }
     }

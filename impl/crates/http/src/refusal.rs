@@ -2,12 +2,13 @@
 
 use crate::error::ApiError;
 use axum::{
-    http::header,
+    http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
 use roadstead_base::api_types::ErrorCode;
 use roadstead_kv::AuthError;
 use roadstead_net::tls::Protection;
+use roadstead_spec::tenant::Denial;
 
 /// Why a request does not reach its handler.
 #[derive(Debug)]
@@ -45,10 +46,27 @@ pub enum Refusal {
     UsersUnknown,
     /// Too much waits for the disk, or for the check of passwords.
     Busy,
+    /// The request selects no valid tenant.
+    Tenant(Denial),
+    /// The access table closes this request to tenants.
+    NotForTenants,
+    /// A tenant's request names a group.
+    GroupOfTenant,
+    /// The connection belongs to a tenant that the request does not select.
+    OtherTenant,
+    /// The cluster has tenants, and nothing shows that the caller is not one of them.
+    Stranger {
+        /// It can ask its user for a password.
+        is_browser: bool,
+    },
 }
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
+        if matches!(self, Self::Stranger { is_browser: true }) {
+            let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="Roadstead""#)];
+            return (StatusCode::UNAUTHORIZED, challenge, ApiError::from(self)).into_response();
+        }
         let allow = match &self {
             Self::OtherMethod(methods) => Some([(header::ALLOW, methods.clone())]),
             _ => None,
@@ -125,6 +143,25 @@ impl From<Refusal> for ApiError {
             .with_hint(
                 "try again later, or show the token of [admin] (--token) or a node's certificate \
                  (--cert and --key)",
+            ),
+            Refusal::Tenant(why) => Self::new(ErrorCode::Forbidden, why.to_string()),
+            Refusal::NotForTenants => forbidden(
+                "tenants may not make this request",
+                "ask the cluster's operator, who uses a node's address and no tenant certificate",
+            ),
+            Refusal::GroupOfTenant => {
+                forbidden("tenants cannot choose a group", "leave out roadstead-group")
+            }
+            Refusal::OtherTenant => forbidden(
+                "this connection belongs to a tenant that the request does not name",
+                "open a separate connection for each host name",
+            ),
+            Refusal::Stranger { .. } => forbidden(
+                "with tenants, this request needs credentials that no tenant can have",
+                "present a certificate that `[tls] ca` signed (--cert and --key), the admin token \
+                 (--token; in a browser, as the password), or the login of an operator from \
+                 `roadstead operator add` (--user); without TLS, you can also use the node's \
+                 loopback address",
             ),
             Refusal::Busy => Self::new(
                 ErrorCode::Busy,

@@ -2,7 +2,10 @@
 
 use super::RESTART_TIMEOUT;
 use futures_util::future::join_all;
-use roadstead_base::{api_types::NodeStatus, env::random};
+use roadstead_base::{
+    api_types::{ErrorCode, NodeStatus},
+    env::random,
+};
 use roadstead_command::{admin::Admin, block_on, failure::Failure};
 use roadstead_config::{ClusterId, Extras, HeaderPolicy, NodeConfig, Sources};
 use roadstead_net::tls::ClientTls;
@@ -51,11 +54,20 @@ fn ask_peers(config: &NodeConfig, extras: &Extras) -> Option<ClusterId> {
     let peers = BTreeSet::from_iter(config.peers.values().chain(seeds));
     let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &extras.listeners.policy));
     let tls = tls.transpose().ok()?;
+    let bearer = config.admin_token.as_ref().map(|it| format!("Bearer {}", it.expose()));
     let responses = block_on(async {
-        let admin = Admin::with(RESTART_TIMEOUT, None, tls)?;
+        let admin = Admin::with(RESTART_TIMEOUT, bearer.as_deref(), tls)?;
         Ok(join_all(peers.iter().map(|it| admin.get::<NodeStatus>(it, "/v1/status"))).await)
-    });
-    let ids = responses.ok()?.into_iter().flatten().filter_map(|it| ClusterId::parse(&it.cluster));
+    })
+    .ok()?;
+    let mut errors = responses.iter().filter_map(|it| it.as_ref().err());
+    if errors.any(|it| it.code() == Some(ErrorCode::Forbidden)) {
+        tracing::warn!(
+            "a peer refuses to say whether the cluster was restored from a backup; give all nodes \
+             the same `[admin] token`, or enable TLS"
+        );
+    }
+    let ids = responses.into_iter().flatten().filter_map(|it| ClusterId::parse(&it.cluster));
     let ids = Vec::from_iter(ids.filter(|it| it.matches(config.cluster)));
     ids.iter()
         .copied()

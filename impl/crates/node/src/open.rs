@@ -29,8 +29,7 @@ use roadstead_base::{
 };
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
-    HttpHandler, Listeners, LoginHandler, Outlets, PeerOptions, Port, PortLimits, PortOptions,
-    PortTimers,
+    Handlers, Listeners, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
@@ -86,7 +85,7 @@ pub async fn open(
     listeners: &Listeners,
     resources: Resources,
     nuraft: Option<NuRaft>,
-    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
+    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<Handlers>,
 ) -> Result<(EventLoop, Handle), StartError> {
     open_probed(None, options, listeners, resources, nuraft, serve).await
 }
@@ -99,7 +98,7 @@ pub async fn open_probed(
     listeners: &Listeners,
     resources: Resources,
     nuraft: Option<NuRaft>,
-    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<(HttpHandler, LoginHandler)>,
+    serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<Handlers>,
 ) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
     options.limits.max_connections =
@@ -186,13 +185,15 @@ pub async fn open_probed(
     let seed = random::seed();
     let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
-    let (http, logins) = serve(&handle, &mut options).unzip();
+    let handlers = serve(&handle, &mut options);
+    let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
         port.detect_rollbacks(watermarks.clone());
     }
-    if let Some(logins) = logins {
+    if let Some((logins, tenants)) = others {
         port.serve_logins(logins);
+        port.serve_tenants(tenants);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
     shard.set_priority(None, resources.priorities.node);

@@ -5,6 +5,8 @@ mod audit;
 mod glue;
 mod pool;
 #[cfg(feature = "etcd")]
+mod tenant;
+#[cfg(feature = "etcd")]
 mod turns;
 
 use super::access::{Access, Remote, Users, share_with};
@@ -22,6 +24,7 @@ use roadstead_config::Extras;
 use roadstead_etcd as etcd;
 use roadstead_http::{
     audit::{AuditLog, Auditor},
+    hosts::Hosts,
     refusal::Refusal,
     routes,
     routes::Admin,
@@ -29,7 +32,7 @@ use roadstead_http::{
     services::Visitor,
 };
 use roadstead_net::{
-    port::{HttpConnection, HttpHandler, LoginHandler},
+    port::{Handlers, HttpConnection, HttpHandler, LoginHandler},
     tls::Protection,
 };
 use roadstead_node::{Handle, NodeOptions};
@@ -64,15 +67,15 @@ pub(crate) fn serve(
     options: &mut NodeOptions,
     extras: Extras,
     threads: usize,
-) -> (HttpHandler, LoginHandler) {
+) -> Handlers {
     let front = Front::new(handle, options, extras);
-    let Access { users, token, .. } = &*front.access;
+    let Access { users, token, hosts, .. } = &*front.access;
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
         < Protection::Certificate
     {
         roadstead_rt::spawn_local(Arc::clone(users).warn_of_open_peers(token.is_some()));
     }
-    let users = Arc::clone(users);
+    let (users, hosts) = (Arc::clone(users), Arc::clone(hosts));
     let logins: LoginHandler = Box::new(move |group, consistency, credentials| {
         let users = Arc::clone(&users);
         Box::pin(async move {
@@ -80,7 +83,7 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, threads, options.timers.read_timeout), logins)
+    (http(front, threads, options.timers.read_timeout), logins, hosts)
 }
 
 fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
@@ -109,20 +112,25 @@ async fn serve_connection(
     front: Front,
     connection: HttpConnection,
 ) {
-    let HttpConnection { stream, remote, proof, slot, mut leaving } = connection;
+    let HttpConnection { stream, remote, proof, selectors, slot, mut leaving } = connection;
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
     let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
     let share = front.grpc.share(Arc::clone(&auditor));
+    let dismissal = Arc::new(tokio::sync::Notify::new());
     let visited = Visited {
         visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
         front,
-        remote: Arc::new(Remote { address: remote, proof, terms }),
+        remote: Arc::new(Remote { address: remote, proof, selectors, terms }),
         auditor,
         #[cfg(feature = "etcd")]
         share,
         #[cfg(feature = "etcd")]
         turns: Arc::new(turns::Turns::new(REQUESTS_MAX)),
+        #[cfg(feature = "etcd")]
+        tenant: Arc::default(),
+        #[cfg(feature = "etcd")]
+        dismissal: Arc::clone(&dismissal),
     };
     if is_probe {
         let mut once = http1::Builder::new();
@@ -139,6 +147,10 @@ async fn serve_connection(
         // The client finds another node before this one refuses its requests.
         // The result holds the channel's lock, so it must not live while the connection drains.
         true = async { leaving.wait_for(|leaving| *leaving).await.is_ok() } => {
+            serving.as_mut().graceful_shutdown();
+            serving.await
+        }
+        () = dismissal.notified() => {
             serving.as_mut().graceful_shutdown();
             serving.await
         }
@@ -173,6 +185,11 @@ struct Visited {
     share: etcd::Share,
     #[cfg(feature = "etcd")]
     turns: Arc<turns::Turns>,
+    #[cfg(feature = "etcd")]
+    tenant: Arc<tokio::sync::OnceCell<tenant::Binding>>,
+    /// Closes a connection beyond its tenant's limit, once its calls have ended.
+    #[cfg(feature = "etcd")]
+    dismissal: Arc<tokio::sync::Notify>,
 }
 
 #[cfg(feature = "etcd")]
@@ -184,6 +201,7 @@ type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>
 
 impl Front {
     fn new(handle: &Handle, options: &mut NodeOptions, extras: Extras) -> Self {
+        let hosts = Arc::new(Hosts::new(handle, options, &extras));
         let joining = Arc::new(roadstead_http::join::Template::new(options, &extras));
         #[cfg(feature = "etcd")]
         let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised, extras.etcd);
@@ -204,6 +222,7 @@ impl Front {
         let admin = Admin::new(handle.clone(), extras.zone, None);
         let routes = routes::router(admin, options.limits.http_body_bytes)
             .layer(axum::Extension(joining))
+            .layer(axum::Extension(Arc::clone(&hosts)))
             .merge(services::router(handle, options, logins));
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
@@ -216,6 +235,8 @@ impl Front {
                 token: options.admin_token.take(),
                 browsers,
                 users,
+                handle: handle.clone(),
+                hosts,
             }),
             routes: TowerToHyperService::new(routes),
             memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
@@ -311,7 +332,8 @@ impl Visited {
     fn guarded(&self, interface: Interface, request: Request<Incoming>) -> Answering {
         #[cfg(feature = "etcd")]
         if request.version() == axum::http::Version::HTTP_2 && !interface.is_grpc() {
-            let turn = self.turns.next(&self.share, &request);
+            let share = self.tenant.get().map_or(&self.share, |it| &it.share);
+            let turn = self.turns.next(share, &request);
             let answering = self.checked(interface, request);
             return Box::pin(async move {
                 let Some(turn) = turn.await else { return Ok(interface.refuse(Refusal::Busy)) };
@@ -322,7 +344,28 @@ impl Visited {
     }
 
     fn checked(&self, interface: Interface, request: Request<Incoming>) -> Answering {
-        let claim = match self.front.access.admit(&self.remote, &request, interface.is_grpc()) {
+        let (access, remote) = (&self.front.access, &*self.remote);
+        let refusal = match access.select(remote, &request) {
+            #[cfg(feature = "etcd")]
+            Ok(None) if self.tenant.initialized() => Refusal::OtherTenant,
+            Ok(None) => return self.serve_cluster(interface, request),
+            Ok(Some(name)) => {
+                match access.admit_tenant(remote, &request, interface.is_grpc()).map(|()| name) {
+                    #[cfg(feature = "etcd")]
+                    Ok(name) => return self.serve_tenant(name, interface, request),
+                    #[cfg(not(feature = "etcd"))]
+                    Ok(_) => Refusal::NotForTenants,
+                    Err(refusal) => refusal,
+                }
+            }
+            Err(refusal) => refusal,
+        };
+        at_once(interface.refuse(refusal))
+    }
+
+    /// For a request that selects no tenant.
+    fn serve_cluster(&self, interface: Interface, mut request: Request<Incoming>) -> Answering {
+        let claim = match self.front.access.admit(&self.remote, &mut request, interface.is_grpc()) {
             Ok(None) => return self.handled(interface, request, None),
             Ok(Some(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
@@ -341,16 +384,12 @@ impl Visited {
         })
     }
 
-    /// Nothing happens before the result is awaited. Calls of gRPC go to their service directly: they
-    /// are what the node is busy with.
-    #[cfg_attr(not(feature = "etcd"), expect(unused_variables, reason = "etcd's interface asks"))]
     fn handled(
         &self,
         interface: Interface,
         mut request: Request<Incoming>,
         operator: Option<&str>,
     ) -> Answering {
-        let call = self.front.node.begin_call();
         if let Some(name) = operator {
             request.extensions_mut().insert(self.auditor.caller(name));
         }
@@ -358,9 +397,31 @@ impl Visited {
             request.extensions_mut().insert(client.clone());
         }
         #[cfg(feature = "etcd")]
-        {
+        let share = {
             let mut share = self.share.clone();
             share.is_admin = operator.is_some();
+            share
+        };
+        self.dispatched(
+            interface,
+            request,
+            #[cfg(feature = "etcd")]
+            share,
+        )
+    }
+
+    /// Nothing happens before the result is awaited. Calls of gRPC go to their service directly: they
+    /// are what the node is busy with.
+    #[cfg_attr(not(feature = "etcd"), expect(unused_variables, reason = "etcd's interface asks"))]
+    fn dispatched(
+        &self,
+        interface: Interface,
+        mut request: Request<Incoming>,
+        #[cfg(feature = "etcd")] share: etcd::Share,
+    ) -> Answering {
+        let call = self.front.node.begin_call();
+        #[cfg(feature = "etcd")]
+        {
             if interface.is_grpc() {
                 let services = self.front.grpc.clone();
                 return Box::pin(async move {

@@ -15,7 +15,7 @@ use roadstead_node::{
     GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft, probe::Probe,
 };
 use roadstead_rt::worker::Executor;
-use roadstead_spec::{GroupId, Incarnation, NodeId};
+use roadstead_spec::{GroupId, Incarnation, NodeId, tenant::Domain};
 use std::{
     net::SocketAddr, num::NonZero, sync::Arc, thread::available_parallelism, time::Duration,
 };
@@ -243,6 +243,13 @@ impl LauncherBuilder {
     /// ten minutes.
     pub fn replace_after(mut self, time: Duration) -> Self {
         self.extras.catalog.replace_after = time;
+        self
+    }
+
+    /// Lets the host name `NAME.domain` select the tenant `NAME`. Set the same domain on all nodes:
+    /// one without it serves the default group under those names.
+    pub fn tenant_domain(mut self, domain: Domain) -> Self {
+        self.extras.tenant_domain = Some(domain);
         self
     }
 

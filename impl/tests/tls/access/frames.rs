@@ -29,7 +29,7 @@ pub(super) async fn log_in(address: SocketAddr, bytes: &[u8]) -> String {
     format!("{:?}", ClientResponse::decode(&header, &answer.body).unwrap())
 }
 
-fn legacy(message_type: MessageType, src: i32) -> Vec<u8> {
+pub(super) fn legacy(message_type: MessageType, src: i32) -> Vec<u8> {
     let (term, last_log_term, last_log_index, commit_index, flags) = (1, 0, 0, 0, 0);
     let header = LegacyRequest {
         message_type,

@@ -1,4 +1,4 @@
-//! Who may do what: the table of `docs/operate/access.md` against running nodes.
+//! Who may do what: the table of `docs/reference/access-table.md` against running nodes.
 
 mod browsers;
 mod caller;
@@ -7,6 +7,7 @@ mod frames;
 mod login;
 mod operators;
 mod restores;
+mod tenants;
 mod walk;
 
 use self::caller::{Answer, Caller};
@@ -54,7 +55,8 @@ impl Site {
         let tls = demands.map(|demands| TlsOptions { demands, ..certificates.options(1) });
         let mut options = NodeOptions { tls, ..options(address) };
         change(&mut options);
-        let node = Launcher::builder(options).threads(2).bind(address).await.unwrap();
+        let node = Launcher::builder(options).tenant_domain("db.test".parse().unwrap());
+        let node = node.threads(2).bind(address).await.unwrap();
         node.group(GROUP).await.unwrap().query("").await.answer().unwrap();
         Self { certificates, demands, address, node }
     }
@@ -135,7 +137,7 @@ fn rows(section: &str) -> Vec<Vec<String>> {
 #[test]
 fn the_page_has_the_table() {
     const MARK: &str = "<!-- What follows is generated from impl/crates/net/src/access. -->\n";
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operate/access.md");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/access-table.md");
     let found = std::fs::read_to_string(file).unwrap();
     let expected = [found.split_once(MARK).unwrap().0, MARK, &roadstead::access::page()].concat();
     if std::env::var_os("ROADSTEAD_REWRITE").is_some() {

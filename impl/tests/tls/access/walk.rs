@@ -63,7 +63,7 @@ fn strings(file: &str, constant: &str) -> Vec<String> {
 }
 
 /// The paths below `/v3/` and `/v3beta/` of a method.
-fn json_paths(method: &MethodDescriptor) -> Vec<String> {
+pub(super) fn json_paths(method: &MethodDescriptor) -> Vec<String> {
     let (paths, grpc) = (strings("etcd/src/gateway.rs", "PATHS"), path_of(method));
     let of_method = paths.chunks(2).filter(|pair| grpc.ends_with(&pair[1]));
     of_method.flat_map(|pair| ["v3", "v3beta"].map(|it| format!("/{it}/{}", pair[0]))).collect()
@@ -99,12 +99,16 @@ async fn lend(root: &Caller, prefix: &str) {
 }
 
 /// Each answer of one caller, with its rule, its keys' prefix, and what was asked.
-async fn answers(caller: &Caller, root: &Caller) -> Vec<(String, &'static str, String, Answer)> {
+pub(super) async fn answers(
+    caller: &Caller,
+    root: &Caller,
+) -> Vec<(String, &'static str, String, Answer)> {
     let mut answers = Vec::new();
     let prefixes = |rule: &str| if rule == "keys" { &["other/", "mine/"][..] } else { &["other/"] };
     for row in rows("HTTP routes") {
         let (method, path) = row[0].split_once(' ').unwrap();
         let id = match &*row[1] {
+            _ if path.starts_with("/v1/tenants") => "-",
             // No such group, so nothing is removed or recovered.
             "operator" => "9",
             "probe" => "ping",

@@ -109,8 +109,10 @@ impl Host {
         choose: impl FnOnce(&GroupStatus) -> Option<T>,
     ) -> Result<(Group, T), ApiError> {
         let id = group_id(id)?;
+        // Anybody may ask, so a tenant's group must look like none.
         let status =
-            self.handle.group(id).await.ok_or(roadstead_node::GroupError::NoSuchGroup(id))?;
+            self.handle.group(id).await.filter(|it| it.service != roadstead_spec::tenant::TENANT);
+        let status = status.ok_or(roadstead_node::GroupError::NoSuchGroup(id))?;
         let chosen = choose(&status).ok_or_else(|| {
             let error = format!(
                 "group {id} has the service {:?}, which has no such interface",

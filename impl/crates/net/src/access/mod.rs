@@ -8,7 +8,7 @@ mod page;
 mod table;
 
 pub use page::page;
-pub use table::{METHODS, ROUTES, Rule};
+pub use table::{METHODS, ROUTES, Rule, is_for_tenants};
 pub(crate) use table::{Senders, senders};
 
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Renders the access table as Markdown.
 
-use super::{METHODS, ROUTES, Rule, Senders, senders};
+use super::{METHODS, ROUTES, Rule, Senders, is_for_tenants, senders};
 use roadstead_spec::wire::MessageType;
 
 /// Each rule with its name, the key of `[tls]` that its connection must satisfy, and who passes
@@ -28,21 +28,25 @@ const SENDERS: [(Senders, &str); 6] = [
     (Senders::Peers, "nobody"),
 ];
 
-/// The generated part of `docs/operate/access.md`.
+/// The generated part of `docs/reference/access-table.md`.
 pub fn page() -> String {
     let name = |rule| RULES.iter().find(|it| it.0 == rule).map_or("", |it| it.1);
     let rules = RULES.map(|(_, name, tls, off, on)| format!("{name} | {tls} | {off} | {on}"));
-    let routes =
-        ROUTES.iter().map(|(method, path, rule)| format!("`{method} {path}` | {}", name(*rule)));
-    let methods = METHODS.iter().map(|(path, rule)| format!("`{path}` | {}", name(*rule)));
+    let cells = |path: &str, rule| {
+        format!("{} | {}", name(rule), if is_for_tenants(path, rule) { "yes" } else { "no" })
+    };
+    let routes = ROUTES
+        .iter()
+        .map(|(method, path, rule)| format!("`{method} {path}` | {}", cells(path, *rule)));
+    let methods = METHODS.iter().map(|(path, rule)| format!("`{path}` | {}", cells(path, *rule)));
     let frames = SENDERS.map(|(these, who)| {
         let types = MessageType::ALL.iter().filter(|it| senders(**it) == these);
         format!("{} | {who}", Vec::from_iter(types.map(|it| format!("`{}`", it.name()))).join(", "))
     });
     [
         section("Rules", &["rule", "key of `[tls]`", "users are off", "users are on"], rules),
-        section("HTTP routes", &["route", "rule"], routes),
-        section("gRPC methods", &["method", "rule"], methods),
+        section("HTTP routes", &["route", "rule", "tenants"], routes),
+        section("gRPC methods", &["method", "rule", "tenants"], methods),
         section("Frames", &["frame", "who may send it, beside peers"], frames),
     ]
     .concat()

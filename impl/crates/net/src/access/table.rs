@@ -20,7 +20,7 @@ pub enum Rule {
     Root,
 }
 
-/// Method, path and rule. `{id}` stands for a group, a probe's check, or a file of the console.
+/// Method, path and rule. `{id}` stands for a group, a tenant, a probe's check, or a console file.
 pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/livez", Rule::Probe),
     ("GET", "/livez/{id}", Rule::Probe),
@@ -47,6 +47,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/v1/groups/{id}/export", Rule::Root),
     ("POST", "/v1/groups/{id}/restore", Rule::Backup),
     ("POST", "/v1/groups/{id}/restore/orders", Rule::Backup),
+    ("POST", "/v1/groups/{id}/restore/steps", Rule::Backup),
     ("POST", "/v1/groups/{id}/restore/approvals", Rule::Owner),
     ("POST", "/v1/groups/{id}/lead", Rule::Operator),
     ("POST", "/v1/groups/{id}/members", Rule::Operator),
@@ -61,6 +62,13 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/v1/catalog/operators", Rule::Operator),
     ("GET", "/v1/catalog/audit", Rule::Operator),
     ("GET", "/v1/catalog/backup", Rule::Backup),
+    ("GET", "/v1/tenants", Rule::Status),
+    ("GET", "/v1/tenants/{id}", Rule::Status),
+    ("PUT", "/v1/tenants/{id}", Rule::Operator),
+    ("PATCH", "/v1/tenants/{id}", Rule::Operator),
+    ("DELETE", "/v1/tenants/{id}", Rule::Operator),
+    ("POST", "/v1/tenants/{id}/suspend", Rule::Operator),
+    ("POST", "/v1/tenants/{id}/resume", Rule::Operator),
     ("POST", "/v1/nodes", Rule::Operator),
     ("POST", "/v1/priority", Rule::Operator),
     ("POST", "/v1/alarms/clear", Rule::Operator),
@@ -130,6 +138,26 @@ pub const METHODS: &[(&str, Rule)] = &[
     ("/etcdserverpb.Auth/RoleRevokePermission", Rule::Root),
     ("/grpc.health.v1.Health/Check", Rule::Client),
 ];
+
+/// Whether a tenant may use the route or method of this row. Tenants may send no frames.
+pub fn is_for_tenants(path: &str, rule: Rule) -> bool {
+    let (service, method) = path.rsplit_once('/').unwrap_or_default();
+    match service {
+        "/etcdserverpb.KV"
+        | "/etcdserverpb.Watch"
+        | "/etcdserverpb.Lease"
+        | "/etcdserverpb.Auth"
+        | "/v3lockpb.Lock"
+        | "/v3electionpb.Election"
+        | "/grpc.health.v1.Health" => true,
+        // These two can affect nodes, so a new method is closed to tenants.
+        "/etcdserverpb.Maintenance" => {
+            matches!(method, "Status" | "Alarm" | "HashKV" | "Hash" | "Defragment" | "Snapshot")
+        }
+        "/etcdserverpb.Cluster" => method == "MemberList",
+        _ => rule == Rule::Probe || path == "/version",
+    }
+}
 
 /// Who may send a frame, beside peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use super::{
     stream::Stream,
     unidentified::Unidentified,
 };
-use crate::tls::{Proof, Protection};
+use crate::tls::{Proof, Protection, Selectors};
 use roadstead_base::close::CloseReason;
 use roadstead_rt::{
     tcp::{self, TcpListener, TcpStream},
@@ -118,6 +118,13 @@ struct Visitor {
     traffic: Result<Traffic, CloseReason>,
     stream: Stream,
     proof: Proof,
+    selectors: Selectors,
+}
+
+impl Visitor {
+    fn plain(traffic: Result<Traffic, CloseReason>, stream: Stream) -> Self {
+        Self { traffic, stream, proof: Proof::default(), selectors: Selectors::default() }
+    }
 }
 
 async fn serve(
@@ -141,7 +148,7 @@ async fn serve(
             introduced.unwrap_or(Err(CloseReason::HandshakeTimeout)),
         _ = stopping.wait_for(|stopping| *stopping) => Err(CloseReason::Shutdown),
     };
-    let Visitor { traffic, mut stream, proof } = match introduced {
+    let Visitor { traffic, mut stream, proof, selectors } = match introduced {
         Ok(visitor) => visitor,
         Err(reason) => return refuse(&inner, remote, &reason),
     };
@@ -160,11 +167,12 @@ async fn serve(
         Ok(Traffic::Http) => match (&inner.http, slot_for_http(slot, &mut stream).await) {
             (Some(http), Some(slot)) => {
                 let leaving = inner.leaving.subscribe();
-                return http(HttpConnection { stream, remote, proof, slot, leaving });
+                return http(HttpConnection { stream, remote, proof, selectors, slot, leaving });
             }
             (None, _) => CloseReason::NoHttp,
             (Some(_), None) => CloseReason::TooManyConnections,
         },
+        Ok(Traffic::Frames) if inner.is_tenant(&proof, &selectors) => CloseReason::Tenant,
         Ok(Traffic::Frames) => {
             let session = Session::accept(accepted_at, inner.local.get(), inner.session_limits());
             let origin =
@@ -193,22 +201,20 @@ async fn introduce(
     let mut stream = Stream::from(tcp);
     let traffic = first_byte(&mut stream).await?;
     let (Traffic::Tls, Some(tls)) = (traffic, &entrance.tls) else {
-        return Ok(Visitor { traffic: Ok(traffic), stream, proof: Proof::default() });
+        return Ok(Visitor::plain(Ok(traffic), stream));
     };
     let peers =
         || Vec::from_iter(inner.peers.borrow().values().map(|it| (it.node, it.address.clone())));
-    let (cipher, proof) = match tls.accept(stream.tcp(), peers).await {
+    let (cipher, proof, selectors) = match tls.accept(stream.tcp(), inner.tenancy(), peers).await {
         Ok(accepted) => accepted,
-        Err(reason) => {
-            return Ok(Visitor { traffic: Err(reason), stream, proof: Proof::default() });
-        }
+        Err(reason) => return Ok(Visitor::plain(Err(reason), stream)),
     };
     let mut stream = stream.encrypted(cipher);
     let traffic = match first_byte(&mut stream).await? {
         Traffic::Tls => Traffic::Unknown(TLS_HANDSHAKE), // once is enough
         traffic => traffic,
     };
-    Ok(Visitor { traffic: Ok(traffic), stream, proof })
+    Ok(Visitor { traffic: Ok(traffic), stream, proof, selectors })
 }
 
 async fn first_byte(stream: &mut Stream) -> Result<Traffic, CloseReason> {

@@ -37,6 +37,7 @@ mod silence;
 mod slots;
 mod status;
 mod stream;
+mod tenants;
 mod throttle;
 mod unidentified;
 mod uploads;
@@ -63,8 +64,9 @@ pub use status::{ConnectionCounts, LinkState, PeerStatus, PortStatus};
 pub(crate) use stream::Leaving;
 pub use stream::Stream;
 pub use stream::{Cipher, ReadHalf, WriteHalf};
+pub use tenants::Tenants;
 
-use crate::tls::{NodeTls, Proof};
+use crate::tls::{NodeTls, Proof, Selectors};
 use bytes::Bytes;
 use connection::Connection;
 use entrances::Entrance;
@@ -77,11 +79,14 @@ use roadstead_spec::{
     wire::{Lane, Starts, StoreId, Version, negotiation::Local},
 };
 use slots::Class;
-use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, time::Duration};
+use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// Serves HTTP connections: limits of headers and bodies are its own.
 pub type HttpHandler = Box<dyn Fn(HttpConnection)>;
+
+/// What serves HTTP connections, logins and tenants.
+pub type Handlers = (HttpHandler, LoginHandler, Arc<dyn Tenants>);
 
 /// An accepted connection whose first byte, inside TLS if it has that, is a letter.
 #[derive(Debug)]
@@ -93,6 +98,8 @@ pub struct HttpConnection {
     /// What the other end has proven. Whether that suffices depends on what it asks for, so the
     /// handler decides.
     pub proof: Proof,
+    /// Which tenant it asks for, if any.
+    pub selectors: Selectors,
     /// Its connection slot; to be kept until it is closed.
     pub slot: ConnectionSlot,
     /// True once the node is about to stop: finish what has begun, and close.

@@ -1,7 +1,7 @@
 //! Stand-ins for TLS in a build without the cargo feature `tls`: uninhabited types, so that no
 //! other module needs to know about the feature.
 
-use super::{Demands, Expiry, Policy, Proof, TlsError, TlsOptions};
+use super::{Demands, Expiry, Policy, Proof, Selectors, Tenancy, TlsError, TlsOptions};
 use crate::port::Cipher;
 use roadstead_base::close::CloseReason;
 use roadstead_rt::tcp::Socket;
@@ -38,8 +38,9 @@ impl NodeTls {
     pub(crate) async fn accept(
         &self,
         _: &dyn Socket,
+        _: Tenancy,
         _: impl FnOnce() -> Vec<(NodeId, String)>,
-    ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
+    ) -> Result<(Box<dyn Cipher>, Proof, Selectors), CloseReason> {
         match self.0 {}
     }
 

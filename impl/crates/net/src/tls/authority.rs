@@ -13,13 +13,14 @@ use super::{
     certificate::{Named, is_valid_for, read_chain},
     credentials::Credentials,
     options::{DOMAIN, Policy, Role, TlsOptions, node_name},
+    pinned::{ISSUER, URI_PREFIX},
 };
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, date_time_ymd,
 };
 use roadstead_base::{env::clock::unix_time, input};
-use roadstead_spec::NodeId;
+use roadstead_spec::{NodeId, tenant::TenantName};
 use rustls::pki_types::ServerName;
 use std::{
     fmt, fs,
@@ -133,6 +134,16 @@ impl Authority {
         self.sign(params(name, &[], days)?, &[ExtendedKeyUsagePurpose::ClientAuth])
     }
 
+    /// A [tenant certificate](super::TenantCertificate) for this user; `days` as for a node.
+    ///
+    /// # Errors
+    /// When the system has no randomness.
+    pub fn tenant(&self, name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
+        let mut params = params(user, &[], days)?;
+        params.subject_alt_names.push(SanType::URI(format!("{URI_PREFIX}{name}").try_into()?));
+        self.sign(params, &[ExtendedKeyUsagePurpose::ClientAuth])
+    }
+
     fn sign(
         &self,
         mut params: CertificateParams,
@@ -145,6 +156,16 @@ impl Authority {
         let cert = params.signed_by(&key, &self.issuer)?;
         Ok(Signed { cert: cert.pem(), key: key.serialize_pem() })
     }
+}
+
+/// Like [`Authority::tenant`], but signed by a key that is then discarded. Nodes recognize a tenant
+/// certificate by its fingerprint, so it needs no CA.
+///
+/// # Errors
+/// When the system has no randomness.
+pub fn tenant(name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
+    let issuer = Issuer::new(params(ISSUER, &[], days)?, new_key()?);
+    Authority { issuer, cert: String::new() }.tenant(name, user, days)
 }
 
 /// A self-signed server certificate for these names and IP addresses.

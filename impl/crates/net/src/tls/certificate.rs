@@ -59,6 +59,8 @@ pub(super) struct Named {
     pub(super) names: Vec<String>,
     /// Its last Common Name.
     pub(super) common_name: Option<String>,
+    /// It has one, though perhaps in an unsupported encoding.
+    pub(super) has_common_name: bool,
     /// End of its validity, since 1970.
     pub(super) not_after: Duration,
 }
@@ -73,8 +75,8 @@ impl Named {
             GeneralName::DnsName(name) => Some(name.to_string()),
             _ => None,
         };
-        let attributes = read.subject.0.iter().flat_map(|set| set.0.iter());
-        let mut common = attributes.filter(|attribute| attribute.oid == COMMON_NAME);
+        let mut attributes = read.subject.0.iter().flat_map(|set| set.0.iter());
+        let common = attributes.rfind(|attribute| attribute.oid == COMMON_NAME);
         // Encodings that agree with UTF-8; nobody writes others any more.
         let text = |value: &x509_cert::attr::AttributeValue| match value.tag() {
             Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => {
@@ -84,7 +86,8 @@ impl Named {
         };
         Ok(Self {
             names: names.into_iter().filter_map(dns).collect(),
-            common_name: common.next_back().and_then(|attribute| text(&attribute.value)),
+            has_common_name: common.is_some(),
+            common_name: common.and_then(|attribute| text(&attribute.value)),
             not_after: read.validity.not_after.to_unix_duration(),
         })
     }

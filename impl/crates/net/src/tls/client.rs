@@ -8,6 +8,7 @@ use super::{
     options::{Policy, Role, TlsOptions},
     revocation::{Chain, Revoked},
     session::reason_of,
+    tenant::TenantCertificate,
     verifier::{ServerTrust, Verifier},
 };
 use crate::port::Cipher;
@@ -21,6 +22,7 @@ use std::{path::Path, sync::Arc};
 pub struct ClientTls {
     pub(super) config: Arc<ClientConfig>,
     user: Option<Arc<str>>,
+    is_tenant: bool,
     peer_checks: Option<Arc<PeerChecks>>,
 }
 
@@ -73,11 +75,14 @@ impl ClientTls {
         let key_file = identity.map_or(ca, |(_, key)| key);
         let user =
             shown.as_ref().and_then(|(chain, _)| Named::by(chain.first()?).ok()?.common_name);
+        let leaf = shown.as_ref().and_then(|(chain, _)| chain.first());
+        let is_tenant = matches!(leaf.map(TenantCertificate::from_der), Some(Ok(Some(_))));
         let config =
             Arc::new(credentials::client(verifier, rustls::ALL_VERSIONS, shown, key_file)?);
         Ok(Self {
             config,
             user: user.filter(|name| !name.is_empty()).map(Arc::from),
+            is_tenant,
             peer_checks: None,
         })
     }
@@ -97,6 +102,10 @@ impl ClientTls {
         protocol: Option<&[u8]>,
         tcp: &dyn Socket,
     ) -> Result<Box<dyn Cipher>, CloseReason> {
+        // The node would close the connection, and has no frame in which to say why.
+        if self.is_tenant && protocol.is_none() {
+            return Err(CloseReason::Tenant);
+        }
         let host = address.parse::<HostPort>().map_or_else(|_| address.to_owned(), |it| it.host);
         let name = ServerName::try_from(host)
             .map_err(|error| CloseReason::TlsFailed(format!("{address}: {error}")))?;

@@ -4,6 +4,7 @@
 //! CA. Go and OpenSSL enforce the rest of RFC 5280 §6.1.4 on roots too, and operators rely on that.
 //! Where the two differ, this follows Go, which etcd uses.
 
+use super::pinned::is_for_tenant;
 use rustls::{CertificateError, OtherError, pki_types::UnixTime};
 use std::sync::Arc;
 use x509_cert::{
@@ -42,6 +43,8 @@ pub(super) enum Purpose {
 enum Violation {
     #[error("is not marked `CA:true`")]
     NotCa,
+    #[error("names a tenant")]
+    Tenant,
     #[error("has `pathlen:{0}`, and the chain has more intermediate CAs below it")]
     PathTooLong(u64),
     #[error("lacks the key usage `keyCertSign`")]
@@ -116,6 +119,10 @@ fn check_extensions(
     depth: usize,
     purpose: Purpose,
 ) -> Result<(), Violation> {
+    // `openssl req -x509` marks certificates `CA:true`, which would let a tenant issue a node's.
+    if is_for_tenant(issuer) {
+        return Err(Violation::Tenant);
+    }
     match basic_constraints(issuer)? {
         (false, _) => return Err(Violation::NotCa),
         (_, Some(limit)) if depth as u64 > limit => return Err(Violation::PathTooLong(limit)),

@@ -7,7 +7,9 @@ use super::{
     error::TlsError,
     expiry::Expiry,
     options::{Policy, Role, TlsOptions},
+    pinned::ClientVerifier,
     session::{KEYS, cause, names},
+    tenant::Tenancy,
     verifier::{ServerTrust, Verifier, readable},
 };
 use roadstead_spec::NodeId;
@@ -32,8 +34,10 @@ const HTTP: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// One state of a node's files.
 #[derive(Debug)]
 pub(super) struct Credentials {
-    /// For connections that are accepted.
+    /// For connections that are accepted; see [`Self::server_for`].
     pub(super) server: Arc<ServerConfig>,
+    server_with_catalog: Arc<ServerConfig>,
+    server_with_tenants: Arc<ServerConfig>,
     /// For connections to peers.
     pub(super) client: Arc<ClientConfig>,
     pub(super) leaf: CertificateDer<'static>,
@@ -76,8 +80,15 @@ impl Credentials {
         let not_after = expiry.own.min(expiry.authority.unwrap_or(Duration::MAX));
         let valid_until = DateTime::from_unix_duration(not_after).map(|it| it.to_string());
         let shown = (chain.clone(), key);
+        let identity = certified(&shown, &options.key)?;
+        let server = |tenancy| {
+            let clients = ClientVerifier::new(Arc::clone(&verifier), tenancy);
+            server(options, policy, clients, Arc::clone(&identity)).map(Arc::new)
+        };
         Ok(Self {
-            server: Arc::new(server(options, policy, Arc::clone(&verifier), &shown)?),
+            server: server(Tenancy::Impossible)?,
+            server_with_catalog: server(Tenancy::Possible)?,
+            server_with_tenants: server(Tenancy::Present)?,
             client: Arc::new(client(Arc::clone(&verifier), &[&TLS13], Some(shown), &options.key)?),
             leaf: leaf.clone(),
             intermediates: intermediates.to_vec(),
@@ -85,6 +96,14 @@ impl Credentials {
             not_after,
             valid_until: valid_until.unwrap_or_default(),
             expiry,
+        })
+    }
+
+    pub(super) fn server_for(&self, tenancy: Tenancy) -> Arc<ServerConfig> {
+        Arc::clone(match tenancy {
+            Tenancy::Impossible => &self.server,
+            Tenancy::Possible => &self.server_with_catalog,
+            Tenancy::Present => &self.server_with_tenants,
         })
     }
 }
@@ -159,8 +178,8 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
 fn server(
     options: &TlsOptions,
     policy: &Policy,
-    verifier: Arc<Verifier>,
-    shown: &Shown,
+    clients: ClientVerifier,
+    identity: Arc<SingleCertAndKey>,
 ) -> Result<ServerConfig, TlsError> {
     let mut provider = Arc::unwrap_or_clone(provider());
     if let Some(allowed) = &policy.suites {
@@ -182,8 +201,8 @@ fn server(
                 "--tls-max-version needs an ECDHE suite with GCM or ChaCha20 in --cipher-suites";
             malformed("key", &options.key, why)
         })?
-        .with_client_cert_verifier(verifier)
-        .with_cert_resolver(certified(shown, &options.key)?);
+        .with_client_cert_verifier(Arc::new(clients))
+        .with_cert_resolver(identity);
     config.alpn_protocols = HTTP.map(<[u8]>::to_vec).to_vec();
     // Each connection proves its certificate anew: a resumed one would outlive its expiry.
     config.session_storage = Arc::new(NoServerSessionStorage {});

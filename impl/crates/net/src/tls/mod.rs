@@ -12,6 +12,7 @@ mod error;
 mod expiry;
 mod options;
 mod proof;
+mod tenant;
 
 #[cfg(not(feature = "tls"))]
 mod absent;
@@ -31,6 +32,8 @@ mod ecdsa;
 mod handshake;
 #[cfg(feature = "tls")]
 mod node;
+#[cfg(feature = "tls")]
+mod pinned;
 #[cfg(feature = "tls")]
 mod reload;
 #[cfg(feature = "tls")]
@@ -55,5 +58,10 @@ pub use expiry::Expiry;
 pub use node::NodeTls;
 pub use options::{DOMAIN, Demands, Protection, TlsOptions};
 #[doc(hidden)]
-pub use options::{Policy, Role};
+pub use options::{Policy, Role, node_of};
+#[cfg(feature = "tls")]
+pub use pinned::InvalidTenantCertificate;
 pub use proof::{ClientName, Proof};
+pub use tenant::TenantCertificate;
+#[doc(hidden)]
+pub use tenant::{Selectors, Tenancy};

@@ -11,6 +11,7 @@ use super::{
     reload,
     revocation::Revocations,
     session::reason_of,
+    tenant::{Selectors, Tenancy, TenantCertificate},
 };
 use crate::port::Cipher;
 use roadstead_base::{close::CloseReason, env::worker::Repeating, settings::HostPort};
@@ -131,20 +132,34 @@ impl NodeTls {
     pub(crate) async fn accept(
         &self,
         tcp: &dyn Socket,
+        tenancy: Tenancy,
         peers: impl FnOnce() -> Vec<(NodeId, String)>,
-    ) -> Result<(Box<dyn Cipher>, Proof), CloseReason> {
+    ) -> Result<(Box<dyn Cipher>, Proof, Selectors), CloseReason> {
         let shared = &*self.0;
         let _slot = shared.handshakes.try_acquire().map_err(|_| CloseReason::TooManyHandshakes)?;
         let credentials = shared.accepting.current.get();
-        let session = ServerConnection::new(Arc::clone(&credentials.server))
+        let tenancy = match shared.policy.role {
+            Role::Node | Role::Server { .. } => tenancy,
+            Role::Peer | Role::UnverifiedPeer => Tenancy::Impossible,
+        };
+        let session = ServerConnection::new(credentials.server_for(tenancy))
             .map_err(|error| reason_of(&error))?;
         let session = shake(session, tcp, Some(&shared.steps)).await?;
         let mut proof = proof_of(session.peer_certificates(), &shared.domain)?;
+        let mut selectors = Selectors::default();
+        if let Connection::Server(server) = &*session {
+            selectors.server_name = server.server_name().map(str::to_owned);
+        }
         let Some(shown) = session.peer_certificates().and_then(<[_]>::first) else {
-            return Ok((session, proof));
+            return Ok((session, proof, selectors));
         };
         check_allowed(shown, &shared.policy)?;
+        selectors.certificate = TenantCertificate::from_der(shown)
+            .map_err(|why| CloseReason::InvalidCertificate(why.to_string()))?;
+        let has_chain = selectors.certificate.is_none() && !credentials.verifier.roots().is_empty();
         match shared.policy.role {
+            // No CA vouches for its names.
+            _ if !has_chain => proof = proof_of(None, &shared.domain)?,
             Role::Node => {}
             Role::UnverifiedPeer => proof = proof_of(None, &shared.domain)?,
             Role::Peer => {
@@ -158,7 +173,7 @@ impl NodeTls {
                 proof.client.take_if(|_| !names_users);
             }
         }
-        Ok((shared.unless_revoked(session, &credentials)?, proof))
+        Ok((shared.unless_revoked(session, &credentials)?, proof, selectors))
     }
 
     /// The handshake of a connection to a peer, whose certificate must name it.

@@ -12,6 +12,7 @@ use super::{
     constraints::{self, Purpose, check_issuer, check_validity},
     credentials::provider,
     error::TlsError,
+    pinned::is_for_tenant,
     revocation::CertificateId,
 };
 use rustls::{
@@ -26,10 +27,7 @@ use rustls::{
         AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName,
         SignatureVerificationAlgorithm, UnixTime,
     },
-    server::{
-        ParsedCertificate,
-        danger::{ClientCertVerified, ClientCertVerifier},
-    },
+    server::ParsedCertificate,
 };
 use std::{cell::Cell, io, path::Path, ptr, sync::Arc};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
@@ -69,8 +67,7 @@ pub(super) struct Verifier {
     anchors: RootCertStore,
     /// The same as revocation lists refer to them.
     pub(super) root_ids: Arc<[CertificateId]>,
-    subjects: Vec<DistinguishedName>,
-    algorithms: WebPkiSupportedAlgorithms,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Whether a client without a certificate fails the handshake.
     pub(super) requires_certificate: bool,
     pub(super) servers: ServerTrust,
@@ -83,7 +80,6 @@ impl Verifier {
             roots: Vec::new(),
             anchors: RootCertStore::empty(),
             root_ids: Arc::default(),
-            subjects: Vec::new(),
             algorithms: provider().signature_verification_algorithms,
             requires_certificate: false,
             servers: ServerTrust::EndEntity,
@@ -97,11 +93,15 @@ impl Verifier {
             anchors.add(root.clone()).map_err(|error| malformed("ca", file, error.to_string()))?;
         }
         let root_ids = roots.iter().filter_map(|it| CertificateId::of(it).ok()).collect();
-        Ok(Self { roots, root_ids, subjects: anchors.subjects(), anchors, ..Self::empty() })
+        Ok(Self { roots, root_ids, anchors, ..Self::empty() })
     }
 
     pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
         &self.roots
+    }
+
+    pub(super) fn subjects(&self) -> Vec<DistinguishedName> {
+        self.anchors.subjects()
     }
 
     pub(super) fn has_valid_root(&self, now: UnixTime) -> bool {
@@ -117,6 +117,9 @@ impl Verifier {
         purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), CertificateError> {
+        if constraints::parse(leaf).is_ok_and(|it| is_for_tenant(&it)) {
+            return Err(other(io::Error::other("it names a tenant, so it cannot be a node's")));
+        }
         // ring would only say that the signature of the handshake is wrong.
         if has_short_key(leaf) {
             return Err(other(io::Error::other("its RSA key has fewer than 2,048 bits")));
@@ -181,52 +184,6 @@ impl Verifier {
     }
 }
 
-impl ClientCertVerifier for Verifier {
-    fn offer_client_auth(&self) -> bool {
-        !self.roots.is_empty()
-    }
-
-    fn client_auth_mandatory(&self) -> bool {
-        self.requires_certificate
-    }
-
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.subjects
-    }
-
-    fn verify_client_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        self.verify(leaf, intermediates, Purpose::Client, now)?;
-        Ok(ClientCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, &readable(certificate), signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, &readable(certificate), signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -271,7 +228,7 @@ pub(super) fn readable(certificate: &CertificateDer<'_>) -> CertificateDer<'stat
     StandIn::of(certificate).map_or_else(|| certificate.clone().into_owned(), |it| it.certificate)
 }
 
-fn has_short_key(certificate: &[u8]) -> bool {
+pub(super) fn has_short_key(certificate: &[u8]) -> bool {
     Certificate::from_der(certificate).is_ok_and(|read| {
         let key = read.tbs_certificate.subject_public_key_info;
         key.algorithm.oid == RSA && key.subject_public_key.raw_bytes().len() < RSA_BYTES_MIN
@@ -366,6 +323,6 @@ fn refusal(error: webpki::Error) -> CertificateError {
     }
 }
 
-fn other(error: impl std::error::Error + Send + Sync + 'static) -> CertificateError {
+pub(super) fn other(error: impl std::error::Error + Send + Sync + 'static) -> CertificateError {
     CertificateError::Other(OtherError(Arc::new(error)))
 }

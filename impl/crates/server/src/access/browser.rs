@@ -52,9 +52,14 @@ pub(super) fn names_listed_host<B>(allowed: &Browsers, request: &Request<B>) -> 
     })
 }
 
-fn host<B>(request: &Request<B>) -> Option<&str> {
+pub(super) fn host<B>(request: &Request<B>) -> Option<&str> {
     let header = || Some(request.headers().get(header::HOST)?.to_str().unwrap_or_default());
     request.uri().authority().map(Authority::as_str).or_else(header)
+}
+
+/// Every browser's user agent begins like this.
+pub(super) fn is_browser(headers: &HeaderMap) -> bool {
+    headers.get(header::USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
 }
 
 /// Lets a page of an allowed origin read an answer; also answers its preflight request. Source: the
@@ -64,7 +69,7 @@ pub(crate) fn share_with(origin: HeaderValue, answer: &mut HeaderMap) {
     answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     answer.append(header::VARY, HeaderValue::from_static("origin"));
     for (name, value) in [
-        (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, DELETE"),
+        (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST, PUT, PATCH, DELETE"),
         (header::ACCESS_CONTROL_ALLOW_HEADERS, HEADERS),
     ] {
         answer.insert(name, HeaderValue::from_static(value));

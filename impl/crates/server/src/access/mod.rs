@@ -1,6 +1,7 @@
 //! Checks each HTTP request against [the access table](roadstead_net::access) before its handler.
 
 mod browser;
+mod tenant;
 mod users;
 
 pub(super) use self::{browser::share_with, users::Users};
@@ -10,13 +11,16 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, Version, header};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use roadstead_base::{api_types::ErrorCode, settings::Token};
 use roadstead_config::Browsers;
-use roadstead_http::{error::ApiError, refusal::Refusal, routes::group_id};
+use roadstead_http::{
+    error::ApiError, health::Terse, hosts::Hosts, refusal::Refusal, routes::group_id,
+};
 use roadstead_net::{
     access::{Credentials, METHODS, ROUTES, Rule},
     port::Terms,
-    tls::{Demands, Proof, Protection},
+    tls::{Demands, Proof, Protection, Selectors},
 };
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_node::Handle;
+use roadstead_spec::{GroupId, NodeId, tenant::TENANT};
 use std::{net::SocketAddr, sync::Arc};
 
 /// Where a connection comes from, and what it has proven.
@@ -24,6 +28,7 @@ use std::{net::SocketAddr, sync::Arc};
 pub(super) struct Remote {
     pub(super) address: SocketAddr,
     pub(super) proof: Proof,
+    pub(super) selectors: Selectors,
     /// Of the address that it came to.
     pub(super) terms: Terms,
 }
@@ -40,9 +45,20 @@ pub(super) struct Access {
     pub(super) token: Option<Token>,
     pub(super) browsers: Browsers,
     pub(super) users: Arc<Users>,
+    pub(super) handle: Handle,
+    pub(super) hosts: Arc<Hosts>,
 }
 
-/// What a caller shows for a request that takes an operator.
+/// A request's row in the access table.
+struct Row<'a> {
+    /// The pattern of a route, or the path of a gRPC method.
+    path: &'static str,
+    rule: Rule,
+    /// What the request has in the place of `{id}`.
+    id: Option<&'a str>,
+}
+
+/// What a caller shows for a request that needs credentials.
 pub(super) struct Claim {
     rule: Rule,
     /// The group that the path names.
@@ -65,6 +81,17 @@ pub(super) struct Claim {
     /// Over loopback, for a name that is not this node's: a web page can have its own name resolve
     /// to 127.0.0.1.
     is_rebound: bool,
+    is_browser: bool,
+    /// The cluster has tenants, or the request is about them.
+    needs_insider: bool,
+}
+
+impl Claim {
+    /// Whether it shows something that a tenant cannot get by leaving out its certificate. The
+    /// password of root does not count: whoever reaches an open default group can set it.
+    const fn is_insider(&self) -> bool {
+        self.is_admin || self.has_certificate || self.is_near
+    }
 }
 
 impl Access {
@@ -78,24 +105,26 @@ impl Access {
         browser::page(&self.browsers, remote.proof.protection, request)
     }
 
-    /// Finds the request's row, and checks its connection. If the request takes an operator, the
-    /// result must also pass [`Self::authorize`].
+    /// Finds the request's row, and checks its connection. If the request needs credentials, the
+    /// result must also pass [`Self::authorize`]. A probe may get the extension [`Terse`].
     pub(super) fn admit<B>(
         &self,
         remote: &Remote,
-        request: &Request<B>,
+        request: &mut Request<B>,
         is_grpc: bool,
     ) -> Result<Option<Box<Claim>>, Refusal> {
-        let path = request.uri().path();
-        let (rule, group) =
-            if is_grpc { (method(path)?, None) } else { route(request.method(), path)? };
-        if let Some(why) = self.closed_by_flags(remote, request, rule, is_grpc) {
-            return Err(Refusal::Malformed(ApiError::new(ErrorCode::Forbidden, why)));
-        }
+        let Row { path, rule, id } = self.row(remote, request, is_grpc)?;
         let Demands { admin, clients, .. } = remote.terms.demands;
         let (admin, clients) = (("admin", admin), ("clients", clients));
         let (key, demanded) = match rule {
-            Rule::Probe => return Ok(None),
+            Rule::Probe => {
+                if self.handle.has_tenants()
+                    && !self.claim(rule, None, remote, request).is_insider()
+                {
+                    request.extensions_mut().insert(Terse);
+                }
+                return Ok(None);
+            }
             Rule::Status | Rule::Operator | Rule::Owner => admin,
             Rule::Log | Rule::Backup if admin.1 >= clients.1 => admin,
             Rule::Log
@@ -110,13 +139,33 @@ impl Access {
         if given < demanded {
             return Err(Refusal::Unprotected { key, given });
         }
+        if rule == Rule::Status {
+            let claim = self.claim(rule, None, remote, request);
+            return Ok((claim.needs_insider && !claim.is_insider()).then(|| Box::new(claim)));
+        }
         if !matches!(rule, Rule::Log | Rule::Operator | Rule::Owner | Rule::Backup | Rule::Members)
         {
             return Ok(None);
         }
         // Also what a handler would decode to a number: both must mean the same group.
+        let group = id.filter(|_| path.starts_with("/v1/groups/"));
         let group = group.map(group_id).transpose().map_err(Refusal::Malformed)?;
         Ok(Some(Box::new(self.claim(rule, group, remote, request))))
+    }
+
+    /// The request's row, if its address serves it.
+    fn row<'a, B>(
+        &self,
+        remote: &Remote,
+        request: &'a Request<B>,
+        is_grpc: bool,
+    ) -> Result<Row<'a>, Refusal> {
+        let path = request.uri().path();
+        let row = if is_grpc { method(path)? } else { route(request.method(), path)? };
+        match self.closed_by_flags(remote, request, row.rule, is_grpc) {
+            Some(why) => Err(Refusal::Malformed(ApiError::new(ErrorCode::Forbidden, why))),
+            None => Ok(row),
+        }
     }
 
     /// Why etcd's flags close this address to the request.
@@ -150,7 +199,7 @@ impl Access {
     }
 
     /// A web page is not the operator, though it may use his machine and his certificate: for it
-    /// only headers count.
+    /// only headers count, unless it just reads the status, as the console does.
     fn claim<B>(
         &self,
         rule: Rule,
@@ -159,12 +208,18 @@ impl Access {
         request: &Request<B>,
     ) -> Claim {
         let (headers, nothing) = (request.headers(), Proof::default());
-        let is_page = headers.contains_key(header::ORIGIN);
+        let is_page = rule != Rule::Status && headers.contains_key(header::ORIGIN);
         let proof = if is_page { &nothing } else { &remote.proof };
         let bearer = headers
             .get(header::AUTHORIZATION)
             .and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
-        let has_token = self.token.as_ref().zip(bearer).is_some_and(|(own, it)| own.matches(it));
+        let identity = identity(headers);
+        let token = match &identity {
+            // A browser's login dialog has no other field for it.
+            Some(Identity::Password(it)) if rule == Rule::Status => Some(it.password.as_bytes()),
+            _ => bearer,
+        };
+        let has_token = self.token.as_ref().zip(token).is_some_and(|(own, it)| own.matches(it));
         let is_rebound = remote.is_loopback()
             && !remote.terms.is_unix
             && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
@@ -179,12 +234,17 @@ impl Access {
             _ if has_token => "admin token".to_owned(),
             _ => "anonymous".to_owned(),
         };
+        // Nobody may lock themselves out by creating the first tenant.
+        let is_about_tenants =
+            request.uri().path().starts_with("/v1/tenants") && self.handle.has_catalog();
         Claim {
+            needs_insider: is_about_tenants || self.handle.has_tenants(),
             proven,
             rule,
             needs_tls,
             group,
-            identity: identity(headers).or_else(certificate).unwrap_or(Identity::Nobody),
+            is_browser: rule == Rule::Status && browser::is_browser(headers),
+            identity: identity.or_else(certificate).unwrap_or(Identity::Nobody),
             is_admin: has_token || !proof.nodes.is_empty(),
             is_owner: has_token
                 || proof.nodes.contains(&self.node)
@@ -213,6 +273,10 @@ impl Access {
         // Any member of a PBFT group can add an operator, so that must not help to approve.
         if claim.rule != Rule::Owner && self.users.is_operator(&claim.identity).await? {
             return Ok(named("operator"));
+        }
+        let is_tenant_log = self.is_tenant_log(claim).await;
+        if !claim.is_insider() && (claim.needs_insider || is_tenant_log) {
+            return Err(Refusal::Stranger { is_browser: claim.is_browser });
         }
         let (deciding, cluster) = self.users.of_cluster(&claim.identity).await;
         // A group that no key is routed to may have users of its own. They guard that group, and
@@ -245,7 +309,7 @@ impl Access {
         }
         match claim {
             Claim { rule: Rule::Log, is_rebound: true, .. } => Err(Refusal::ForeignHost),
-            Claim { rule: Rule::Log, .. } if is_known => Ok(claim.proven.clone()),
+            Claim { rule: Rule::Log, .. } if is_known && !is_tenant_log => Ok(claim.proven.clone()),
             _ if self.token.is_some() => Err(Refusal::NoToken),
             Claim { is_near: true, .. } => Ok(claim.proven.clone()),
             _ if !is_known => Err(Refusal::UsersUnknown),
@@ -255,34 +319,40 @@ impl Access {
             _ => Err(Refusal::NotNear),
         }
     }
+
+    /// Unlike other logs, a tenant's is not open to all while the cluster has no users.
+    async fn is_tenant_log(&self, claim: &Claim) -> bool {
+        let Some(group) = claim.group.filter(|_| claim.rule == Rule::Log) else { return false };
+        self.handle.group(group).await.is_some_and(|it| it.service == TENANT)
+    }
 }
 
-fn method(path: &str) -> Result<Rule, Refusal> {
+fn method(path: &str) -> Result<Row<'static>, Refusal> {
     let row = METHODS.iter().find(|(known, _)| *known == path);
-    row.map(|(_, rule)| *rule).ok_or_else(|| Refusal::NoGrpcMethod(path.to_owned()))
+    row.map(|&(path, rule)| Row { path, rule, id: None })
+        .ok_or_else(|| Refusal::NoGrpcMethod(path.to_owned()))
 }
 
-/// The rule of a route, and what its path has in the place of `{id}`.
-fn route<'a>(asked: &Method, path: &'a str) -> Result<(Rule, Option<&'a str>), Refusal> {
+fn route<'a>(asked: &Method, path: &'a str) -> Result<Row<'a>, Refusal> {
     #[cfg(feature = "etcd")]
     if let Some(path) = path.strip_prefix(roadstead_etcd::JSON_PREFIX) {
         if asked != Method::POST {
             return Err(Refusal::OtherMethod("POST".to_owned()));
         }
-        return Ok((method(&roadstead_etcd::method_of(path).ok_or(Refusal::NoPath)?)?, None));
+        return method(&roadstead_etcd::method_of(path).ok_or(Refusal::NoPath)?);
     }
     let asked = if asked == Method::HEAD { "GET" } else { asked.as_str() };
     let mut others = Vec::new();
     for (method, pattern, rule) in ROUTES {
-        let group = match pattern.split_once("{id}") {
+        let found = match pattern.split_once("{id}") {
             None => (*pattern == path).then_some(None),
             Some((before, behind)) => {
                 let id = path.strip_prefix(before).and_then(|it| it.strip_suffix(behind));
                 id.filter(|id| !id.is_empty() && !id.contains('/')).map(Some)
             }
         };
-        match group {
-            Some(group) if *method == asked => return Ok((*rule, group)),
+        match found {
+            Some(id) if *method == asked => return Ok(Row { path: pattern, rule: *rule, id }),
             Some(_) => others.push(if *method == "GET" { "GET,HEAD" } else { *method }),
             None => {}
         }

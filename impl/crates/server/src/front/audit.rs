@@ -18,11 +18,11 @@ impl Change {
     /// `None` if an operator's request changes nothing. etcd's API logs its own calls.
     pub(super) fn begin<B>(auditor: &Auditor, caller: &str, request: &Request<B>) -> Option<Self> {
         let (method, path) = (request.method(), request.uri().path());
-        (!method.is_safe() && path.starts_with("/v1/") && !path.ends_with("/digest")).then(|| {
-            Self {
-                entry: auditor.begin(caller, format!("{method} {path}")),
-                is_recorded: path.starts_with("/v1/catalog"),
-            }
+        // The order that begins a restore is audited, and fixes its steps by their hashes.
+        let is_exempt = path.ends_with("/digest") || path.ends_with("/restore/steps");
+        (!method.is_safe() && path.starts_with("/v1/") && !is_exempt).then(|| Self {
+            entry: auditor.begin(caller, format!("{method} {path}")),
+            is_recorded: path.starts_with("/v1/catalog") || path.starts_with("/v1/tenants"),
         })
     }
 

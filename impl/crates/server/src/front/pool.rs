@@ -70,10 +70,11 @@ impl Worker {
     }
 
     fn give(&self, connection: HttpConnection) {
-        let HttpConnection { stream, remote, proof, slot, leaving } = connection;
+        let HttpConnection { stream, remote, proof, selectors, slot, leaving } = connection;
         let stream = stream.detach();
-        let moving =
-            move || Ok(HttpConnection { stream: stream?()?, remote, proof, slot, leaving });
+        let moving = move || {
+            Ok(HttpConnection { stream: stream?()?, remote, proof, selectors, slot, leaving })
+        };
         let _ = self.queue.send((Box::new(moving), Arc::clone(&self.load)));
     }
 }

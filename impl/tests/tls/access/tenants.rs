@@ -1,0 +1,235 @@
+//! The whole table, for tenants and for anonymous clients beside them.
+
+use super::{
+    ADMIN_TOKEN, Answer, Caller, PASSWORD, Site, base64, rows, turn_users_on,
+    walk::{answers, json_paths, methods, path_of},
+};
+use crate::{http::config_showing, support::frame};
+use roadstead::{
+    GroupId,
+    config::Token,
+    port::Stream,
+    tls::{ClientTls, Demands, Protection, TenantCertificate, authority::Signed},
+};
+use roadstead_spec::{
+    cluster::{Certificate, TenantChange, TenantRequest, TenantSettings},
+    wire::{Direction, MessageType},
+};
+use serde_json::json;
+use std::collections::BTreeSet;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+
+const NEIGHBOUR: &str = "neighbour";
+
+impl Site {
+    /// The cluster's own CA signs it for `root`, so only its URI keeps it from being an operator's.
+    fn tenant_certificate(&self, name: &str) -> Signed {
+        self.certificates.authority.tenant(&name.parse().unwrap(), "root", 1).unwrap()
+    }
+
+    async fn showing(&self, signed: Signed) -> Caller {
+        let tls = config_showing(&self.certificates, Some(signed), &["h2"]);
+        Caller::connect(self.address, Some(tls)).await
+    }
+
+    /// Creates a tenant, and returns its root and its group.
+    async fn tenant(&self, name: &str) -> (Caller, GroupId) {
+        let (signed, mut settings) = (self.tenant_certificate(name), TenantSettings::default());
+        let certificate = TenantCertificate::from_pem(signed.cert.as_bytes()).unwrap();
+        settings.certificates.push(Certificate::new(certificate.fingerprint));
+        let request = TenantRequest::new(certificate.tenant, TenantChange::Create(settings));
+        let created = self.node.handle().change_tenant("test", request).await.unwrap();
+        (self.showing(signed).await, created.tenant.unwrap().group)
+    }
+
+    async fn named(&self, tenant: &str) -> Caller {
+        let mut caller = self.caller(None).await;
+        caller.host = format!("{tenant}.db.test:7400");
+        caller
+    }
+
+    /// Also returns the words that would betray the neighbour.
+    async fn with_neighbour(demands: Demands) -> (Self, Vec<String>) {
+        let site = Self::start(Some(demands), |_| {}).await.with_operators().await;
+        let (neighbour, group) = site.tenant(NEIGHBOUR).await;
+        for key in ["mine/k", "other/k"] {
+            neighbour.etcd("kv/put", json!({"key": base64(key), "value": base64(NEIGHBOUR)})).await;
+        }
+        (site, vec![NEIGHBOUR.to_owned(), base64(NEIGHBOUR), group.to_string()])
+    }
+}
+
+/// The routes, methods and JSON paths that the table opens to tenants.
+fn open_to_tenants() -> BTreeSet<String> {
+    let rows = [rows("HTTP routes"), rows("gRPC methods")].concat().into_iter();
+    let mut open = BTreeSet::from_iter(rows.filter(|it| it[2] == "yes").map(|it| it[0].clone()));
+    for method in methods() {
+        if open.contains(&path_of(&method)) {
+            open.extend(json_paths(&method));
+        }
+    }
+    open
+}
+
+/// `is_welcome` gets the rule and the request, and returns `None` if either outcome is right.
+async fn walk(
+    (caller, root): (&Caller, &Caller),
+    secrets: &[String],
+    is_welcome: impl Fn(&str, &str) -> Option<bool>,
+) {
+    let mut wrong = Vec::new();
+    for (rule, _, asked, answer) in answers(caller, root).await {
+        let Answer { text, headers, .. } = &answer;
+        let shown = format!("{text} {headers:?}");
+        let leaked = secrets.iter().find(|it| shown.contains(*it));
+        if leaked.is_some() || is_welcome(&rule, &asked) == Some(answer.is_refusal()) {
+            wrong.push(format!(
+                "{asked} ({rule}, {leaked:?}): {:.200}",
+                text.escape_debug().to_string()
+            ));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Tenants' groups, like the default group, have ids that begin with 1.
+fn with_groups(secrets: Vec<String>) -> Vec<String> {
+    [secrets, ["group 1", "group 2", "catalog"].map(str::to_owned).into()].concat()
+}
+
+#[test]
+fn the_table_closes_the_cluster_to_tenants() {
+    let closed = ["/v1/", "/metrics", "/ui", "MoveLeader", "MemberAdd", "MemberRemove"];
+    for open in open_to_tenants() {
+        assert!(!closed.iter().any(|it| open.contains(it)), "{open}");
+    }
+}
+
+#[tokio::test]
+async fn the_table_holds_for_a_tenants_certificate() {
+    let all = Protection::Certificate;
+    let (site, secrets) =
+        Site::with_neighbour(Demands { clients: all, peers: all, admin: all }).await;
+    let ((acme, _), open, secrets) =
+        (site.tenant("acme").await, open_to_tenants(), with_groups(secrets));
+    let olga = site.caller(Some("olga")).await;
+    let audit = olga.ask("GET /v1/catalog/audit").await.text;
+    assert!(audit.contains("acme"), "{audit}");
+    walk((&acme, &acme), &secrets, |_, asked| Some(open.contains(asked))).await;
+    let unregistered = site.showing(site.tenant_certificate("acme")).await;
+    let put = json!({"key": base64("k")});
+    assert!(unregistered.http("POST", "/v3/kv/put", &put).await.is_refusal());
+    assert_eq!(olga.ask("GET /v1/catalog/audit").await.text, audit);
+    assert_eq!(olga.etcd("kv/range", put).await["header"]["revision"], "1");
+}
+
+#[tokio::test]
+#[ignore = "step slow-tests"]
+async fn the_table_holds_for_a_tenants_host_name() {
+    let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
+    let ((root, _), open, secrets) =
+        (site.tenant("acme").await, open_to_tenants(), with_groups(secrets));
+    let (named, unknown) = (site.named("acme").await, site.named("typo").await);
+    for stranger in [&named, &unknown] {
+        walk((stranger, &root), &secrets, |_, _| Some(false)).await;
+    }
+    turn_users_on(&root).await;
+    walk((&named, &root), &secrets, |rule, asked| {
+        Some(open.contains(asked) && ["probe", "client"].contains(&rule))
+    })
+    .await;
+    let login =
+        named.etcd("auth/authenticate", json!({"name": "root", "password": PASSWORD})).await;
+    let named = named.with("authorization", login["token"].as_str().unwrap());
+    // The last method disables authentication, which locks this client out.
+    walk((&named, &root), &secrets, |_, asked| {
+        (!asked.ends_with("/disable")).then(|| open.contains(asked))
+    })
+    .await;
+}
+
+/// A tenant can leave out its certificate, and can then make itself root of an open default group.
+#[tokio::test]
+async fn the_table_holds_for_anonymous_clients_beside_tenants() {
+    let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
+    let nobody = site.caller(None).await;
+    for route in ["GET /v1/groups/ID/graphql", "GET /v1/groups/ID/eth", "GET /v1/groups/ID/export"]
+    {
+        let ask = async |id| nobody.ask(&route.replace("ID", id)).await.text.replace(id, "ID");
+        assert_eq!(ask(&secrets[2]).await, ask("12345").await, "{route}");
+    }
+    let is_welcome =
+        |rule: &str, _: &str| Some(["probe", "client", "user", "keys", "root"].contains(&rule));
+    walk((&nobody, &nobody), &secrets, is_welcome).await;
+    turn_users_on(&nobody).await;
+    let root = site.logged_in("root").await;
+    walk((&root, &root), &secrets, is_welcome).await;
+}
+
+#[tokio::test]
+async fn the_status_needs_the_clusters_credentials_once_there_are_tenants() {
+    let token = Token::parse(ADMIN_TOKEN);
+    let site = Site::start(Some(Demands::STRICT), |it| it.admin_token = token).await;
+    let site = site.with_operators().await;
+    let (nobody, ann) = (site.caller(None).await, site.caller(Some("ann")).await);
+    assert_eq!(nobody.ask("GET /v1/status").await.status, 200);
+    assert_eq!(nobody.ask("GET /v1/tenants").await.status, 403);
+    let (acme, group) = site.tenant("acme").await;
+
+    let basic = |login: String| nobody.with("authorization", &format!("Basic {}", base64(&login)));
+    let (bearer, log) = (format!("Bearer {ADMIN_TOKEN}"), format!("GET /v1/groups/{group}/log"));
+    for (who, caller, expected) in [
+        ("nobody", nobody.clone(), (403, 403)),
+        ("a browser", nobody.with("user-agent", "Mozilla/5.0"), (401, 403)),
+        ("the console", ann.with("origin", &format!("https://{}", ann.host)), (200, 403)),
+        ("a client", ann, (200, 403)),
+        ("the token", nobody.with("authorization", &bearer), (200, 200)),
+        ("the token as a password", basic(format!("any:{ADMIN_TOKEN}")), (200, 403)),
+        ("an operator", basic(format!("otto:{PASSWORD}")), (200, 200)),
+        ("a wrong password", basic("otto:wrong".to_owned()), (403, 403)),
+        ("a tenant with the token", acme.with("authorization", &bearer), (403, 403)),
+    ] {
+        let statuses = (caller.ask("GET /v1/status").await.status, caller.ask(&log).await.status);
+        assert_eq!(statuses, expected, "{who}");
+    }
+    assert!(nobody.ask("GET /metrics").await.text.contains("--token"));
+}
+
+#[tokio::test]
+async fn a_connection_stays_with_its_tenant() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
+    turn_users_on(&site.tenant("acme").await.0).await;
+    let mut caller = site.named("acme").await;
+    assert_eq!(caller.ask("GET /version").await.status, 200);
+    for host in ["other.db.test", "localhost"] {
+        caller.host = host.to_owned();
+        assert!(caller.ask("GET /version").await.text.contains("belongs to a tenant"), "{host}");
+    }
+}
+
+/// The node demands nothing of clients and peers here, so only being a tenant closes the connection.
+#[tokio::test]
+async fn tenants_send_no_frames() {
+    let site = Site::start(Some(Demands::default()), |_| {}).await.with_operators().await;
+    let (cert, key) = site.certificates.write("acme", &site.tenant_certificate("acme"));
+    let tls = ClientTls::load(&site.certificates.ca(), Some((&cert, &key))).unwrap();
+    let all = MessageType::ALL.iter().copied();
+    let requests = all.clone().filter(|it| it.is_legacy() && it.direction() == Direction::Request);
+    // The negotiation of version 1 is one of these.
+    let legacy = Vec::from_iter(requests.map(|it| super::frames::legacy(it, 0)));
+    let count = legacy.len() as u64;
+    let extended = all.filter(|it| it.is_extended()).map(|it| frame(it, 0, 1, 1, b"x").to_vec());
+    for bytes in legacy.into_iter().chain(extended) {
+        let tcp = TcpStream::connect(site.address).await.unwrap();
+        tcp.set_nodelay(true).unwrap();
+        let cipher = tls.connect(crate::HOST, Some(b"h2"), &tcp).await.unwrap();
+        let mut stream = Stream::from(tcp).encrypted(cipher);
+        stream.write_all(&bytes).await.unwrap();
+        stream.flush().await.unwrap();
+        assert!(stream.read_u8().await.is_err(), "{bytes:?} got a response");
+    }
+    assert_eq!(site.node.handle().observe().await.unwrap().port.closed["tenant"], count);
+}
