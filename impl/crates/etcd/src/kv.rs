@@ -2,10 +2,11 @@
 
 mod pages;
 
-use super::{Etcd, answer, asked::Asked, shared::Answered, translate};
+use super::{Etcd, answer, asked::Asked, limits::Work, shared::Answered, translate};
 use roadstead_kv as kv;
 use roadstead_kv::{CompactRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, kv_server};
+use roadstead_spec::GroupId;
 use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -17,16 +18,14 @@ impl kv_server::Kv for Etcd {
         let request = request.into_inner();
         let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
         let group = self.0.group_of_read(asked, &ranges, serializable).await?;
-        let answered = self
-            .0
-            .query(asked, group, &Request::Range(translate::range(request)?), serializable)
-            .await?;
-        match answered.response()? {
-            kv::Response::Range(range) => {
-                Ok(answered.respond(answer::range(answered.from, range, &answered.bytes)))
-            }
-            _ => Err(answered.foreign()),
-        }
+        let request = Request::Range(translate::range(request)?);
+        let work = Work::begin(asked, &request).await?;
+        let answered = self.0.query(asked, group, &request, serializable).await;
+        work.respond(answered, |it, response| match response {
+            kv::Response::Range(range) => Some(answer::range(it.from, range, &it.bytes)),
+            _ => None,
+        })
+        .await
     }
 
     async fn range_stream(
@@ -58,16 +57,16 @@ impl kv_server::Kv for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let request = request.into_inner();
         let group = self.0.group_of(asked, &[(&request.key, &request.range_end)]).await?;
-        let answered = self
-            .0
-            .write(asked, group, &Request::DeleteRange(translate::delete_range(request)))
-            .await?;
-        match answered.response()? {
+        let request = Request::DeleteRange(translate::delete_range(request));
+        let work = Work::begin(asked, &request).await?;
+        let answered = self.0.write(asked, group, &request).await;
+        work.respond(answered, |it, response| match response {
             kv::Response::DeleteRange(deleted) => {
-                Ok(answered.respond(answer::delete_range(answered.from, deleted, &answered.bytes)))
+                Some(answer::delete_range(it.from, deleted, &it.bytes))
             }
-            _ => Err(answered.foreign()),
-        }
+            _ => None,
+        })
+        .await
     }
 
     /// A transaction that only reads leaves no entry in the log.
@@ -76,17 +75,17 @@ impl kv_server::Kv for Etcd {
         let (txn, serializable) = translate::txn(request.into_inner())?;
         let group = self.0.group_of_read(asked, &txn.ranges(), serializable).await?;
         let request = Request::Txn(txn);
+        let work = Work::begin(asked, &request).await?;
         let answered = if request.is_read_only() {
-            self.0.query(asked, group, &request, serializable).await?
+            self.0.query(asked, group, &request, serializable).await
         } else {
-            self.write_keys(asked, group, &request).await?
+            self.write_keys(asked, group, &request).await
         };
-        match answered.response()? {
-            kv::Response::Txn(txn) => {
-                Ok(answered.respond(answer::txn(answered.from, txn, &answered.bytes)))
-            }
-            _ => Err(answered.foreign()),
-        }
+        work.respond(answered, |it, response| match response {
+            kv::Response::Txn(txn) => Some(answer::txn(it.from, txn, &it.bytes)),
+            _ => None,
+        })
+        .await
     }
 
     /// With `physical` the answer waits until the superseded data is gone, or the client is.
@@ -104,10 +103,20 @@ impl kv_server::Kv for Etcd {
         let kv::Response::Compact(compacted) = answered.response()? else {
             return Err(answered.foreign());
         };
-        while physical && pending(&self.0.write(asked, group, &Request::Sweep).await?)? {}
+        if physical {
+            self.sweep(asked, group).await?;
+        }
         Ok(Response::new(pb::CompactionResponse {
             header: answered.from.header(compacted.revision),
         }))
+    }
+}
+
+impl Etcd {
+    /// Returns when the data that compactions have superseded is gone.
+    pub(super) async fn sweep(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
+        while pending(&self.0.write(asked, group, &Request::Sweep).await?)? {}
+        Ok(())
     }
 }
 

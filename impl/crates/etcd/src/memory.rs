@@ -9,7 +9,13 @@ use hyper::body::{Body as HttpBody, Frame};
 use std::sync::{Arc, Mutex, PoisonError};
 use tonic::{Status, body::Body, codegen::StdError};
 
-use super::{error, services::HEAD_BYTES};
+use super::{
+    error,
+    limits::Limiter,
+    passwords::Requester,
+    services::{HEAD_BYTES, WAITING},
+    tenant::Tenant,
+};
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
 
@@ -27,15 +33,23 @@ pub struct Share {
     /// For calls that wait for others. However many they are, they leave room for those.
     pub(super) waiting: Account,
     pub(super) watches: Account,
-    pub(super) passwords: Account,
+    pub(super) passwords: Requester,
     /// The largest answer that this request can deliver.
     pub(super) answer_bytes_max: usize,
     /// Whether this request may do what the admin API's may.
     pub is_admin: bool,
     pub(super) audit: Option<Arc<roadstead_http::audit::Auditor>>,
+    /// The connection's tenant, and its part of that tenant's limits. It has both or neither.
+    pub(super) tenant: Option<Tenant>,
+    pub(super) limiter: Option<Arc<Limiter>>,
 }
 
 impl Share {
+    /// The account that an open call is charged to.
+    pub(super) fn account_of(&self, method: &str) -> &Account {
+        if WAITING.contains(&method) { &self.waiting } else { &self.calls }
+    }
+
     /// The largest answer that is worth building now; `None` if the service's own limit decides.
     pub(super) fn answer_limit(&self) -> Option<usize> {
         let available = self.calls.available().max(SMALL_ANSWER_BYTES);
@@ -65,6 +79,11 @@ pub(super) struct Call(Arc<Mutex<Permit>>);
 impl Call {
     pub(super) fn open<B>(account: &Account, request: &Request<B>) -> Result<Self, Status> {
         Ok(Self(Arc::new(Mutex::new(admit(account, request).map_err(error::exceeded)?))))
+    }
+
+    /// For the bytes of a request alone.
+    pub(super) fn empty(account: &Account) -> Self {
+        Self(Arc::new(Mutex::new(account.permit())))
     }
 
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
@@ -184,7 +203,7 @@ mod tests {
         const EMPTY: &str = "\0\0\0\0\0";
         const ONE_BYTE: &str = "\0\0\0\0\x01a";
         let quota = AtomicQuota::new(12);
-        let call = || Call(Arc::new(Mutex::new(quota.account().permit())));
+        let call = || Call::empty(&quota.account());
         let request =
             |text| counted(axum::body::Body::from(text), call(), error::MESSAGE_BYTES_MAX);
         let mut first = Box::pin(request(EMPTY));

@@ -1,14 +1,14 @@
 //! Hashes and verifies passwords one at a time on a dedicated thread: hashing is slow by design.
 
-use super::error;
+use super::{error, offload};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use bcrypt::{HashParts, Version};
 use roadstead_base::{
     env::random,
-    flow::{Account, AtomicQuota},
+    flow::{Account, AtomicQuota, Exceeded, Permit},
 };
 use roadstead_kv::AuthError;
-use roadstead_rt::worker;
+use roadstead_node::tenants::LoginQueue;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -17,6 +17,8 @@ use tonic::Status;
 const COST: u32 = 10;
 /// Of a hash that a client brings. A login then takes seconds, in which nobody else logs in.
 const COST_MAX: u32 = 16;
+/// The same for a tenant, unless the node's own cost is higher. Other tenants wait for its logins.
+const TENANT_COST_MAX: u32 = 12;
 /// Bytes of a password that bcrypt looks at.
 const BYTES_MAX: usize = 72;
 /// What begins the hashes of release 0.2, which cut longer passwords short without a word.
@@ -29,30 +31,71 @@ const WAITING_MAX: usize = 64;
 pub(super) struct Passwords {
     waiting: AtomicQuota,
     turn: Arc<Semaphore>,
+    /// The guests of all tenants together get one turn per round.
+    guests: Arc<Semaphore>,
     cost: u32,
+}
+
+/// The connection that a password is hashed for.
+#[derive(Clone, Debug)]
+pub(super) struct Requester(Arc<Place>);
+
+#[derive(Debug)]
+struct Place {
+    account: Account,
+    /// The queues that it passes, the node's last.
+    queues: Vec<Arc<Semaphore>>,
+    /// The highest cost of a tenant's hashes.
+    cost_max: Option<u32>,
+}
+
+impl Requester {
+    fn acquire(&self, passwords: usize) -> Result<Permit, Exceeded> {
+        self.0.account.acquire(passwords)
+    }
 }
 
 impl Passwords {
     pub(super) fn new(cost: Option<u32>) -> Self {
         let cost = cost.unwrap_or(COST);
-        Self { waiting: AtomicQuota::new(WAITING_MAX), turn: Arc::new(Semaphore::new(1)), cost }
+        let [turn, guests] = [1, 1].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self { waiting: AtomicQuota::new(WAITING_MAX), turn, guests, cost }
     }
 
     /// The account of a new connection.
-    pub(super) fn account(&self) -> Account {
-        self.waiting.account()
+    pub(super) fn account(&self) -> Requester {
+        let (account, queues) = (self.waiting.account(), vec![Arc::clone(&self.turn)]);
+        Requester(Arc::new(Place { account, queues, cost_max: None }))
+    }
+
+    /// The same for a tenant. Tenants are served round robin.
+    pub(super) fn of_tenant(&self, queue: &LoginQueue) -> Requester {
+        self.behind(queue, &[&self.turn])
+    }
+
+    /// The same before the connection has shown credentials.
+    pub(super) fn of_guest(&self, queue: &LoginQueue) -> Requester {
+        self.behind(queue, &[&self.guests, &self.turn])
+    }
+
+    fn behind(&self, own: &LoginQueue, shared: &[&Arc<Semaphore>]) -> Requester {
+        Requester(Arc::new(Place {
+            account: own.waiting.account(),
+            queues: [&own.head].iter().chain(shared).copied().cloned().collect(),
+            cost_max: Some(self.cost.max(TENANT_COST_MAX)),
+        }))
     }
 
     /// What is stored of a password, or of the hash that a client has made of one, in base64. With
     /// neither it is empty, and no password is right. Source: etcd's `selectPassword`.
     pub(super) async fn stored(
         &self,
-        by: &Account,
+        by: &Requester,
         password: String,
         hashed: &str,
     ) -> Result<String, Status> {
         if password.is_empty() {
-            return brought(hashed);
+            return brought(hashed, by.0.cost_max.unwrap_or(COST_MAX));
         }
         if password.len() > BYTES_MAX {
             return Err(Status::unknown("bcrypt: password length exceeds 72 bytes"));
@@ -63,17 +106,17 @@ impl Passwords {
         self.hash(by, password).await
     }
 
-    async fn hash(&self, by: &Account, password: String) -> Result<String, Status> {
+    async fn hash(&self, by: &Requester, password: String) -> Result<String, Status> {
         let (cost, mut salt) = (self.cost, [0; 16]);
         random::fill(&mut salt).map_err(error::no_randomness)?;
-        let hash = self.work(by, move || bcrypt::hash_with_salt(password, cost, salt)).await?;
+        let hash = Self::work(by, move || bcrypt::hash_with_salt(password, cost, salt)).await?;
         Ok(hash.format_for_version(Version::TwoA))
     }
 
     /// Whether a password is the one that this was made of.
     pub(super) async fn is_right(
         &self,
-        by: &Account,
+        by: &Requester,
         password: String,
         hash: String,
     ) -> Result<bool, Status> {
@@ -83,37 +126,42 @@ impl Passwords {
         if password.is_empty() || password.contains('\0') || is_too_long {
             return Ok(false);
         }
-        self.work(by, move || Ok(bcrypt::verify(password, &hash).unwrap_or(false))).await
+        // A restored snapshot may hold hashes of any cost.
+        if let Some(max) = by.0.cost_max
+            && hash.parse().is_ok_and(|it: HashParts| it.get_cost() > max)
+        {
+            return Err(Status::failed_precondition(format!(
+                "roadstead: this user's password has a bcrypt cost above {max}; set it again with \
+                 `etcdctl user passwd`, using the tenant's root certificate"
+            )));
+        }
+        Self::work(by, move || Ok(bcrypt::verify(password, &hash).unwrap_or(false))).await
     }
 
     async fn work<T: Send + 'static>(
-        &self,
-        by: &Account,
+        by: &Requester,
         work: impl FnOnce() -> Result<T, bcrypt::BcryptError> + Send + 'static,
     ) -> Result<T, Status> {
         let permit = by.acquire(1).map_err(error::exceeded)?;
-        let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| error::stopped())?;
         let work = move || {
-            let result = work();
-            drop((permit, turn)); // also if whoever asked is gone
-            result
+            let _permit = permit; // held even if the caller is gone
+            work()
         };
-        let failed = |why: &dyn std::fmt::Display| Status::unavailable(format!("roadstead: {why}"));
-        let (_, result) = worker::run("password", work).map_err(|error| failed(&error))?;
-        result.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+        let result = offload::run("password", &by.0.queues, work).await?;
+        result.map_err(|why| Status::unavailable(format!("roadstead: {why}")))
     }
 }
 
 /// The hash in a client's `hashedPassword`.
-fn brought(hashed: &str) -> Result<String, Status> {
+fn brought(hashed: &str, cost_max: u32) -> Result<String, Status> {
     let bytes =
         BASE64_STANDARD.decode(hashed).map_err(|_| error::of_users(AuthError::NoPassword))?;
     let is_sound = |hash: &String| {
-        hash.is_empty() || hash.parse().is_ok_and(|it: HashParts| it.get_cost() <= COST_MAX)
+        hash.is_empty() || hash.parse().is_ok_and(|it: HashParts| it.get_cost() <= cost_max)
     };
     String::from_utf8(bytes).ok().filter(is_sound).ok_or_else(|| {
         Status::invalid_argument(format!(
-            "roadstead: hashedPassword is the base64 of a bcrypt hash with a cost of {COST_MAX} at \
+            "roadstead: hashedPassword is the base64 of a bcrypt hash with a cost of {cost_max} at \
              most; or send the password itself"
         ))
     })
@@ -123,6 +171,35 @@ fn brought(hashed: &str) -> Result<String, Status> {
 mod tests {
     use super::*;
     use std::task::{Context, Poll, Waker};
+
+    #[tokio::test]
+    async fn a_tenant_waits_for_one_password_of_each_other_tenant() {
+        let (passwords, order) =
+            (Passwords::new(None), Arc::new(std::sync::Mutex::new(Vec::new())));
+        let (queues, held) = (<[LoginQueue; 2]>::default(), passwords.turn.try_acquire().unwrap());
+        let logins = [0, 0, 0, 1].map(|tenant| {
+            let (by, order) = (passwords.of_tenant(&queues[tenant]), Arc::clone(&order));
+            let note = move || {
+                order.lock().unwrap().push(tenant);
+                Ok(())
+            };
+            async move { Passwords::work(&by, note).await.unwrap() }
+        });
+        futures_util::future::join(futures_util::future::join_all(logins), async { drop(held) })
+            .await;
+        assert_eq!(*order.lock().unwrap(), [0, 1, 0, 0]);
+    }
+
+    #[tokio::test]
+    async fn a_tenant_cannot_bring_a_hash_that_takes_seconds() {
+        let passwords = Passwords::new(Some(4));
+        let by = passwords.of_guest(&LoginQueue::default());
+        let hash = passwords.hash(&by, "a".into()).await.unwrap().replace("$04$", "$13$");
+        let encoded = BASE64_STANDARD.encode(&hash);
+        assert!(passwords.stored(&passwords.account(), String::new(), &encoded).await.is_ok());
+        assert!(passwords.stored(&by, String::new(), &encoded).await.is_err());
+        assert!(passwords.is_right(&by, "a".into(), hash).await.is_err());
+    }
 
     #[test]
     fn one_connection_keeps_nobody_from_logging_in() {

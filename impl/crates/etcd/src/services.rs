@@ -3,6 +3,7 @@
 mod audit;
 mod counted;
 mod gzip;
+mod tenant;
 mod txn;
 
 use self::counted::Counted;
@@ -15,6 +16,7 @@ use super::{
 };
 use axum::http::{Request, Response, header};
 use bytes::Bytes;
+use futures_util::future::Either;
 use http_body_util::BodyExt;
 use roadstead_base::flow::Permit;
 use roadstead_http::{
@@ -44,7 +46,7 @@ const STREAMED_BYTES_MAX: usize = 64 << 10;
 pub(super) const HEAD_BYTES: usize = 5;
 
 /// Methods whose calls last until somebody else acts.
-const WAITING: [&str; 5] = ["Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"];
+pub(super) const WAITING: [&str; 5] = ["Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"];
 /// Methods that answer with a stream of large messages, and do not count these themselves.
 const STREAMING: [&str; 3] = ["RangeStream", "Observe", "Snapshot"];
 
@@ -62,6 +64,9 @@ pub(super) fn meter(quota_bytes: Option<u64>) -> EtcdMeter {
     });
     EtcdMeter::new([ETCD_VERSION, ETCD_CLUSTER_VERSION], quota_bytes, methods.collect())
 }
+
+/// A response, and the memory that it takes until it has left.
+type Admitted = (Response<Body>, (Call, Option<Arc<Permit>>));
 
 /// The services of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -97,6 +102,10 @@ impl Services {
         }))
     }
 
+    pub(super) fn etcd(&self) -> &Etcd {
+        &self.0.etcd
+    }
+
     /// For a new connection.
     pub fn share(&self, audit: Arc<Auditor>) -> Share {
         Share { audit: Some(audit), ..self.0.etcd.0.share() }
@@ -123,7 +132,11 @@ impl Services {
         let mut counted = Counted::begin(&self.0.etcd.0.meter, number);
         // Calls of the KV service wait only in the router, so they need no timer of their own.
         let limit = if names.0 == "etcdserverpb.KV" { None } else { client_timeout(&request) };
-        let mut call = std::pin::pin!(self.admitted(share, names, request.map(Body::new)));
+        let request = request.map(Body::new);
+        let mut call = std::pin::pin!(match share.tenant.clone() {
+            Some(tenant) => Either::Left(Box::pin(tenant::call(tenant, share, names, request))),
+            None => Either::Right(self.admitted(share, names, request)),
+        });
         let result = match limit {
             Some(limit) => roadstead_rt::time::timeout(limit, &mut call)
                 .await
@@ -143,16 +156,14 @@ impl Services {
         }
     }
 
-    /// Returns the response, and the memory that it takes until it has left.
     async fn admitted(
         self,
         share: Share,
         (service, method): (&str, &str),
         mut request: Request<Body>,
-    ) -> Result<(Response<Body>, (Call, Option<Arc<Permit>>)), Status> {
+    ) -> Result<Admitted, Status> {
         name_client(&mut request);
-        let account = if WAITING.contains(&method) { &share.waiting } else { &share.calls };
-        let call = Call::open(account, &request)?;
+        let call = Call::open(share.account_of(method), &request)?;
         let answers = share.calls.clone();
         // Messages of a stream are small, and come for as long as it lives.
         let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
@@ -162,6 +173,10 @@ impl Services {
         if method == "Txn" {
             let ops_max = self.0.etcd.0.limits.txn_ops();
             request = request.map(|body| txn::admitted(body, call.clone(), ops_max));
+        }
+        if let Some(limiter) = share.charged() {
+            let throttled = Self::throttled(limiter, (method, &share.calls), request, bytes_max);
+            request = Box::pin(throttled).await?;
         }
         request.extensions_mut().insert(share);
         let mut response = match service {

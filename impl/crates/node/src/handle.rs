@@ -211,6 +211,7 @@ pub struct Handle {
     pub(super) allowance: Allowance,
     pub(super) cluster: Arc<crate::cluster::Shared>,
     pub(super) duplicates: Arc<crate::duplicates::Settings>,
+    pub(super) tenants: Arc<crate::tenants::Tenants>,
 }
 
 impl Handle {
@@ -226,6 +227,7 @@ impl Handle {
             allowance: Allowance::default(),
             cluster: Arc::default(),
             duplicates: Arc::default(),
+            tenants: Arc::default(),
         }
     }
 

@@ -60,6 +60,8 @@ mod set_aside;
 mod status;
 mod stored_users;
 mod survey;
+#[doc(hidden)]
+pub mod tenants;
 #[cfg(test)]
 mod tests;
 mod threads;

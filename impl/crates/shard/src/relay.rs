@@ -35,12 +35,13 @@ pub struct Hop {
     kind: RelayKind,
     purpose: Option<Purpose>,
     required: u64,
+    is_renewal: bool,
 }
 
 impl Hop {
     /// A plain request.
     pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
-        Self { peer, kind, purpose: None, required: 0 }
+        Self { peer, kind, purpose: None, required: 0, is_renewal: false }
     }
 
     /// The same for a command that requires these features. A peer that lacks them would propose it
@@ -48,6 +49,12 @@ impl Hop {
     #[must_use]
     pub const fn requiring(self, required: u64) -> Self {
         Self { required, ..self }
+    }
+
+    /// Marks a lease renewal, which may exceed its group's quota of forwarded requests.
+    #[must_use]
+    pub const fn renewing(self, is_renewal: bool) -> Self {
+        Self { is_renewal, ..self }
     }
 
     /// The same with a purpose, for a peer with [`FEATURE_ROUTING`].
@@ -246,7 +253,7 @@ impl Context {
     /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
-        Hop { peer: to, kind, purpose, required }: Hop,
+        Hop { peer: to, kind, purpose, required, is_renewal }: Hop,
         (group, incarnation): (GroupId, Option<Incarnation>),
         request: &Request,
         floor: Index,
@@ -268,7 +275,11 @@ impl Context {
             }
         };
         let (number, bytes, room) = (self.number(), request.bytes(), self.bulk_room_left(to));
-        let lane = self.requests.forwarded.lane_for(&self.options.limits, group, bytes, room);
+        let (forwarded, limits) = (&self.requests.forwarded, &self.options.limits);
+        let lane = forwarded.lane_for(limits, group, bytes, room).or_else(|why| {
+            let has_room = is_renewal && forwarded.has_room_for_renewal(limits, group, bytes);
+            if has_room { Ok(Lane::Control) } else { Err(why) }
+        });
         // Credits must arrive in order, and their stream's window bounds them.
         let is_credit = matches!(purpose, Some(Purpose::Changes { .. }));
         let lane = if is_credit { Lane::Control } else { lane.map_err(Rejection::Busy)? };

@@ -19,6 +19,8 @@ pub struct AtomicQuota {
 pub struct Account {
     quota: AtomicQuota,
     held: Arc<AtomicUsize>,
+    /// What the account holds that this one is a part of.
+    parent: Option<Arc<AtomicUsize>>,
 }
 
 /// Bytes that are charged to an account until this is dropped.
@@ -40,7 +42,7 @@ impl AtomicQuota {
 
     /// A new account.
     pub fn account(&self) -> Account {
-        Account { quota: self.clone(), held: Arc::new(AtomicUsize::new(0)) }
+        Account { quota: self.clone(), held: Arc::new(AtomicUsize::new(0)), parent: None }
     }
 
     /// Bytes that are not charged.
@@ -61,6 +63,19 @@ impl AtomicQuota {
 }
 
 impl Account {
+    /// A new account within this one. Such accounts divide its share as accounts divide the quota,
+    /// so opening more of them gains nothing. They nest only one level deep.
+    #[must_use]
+    pub fn subaccount(&self) -> Self {
+        let parent = Arc::clone(self.parent.as_ref().unwrap_or(&self.held));
+        Self { parent: Some(parent), ..self.quota.account() }
+    }
+
+    /// The bytes of its permits, and those of its subaccounts.
+    pub fn held(&self) -> usize {
+        self.held.load(Relaxed)
+    }
+
     /// A permit for no bytes yet.
     pub fn permit(&self) -> Permit {
         Permit { account: self.clone(), bytes: 0 }
@@ -68,7 +83,7 @@ impl Account {
 
     /// The most that [`Self::acquire`] would grant now.
     pub fn available(&self) -> usize {
-        self.quota.available().saturating_sub(self.held.load(Relaxed)) / 2
+        self.unused().saturating_sub(self.held()) / 2
     }
 
     /// A permit for `bytes`, if [`Permit::add_fairly`] admits them.
@@ -76,21 +91,34 @@ impl Account {
         let mut permit = self.permit();
         permit.add_fairly(bytes).map(|()| permit)
     }
+
+    /// What is left for this account and its siblings.
+    fn unused(&self) -> usize {
+        let available = self.quota.available();
+        self.parent.as_ref().map_or(available, |it| available.saturating_sub(it.load(Relaxed)) / 2)
+    }
 }
 
 impl Permit {
+    /// The bytes that it holds.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Adds bytes that exist already. They count even if they exceed the quota.
     pub fn add(&mut self, bytes: usize) -> Result<(), Exceeded> {
         self.bytes += bytes;
         self.account.held.fetch_add(bytes, Relaxed);
+        if let Some(parent) = &self.account.parent {
+            parent.fetch_add(bytes, Relaxed);
+        }
         self.account.quota.charge(bytes)
     }
 
     /// Adds bytes unless the account would then hold more than stays available. So one account
     /// leaves half of the quota, two leave a quarter, and a late, small request finds room.
     pub fn add_fairly(&mut self, bytes: usize) -> Result<(), Exceeded> {
-        let Account { quota, held } = &self.account;
-        if held.load(Relaxed).saturating_add(bytes) > quota.available().saturating_sub(bytes) {
+        if self.account.held().saturating_add(bytes) > self.account.unused().saturating_sub(bytes) {
             return Err(Exceeded);
         }
         self.add(bytes).inspect_err(|_| self.release(bytes))
@@ -101,6 +129,9 @@ impl Permit {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
         self.account.held.fetch_sub(bytes, Relaxed);
+        if let Some(parent) = &self.account.parent {
+            parent.fetch_sub(bytes, Relaxed);
+        }
         self.account.quota.release(bytes);
     }
 
@@ -164,6 +195,20 @@ mod tests {
         quota.account().permit().add_fairly(200).unwrap();
         drop(parts);
         assert_eq!((greedy.held.load(Relaxed), quota.used.load(Relaxed)), (0, 0));
+    }
+
+    #[test]
+    fn subaccounts_divide_the_share_of_one_account() {
+        let quota = AtomicQuota::new(1_000);
+        let tenant = quota.account();
+        let mut greedy: Vec<Permit> = (0..100).map(|_| tenant.subaccount().permit()).collect();
+        for permit in &mut greedy {
+            while permit.add_fairly(1).is_ok() {}
+        }
+        assert_eq!([greedy[0].bytes(), greedy[1].bytes(), tenant.held()], [250, 125, 499]);
+        assert_eq!(quota.account().subaccount().available(), 125);
+        drop(greedy);
+        assert_eq!((tenant.held(), quota.available()), (0, 1_000));
     }
 
     #[test]

@@ -1,22 +1,31 @@
 //! Converts large messages to and from JSON on a dedicated thread, one at a time. A connection may
 //! share its thread with consensus, whose heartbeats must not wait that long.
 
-use crate::error;
-use roadstead_rt::worker;
-use std::{fmt::Display, sync::Arc};
+use crate::{Share, limits::Limiter, offload};
+use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
 /// Smaller messages are converted on the caller's thread.
 const INLINE_BYTES_MAX: usize = 4 << 20;
+/// JSON takes about this many times as long as protobuf.
+const SLOWDOWN: usize = 4;
 
 /// Messages that wait are charged to their connections, which bounds the queue.
 #[derive(Clone, Debug)]
-pub(super) struct Converter(Arc<Semaphore>);
+pub(super) enum Converter {
+    Node(Arc<Semaphore>),
+    Tenant(Arc<Limiter>),
+}
 
 impl Converter {
     pub(super) fn new() -> Self {
-        Self(Arc::new(Semaphore::new(1)))
+        Self::Node(Arc::new(Semaphore::new(1)))
+    }
+
+    /// The converter for a connection. Each tenant has its own queue.
+    pub(super) fn of(&self, share: &Share) -> Self {
+        share.charged().cloned().map_or_else(|| self.clone(), Self::Tenant)
     }
 
     /// Runs the conversion of a message of `bytes`.
@@ -25,16 +34,10 @@ impl Converter {
         bytes: usize,
         convert: impl FnOnce() -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
-        if bytes <= INLINE_BYTES_MAX {
-            return convert();
+        match self {
+            Self::Node(_) if bytes <= INLINE_BYTES_MAX => convert(),
+            Self::Node(queue) => offload::run("json", std::slice::from_ref(queue), convert).await?,
+            Self::Tenant(limiter) => limiter.convert(SLOWDOWN * bytes, convert).await?,
         }
-        let permit = Arc::clone(&self.0).acquire_owned().await.map_err(|_| error::stopped())?;
-        let work = move || {
-            let _permit = permit; // held even if the caller is gone
-            convert()
-        };
-        let failed = |why: &dyn Display| Status::unavailable(format!("roadstead: {why}"));
-        let (_, result) = worker::run("json", work).map_err(|error| failed(&error))?;
-        result.await.map_err(|error| failed(&error))?
     }
 }

@@ -1,7 +1,7 @@
 //! `RangeStream`: reads a range page by page at one revision, each page when the client has taken
 //! the one before. Source: etcd's `rangeStream` and `checkRangeStreamRequest`.
 
-use crate::{Etcd, answer, asked::Asked, error, shared::Answered, translate};
+use crate::{Etcd, answer, asked::Asked, error, limits::Work, shared::Answered, translate};
 use futures_util::stream;
 use prost_reflect::prost::Message;
 use roadstead_base::env::batch_size;
@@ -161,11 +161,12 @@ impl Pages {
         if let Some(share) = asked.share.as_mut().filter(|_| self.can_shrink(rest)) {
             share.answer_bytes_max = GROWTH * PAGE_BYTES;
         }
-        let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await?;
-        let kv::Response::Range(range) = answered.response()? else {
-            return Err(answered.foreign());
-        };
-        let page = answer::range(answered.from, range, &answered.bytes);
-        Ok((answered, page))
+        let work = Work::begin(&asked, &request).await?;
+        let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await;
+        work.finish(answered, |it, response| match response {
+            kv::Response::Range(range) => Some(answer::range(it.from, range, &it.bytes)),
+            _ => None,
+        })
+        .await
     }
 }

@@ -55,6 +55,15 @@ impl Outgoing {
         self.frames.closed().await;
     }
 
+    /// Gives up a wait if the client goes.
+    pub(super) async fn unless_closed(&self, wait: impl Future<Output = ()>) -> Result<(), Over> {
+        tokio::select! {
+            biased;
+            () = wait => Ok(()),
+            () = self.closed() => Err(Over),
+        }
+    }
+
     /// Waits until the client reads, and takes the memory for a step.
     pub(super) async fn room(&self) -> Result<Permit, Over> {
         loop {

@@ -1,0 +1,213 @@
+//! Enforces a tenant's limits on its connections (`docs/operate/tenant-limits.md`).
+//!
+//! A request above the rate waits before it is rejected. That absorbs bursts, and it slows down a
+//! client that retries at once, whose rejections would otherwise cost as much as its requests.
+//!
+//! Anyone can send a tenant's server name. A connection is therefore a *guest*, and uses nothing of
+//! the tenant's allowance, until it has shown credentials.
+
+mod bodies;
+mod cost;
+mod watches;
+mod work;
+
+pub(super) use self::{watches::WatchLimits, work::Work};
+
+use crate::{Share, error, offload, passwords::Requester, shared::Shared};
+use roadstead_base::flow::Account;
+use roadstead_node::tenants::{Allowance, Limit, Memory, Slot, Throttle};
+use roadstead_rt::time::timeout;
+use roadstead_spec::tenant::{Fingerprint, Policy};
+use std::{
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+/// The method that no limit applies to: a lease that expires takes keys and locks with it.
+pub(super) const RENEWAL: &str = "LeaseKeepAlive";
+
+/// How long a request waits for the rate limit before it is rejected.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// Calls per second of a connection that are not charged to its tenant.
+const GUEST_RATE: u64 = 50;
+/// Converting a larger response would hold up the other connections of the thread.
+const INLINE_BYTES_MAX: usize = 128 << 10;
+
+/// One connection's part of its tenant's allowance.
+#[derive(Debug)]
+pub(super) struct Limiter {
+    allowance: Arc<Allowance>,
+    certificate: Option<Fingerprint>,
+    is_guest: AtomicBool,
+    is_surplus: AtomicBool,
+    slot: Mutex<Option<Slot>>,
+    /// Paces the calls of a guest, those that are denied, and probes.
+    uncharged: Throttle,
+    calls: Account,
+    waiting: Account,
+    renewals: Account,
+    watches: Account,
+    passwords: Requester,
+    /// The node's threads for large messages.
+    conversions: Arc<Semaphore>,
+}
+
+impl Shared {
+    /// Puts a connection under a tenant's limits.
+    pub(super) fn tenant_share(
+        &self,
+        share: &Share,
+        policy: &Policy,
+        certificate: Option<Fingerprint>,
+    ) -> Share {
+        let allowance =
+            self.handle.allowance_of(policy, || Memory::new(&self.calls, &self.watches));
+        let is_known = certificate.map_or(policy.is_public, |it| policy.certificates.contains(&it));
+        let passwords = self.passwords.of_guest(&allowance.guest_logins);
+        let limiter = Limiter {
+            certificate,
+            is_guest: AtomicBool::new(!is_known),
+            is_surplus: AtomicBool::new(false),
+            slot: Mutex::default(),
+            uncharged: Throttle::default(),
+            calls: allowance.memory.calls.subaccount(),
+            waiting: allowance.memory.calls.subaccount(),
+            renewals: allowance.memory.renewals.subaccount(),
+            watches: allowance.memory.watches.subaccount(),
+            passwords: self.passwords.of_tenant(&allowance.logins),
+            conversions: Arc::clone(&self.handle.tenants().conversions),
+            allowance,
+        };
+        Share { limiter: Some(Arc::new(limiter)), passwords, ..share.clone() }
+    }
+}
+
+impl Share {
+    /// Whether the connection is above its tenant's limit, and should be closed gracefully.
+    pub fn is_surplus(&self) -> bool {
+        self.limiter.as_ref().is_some_and(|it| it.is_surplus.load(Relaxed))
+    }
+
+    /// Notes that the connection has shown valid credentials of its tenant.
+    pub(super) fn prove(&self) {
+        if let Some(limiter) = &self.limiter {
+            limiter.is_guest.store(false, Relaxed);
+        }
+    }
+
+    /// Slows down a flood of health probes. They are not charged, since a busy tenant is healthy.
+    pub(super) async fn pace_probe(&self) {
+        if let Some(limiter) = &self.limiter {
+            limiter.pace().await;
+        }
+    }
+
+    /// The limiter, if the connection is charged to a tenant.
+    pub(super) fn charged(&self) -> Option<&Arc<Limiter>> {
+        self.limiter.as_ref().filter(|it| !it.is_guest())
+    }
+
+    /// Selects the accounts for one call.
+    pub(super) fn for_method(mut self, method: &str) -> Self {
+        if let Some(it) = self.charged().cloned() {
+            let accounts =
+                if method == RENEWAL { [&it.renewals; 2] } else { [&it.calls, &it.waiting] };
+            [self.calls, self.waiting] = accounts.map(Account::clone);
+            (self.watches, self.passwords) = (it.watches.clone(), it.passwords.clone());
+        }
+        self
+    }
+}
+
+impl Limiter {
+    /// Admits a call to the connection, before its request is read. `check` decides whether the
+    /// tenant accepts the caller.
+    pub(super) async fn enter<T>(
+        &self,
+        method: &str,
+        check: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        if self.is_guest() && method != RENEWAL {
+            let rate = || self.is_guest().then_some(GUEST_RATE);
+            let admitted = timeout(WAIT_MAX, self.uncharged.acquire(rate, 1)).await;
+            admitted.map_err(|_| error::too_many_requests())?;
+        }
+        let checked = check.await.and_then(|it| self.count_connection(method).map(|()| it));
+        if checked.is_err() {
+            // Otherwise, suspending a busy tenant would make its clients faster.
+            self.pace().await;
+        }
+        checked
+    }
+
+    /// Counts a call that has failed for lack of memory, or of a place in a queue.
+    pub(super) fn note_failure(&self, method: &str, status: &Status) {
+        if error::Cause::of(status) == Some(error::Cause::Overloaded) && !self.is_guest() {
+            let limit = if cost::hashes_password(method) { Limit::Logins } else { Limit::Memory };
+            self.allowance.reject(limit);
+        }
+    }
+
+    /// Converts a message of `bytes`, on another thread if it is large.
+    pub(super) async fn convert<T: Send + 'static>(
+        &self,
+        bytes: usize,
+        convert: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        if bytes <= INLINE_BYTES_MAX {
+            return Ok(convert());
+        }
+        let queues = [&self.allowance.conversions, &self.conversions].map(Arc::clone);
+        let work = move || {
+            roadstead_node::lower_priority();
+            convert()
+        };
+        offload::run("messages", &queues, work).await
+    }
+
+    async fn pace(&self) {
+        let _ = timeout(WAIT_MAX, self.uncharged.acquire(|| Some(GUEST_RATE), 1)).await;
+    }
+
+    fn is_guest(&self) -> bool {
+        self.is_guest.load(Relaxed)
+    }
+
+    fn count_connection(&self, method: &str) -> Result<(), Status> {
+        if self.is_guest() {
+            return Ok(());
+        }
+        let mut slot = self.slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = slot.take().filter(|it| method == RENEWAL || !it.is_surplus());
+        *slot = kept.or_else(|| self.allowance.open_connection(self.certificate));
+        if slot.is_some() || method == RENEWAL {
+            return Ok(());
+        }
+        self.is_surplus.store(true, Relaxed);
+        self.allowance.reject(Limit::Connections);
+        Err(Status::resource_exhausted(
+            "roadstead: the tenant has too many connections to this node; close some, or ask your \
+             operator to raise the limit",
+        ))
+    }
+
+    /// Waits for the rate limit. The rejection precedes the client's deadline, because a timeout
+    /// would leave the outcome of a write unknown.
+    async fn wait<T>(
+        &self,
+        time_left: Option<Duration>,
+        admission: impl Future<Output = T>,
+    ) -> Result<T, Status> {
+        let time = time_left.map_or(WAIT_MAX, |left| WAIT_MAX.min(left / 2));
+        timeout(time, admission).await.map_err(|_| {
+            self.allowance.reject(Limit::Rate);
+            // It has no cause, so it is neither retried nor counted again.
+            Status::resource_exhausted(error::too_many_requests().message())
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! Charges a tenant for what a key-value request turns out to cost.
+
+use super::{
+    Limiter,
+    cost::{self, Reach},
+};
+use crate::{asked::Asked, error::Cause, shared::Answered};
+use roadstead_kv::{KvError, Request, Response};
+use tokio::sync::SemaphorePermit;
+use tonic::Status;
+
+/// A request that is on its way to its group. Without a tenant, it only translates the response.
+pub(crate) struct Work<'a>(Option<Charged<'a>>);
+
+struct Charged<'a> {
+    limiter: &'a Limiter,
+    reach: Reach,
+    /// Charged on drop. The group completes a scan even if its caller has gone.
+    cost: u64,
+    _scan: Option<SemaphorePermit<'a>>,
+}
+
+impl<'a> Work<'a> {
+    /// A scan waits until the earlier ones are paid for.
+    pub(crate) async fn begin(asked: &'a Asked, request: &Request) -> Result<Self, Status> {
+        let Some(limiter) = asked.share.as_ref().and_then(|it| it.charged()) else {
+            return Ok(Self(None));
+        };
+        let (allowance, reach) = (&limiter.allowance, Reach::of(request));
+        if reach == Reach::Keys || allowance.rate().is_none() {
+            return Ok(Self(Some(Charged { limiter, reach, cost: 0, _scan: None })));
+        }
+        let admission = async {
+            let scan = allowance.scans.acquire().await.ok();
+            allowance.proceed().await;
+            scan
+        };
+        let scan = Box::pin(limiter.wait(Some(asked.left()), admission)).await?;
+        let cost = cost::of_unknown_work(allowance.rate());
+        Ok(Self(Some(Charged { limiter, reach, cost, _scan: scan })))
+    }
+
+    /// [`Self::finish`] for a call with one response.
+    pub(crate) async fn respond<T: Send + 'static>(
+        self,
+        answered: Result<Answered, Status>,
+        translate: Translate<T>,
+    ) -> Result<tonic::Response<T>, Status> {
+        let (answered, message) = self.finish(answered, translate).await?;
+        Ok(answered.respond(message))
+    }
+
+    /// Decodes the group's response. `translate` returns `None` for that of another request.
+    pub(crate) async fn finish<T: Send + 'static>(
+        self,
+        answered: Result<Answered, Status>,
+        translate: Translate<T>,
+    ) -> Result<(Answered, T), Status> {
+        if let Some(charged) = self.0 {
+            return Box::pin(charged.finish(answered, translate)).await;
+        }
+        let answered = answered?;
+        let message =
+            translate(&answered, answered.response()?).ok_or_else(|| answered.foreign())?;
+        Ok((answered, message))
+    }
+}
+
+type Translate<T> = fn(&Answered, Response<&[u8]>) -> Option<T>;
+
+impl Charged<'_> {
+    async fn finish<T: Send + 'static>(
+        mut self,
+        answered: Result<Answered, Status>,
+        translate: Translate<T>,
+    ) -> Result<(Answered, T), Status> {
+        let answered = answered.inspect_err(|why| self.failed(why))?;
+        let (bytes, reach) = (answered.bytes.len(), self.reach);
+        let decode = move || {
+            let response = answered.response()?;
+            let cost = reach.cost(&response) + cost::of_response(bytes);
+            let message = translate(&answered, response).ok_or_else(|| answered.foreign())?;
+            Ok((cost, (answered, message)))
+        };
+        let decoded = self.limiter.convert(bytes, decode).await?;
+        let (cost, finished) = decoded.inspect_err(|why| self.failed(why))?;
+        self.cost = cost;
+        Ok(finished)
+    }
+
+    fn failed(&mut self, why: &Status) {
+        use KvError::{AnswerTooLarge, TooManyKeys};
+        let may_have_scanned = matches!(
+            Cause::of(why),
+            Some(
+                Cause::TimedOut | Cause::Overloaded | Cause::Service(TooManyKeys | AnswerTooLarge)
+            )
+        );
+        if !may_have_scanned {
+            self.cost = 0;
+        }
+    }
+}
+
+impl Drop for Charged<'_> {
+    fn drop(&mut self) {
+        self.limiter.allowance.charge(self.cost);
+    }
+}
