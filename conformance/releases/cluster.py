@@ -47,11 +47,11 @@ def free_addresses(count: int) -> list[str]:
     return found
 
 
-def request(address: str, path: str, body: object = None, token: str = "") -> Any:
+def request(address: str, path: str, body: object = None, token: str = "", host: str = "") -> Any:
     """A GET, or a POST if there is a body."""
     data = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json"} | ({"Authorization": token} if token else {})
-    prepared = urllib.request.Request(f"http://{address}{path}", data, headers)
+    prepared = urllib.request.Request(f"http://{address}{path}", data, headers | {"Host": host or address})
     try:
         with HTTP.open(prepared, timeout=10) as answer:
             return json.load(answer)

@@ -52,6 +52,10 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     write(&acme, "good");
     write(&other, "mine");
     fixture.does("tenant backup acme good.db");
+    let group = field(fixture, "acme", "group");
+    for native in ["kv get key", "kv put key value", "kv save native.db"] {
+        fixture.refuses(&format!("{native} --group {group}"), "is on none of the nodes");
+    }
     write(&acme, "oops");
     fill(&acme);
 

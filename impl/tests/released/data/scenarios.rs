@@ -78,3 +78,28 @@ fn a_catalog_a_joined_node_and_an_undo_of_format_3_open_whole() {
     }
     assert_eq!(fixture.run_as_root("kv get key --group 2 --value-only").stdout, b"replaced\n");
 }
+
+/// Node 3 applies the tenants' logs with today's code, and must reach the quota at the same entry.
+#[test]
+#[ignore = "step slow-tests"]
+fn tenants_of_format_3_open_whole_and_their_backup_is_restored() {
+    let mut fixture = Fixture::unpack("0.4.0-dev-tenants", 3);
+    let token = format!("Authorization: {}\r\n", fixture.recorded["token"].as_str().unwrap());
+    let (gateway, key) = (fixture.gateway.clone(), serde_json::json!({ "key": "a2V5" }));
+    let responds = |tenant: &str, call: &str, expected: &str| {
+        let url = format!("http://{tenant}.db.test/v3/kv/{call}");
+        until(expected, || {
+            let response = admin::send_with(&gateway, "POST", &url, &token, &key);
+            format!("{response:?}").contains(expected).then_some(())
+        });
+    };
+    fixture.start();
+    fixture.members_agree();
+    responds("acme", "range", "YWNtZQ==");
+    responds("full", "put", "database space exceeded");
+    responds("idle", "range", "suspended");
+
+    fixture.succeeds("tenant restore idle all.backup --yes");
+    fixture.succeeds("tenant resume idle");
+    responds("idle", "range", "aWRsZQ==");
+}
