@@ -1,5 +1,5 @@
 //! Serves etcd's `Alarm` method. Alarms raised by an operator are replicated in the groups; this
-//! node's own alarms last as long as their cause.
+//! node's own alarms last as long as their cause. A tenant sees only the alarms in its group.
 
 use super::{Etcd, asked::Asked, shared::Answered};
 use roadstead_base::{
@@ -52,7 +52,7 @@ impl Etcd {
 
     /// The alarms that this node knows of. It answers without a quorum, too.
     pub(super) async fn alarms(&self, asked: &Asked) -> Vec<pb::AlarmMember> {
-        let named = self.0.handle.named_alarms().await.into_iter();
+        let named = self.named_alarms().await.into_iter();
         let corrupt = named.filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
         self.alarms_with(asked, corrupt.map(|it| Alarm::Corrupt(it.node.into())).collect()).await
     }
@@ -60,7 +60,7 @@ impl Etcd {
     /// The names of those that make this node unhealthy. Another member's corruption does not: a
     /// load balancer would take all members out.
     pub(super) async fn own_alarms(&self, asked: &Asked) -> Vec<String> {
-        let named = self.0.handle.named_alarms().await.into_iter();
+        let named = self.named_alarms().await.into_iter();
         let named = named.filter(|alarm| u64::from(alarm.node) == self.0.member_id);
         // That one is about the past: the member serves again.
         let named = named.filter(|alarm| alarm.kind != NamedAlarm::SET_ASIDE);
@@ -71,19 +71,24 @@ impl Etcd {
         named.map(|alarm| alarm.kind.to_uppercase()).chain(others).collect()
     }
 
+    async fn named_alarms(&self) -> Vec<NamedAlarm> {
+        if self.0.is_tenant() { Vec::new() } else { self.0.handle.named_alarms().await }
+    }
+
     /// These, that of a full disk, and those that an operator has raised.
     async fn alarms_with(
         &self,
         asked: &Asked,
         mut alarms: BTreeSet<Alarm>,
     ) -> Vec<pb::AlarmMember> {
-        let own = self.0.handle.status().await.map(|status| status.alarms).unwrap_or_default();
+        let node = if self.0.is_tenant() { None } else { self.0.handle.status().await };
+        let own = node.map(|status| status.alarms).unwrap_or_default();
         let own = own.iter().map(|alarm| match alarm.kind {
             AlarmKind::NoSpace => Alarm::NoSpace(self.0.member_id),
         });
         alarms.extend(own);
         let list = Request::Alarm(AlarmRequest::List);
-        let groups = match asked.group {
+        let groups = match self.0.tenancy.as_ref().map(|it| it.group).or(asked.group) {
             Some(group) => vec![group],
             None => self.0.groups_with(asked, &[Tag::Alarm], true).await,
         };

@@ -34,6 +34,8 @@ pub(super) struct Policy {
     pub(super) timeout: Duration,
     /// Keys of tokens.
     pub(super) jwt: Option<Jwt>,
+    /// Whether [`GROUP_KEY`] is accepted.
+    pub(super) may_name_group: bool,
 }
 
 /// The metadata that counts.
@@ -77,6 +79,11 @@ impl Asked {
         };
         let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
         let group = metadata.get(GROUP_KEY).map(|value| {
+            if !policy.may_name_group {
+                return Err(Status::permission_denied(format!(
+                    "roadstead: a tenant cannot name a group; leave {GROUP_KEY} out"
+                )));
+            }
             let group =
                 value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
             group.ok_or_else(|| {
@@ -207,7 +214,7 @@ mod tests {
     }
 
     const MAX: Duration = Duration::from_secs(5);
-    const POLICY: Policy = Policy { timeout: MAX, jwt: None };
+    const POLICY: Policy = Policy { timeout: MAX, jwt: None, may_name_group: true };
 
     fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {
         let mut metadata = MetadataMap::new();

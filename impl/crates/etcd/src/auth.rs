@@ -1,6 +1,6 @@
 //! etcd's gRPC service `Auth`.
 
-use super::{Etcd, asked::Asked, copies, error};
+use super::{Etcd, Share, asked::Asked, copies, error};
 use roadstead_kv::{Access, AuthError, AuthRequest, Permission};
 use roadstead_proto::{
     authpb::{self, permission::Type},
@@ -48,7 +48,7 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.password_account(&request);
-        let Asked { group, timeout, deadline, require_leader, .. } =
+        let Asked { group, timeout, deadline, require_leader, share, .. } =
             Asked::of(&request, &self.0.policy)?;
         let asked = &Asked { timeout, deadline, require_leader, ..Asked::by_this_node() };
         let pb::AuthenticateRequest { name, password } = request.into_inner();
@@ -57,6 +57,7 @@ impl auth_server::Auth for Etcd {
             _ => self.0.first_group()?,
         };
         let (header, token) = self.login(asked, group, &by, name, password).await?;
+        share.iter().for_each(Share::prove);
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 

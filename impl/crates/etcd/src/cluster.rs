@@ -2,7 +2,8 @@
 //! all groups that keys are routed to, or to the one that the metadata names.
 
 use super::{
-    Etcd, asked::Asked, error, initial_cluster::has_address, replicas::Standing, routed::SHORT_WAIT,
+    Etcd, asked::Asked, error, initial_cluster::has_address, replicas::Standing,
+    routed::SHORT_WAIT, tenant::Dialled,
 };
 use futures_util::future::join_all;
 use roadstead_base::{
@@ -159,7 +160,9 @@ impl cluster_server::Cluster for Etcd {
 
 impl Etcd {
     async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen, Status> {
-        let group = match self.0.group_without_keys(&Asked::of(request, &self.0.policy)?) {
+        let asked = &Asked::of(request, &self.0.policy)?;
+        self.0.named_group(asked)?;
+        let group = match self.0.group_without_keys(asked) {
             Ok(group) => Some(self.0.standing(group).await?),
             Err(_) => None,
         };
@@ -172,13 +175,12 @@ impl Etcd {
         let remembered = self.0.handle.remembered().await.ok_or_else(error::stopped)?;
         let named = remembered.own_address.as_ref().or(self.0.advertised.as_ref());
         let own_address = named.unwrap_or(&node.listen).clone();
-        let mut published = None;
-        if let Some(own) = &self.0.published {
-            let mut all = self.published(self.0.first_group()?).await.unwrap_or_default();
-            all.insert(node.node, own.clone());
-            published = Some(all);
-        }
-        let peer_urls = self.stored_peer_urls().await.unwrap_or_default();
+        let (published, peer_urls) = match &self.0.tenancy {
+            Some(tenancy) => (tenancy.published().await?, BTreeMap::new()),
+            None => {
+                (self.all_published().await?, self.stored_peer_urls().await.unwrap_or_default())
+            }
+        };
         let etcd = self.clone();
         Ok(Seen {
             etcd,
@@ -256,6 +258,9 @@ impl Etcd {
     /// A new node becomes a peer for all groups. So besides etcd's rule the admin API's holds.
     async fn look_to_change<T: Sync>(&self, request: &Request<T>) -> Result<(Asked, Seen), Status> {
         let asked = Asked::of(request, &self.0.policy)?;
+        if self.0.is_tenant() {
+            return Err(error::not_for_tenants());
+        }
         if !asked.share.as_ref().is_some_and(|share| share.is_admin) {
             return Err(Status::permission_denied(
                 "roadstead: members are changed from the node's own machine, or with a client \
@@ -423,6 +428,20 @@ impl Seen {
         (urls.len() > 1 && urls.iter().any(|url| has_address(url, address))).then_some(urls)
     }
 
+    /// A member's client URL under a tenant's server name.
+    fn url_under(&self, dialled: &Dialled, id: u32, url: Option<&String>) -> Option<String> {
+        let addresses = self.addresses();
+        // A node that listens on all addresses may have no URL, but only its port is needed.
+        let (scheme, address) = match url {
+            Some(url) => url.split_at(url.find("://")? + "://".len()),
+            None if self.published.is_some() || !self.has_started(id) => return None,
+            None => (self.scheme, *addresses.get(&id)?),
+        };
+        let published = self.published.iter().flatten().flat_map(|(_, it)| &it.client_urls);
+        let nodes = addresses.values().copied().chain(published.map(String::as_str));
+        Some(format!("{scheme}{}", dialled.address_of(address, nodes)?))
+    }
+
     fn members(&self) -> Vec<pb::Member> {
         self.ids().into_iter().map(|id| self.member(id)).collect()
     }
@@ -444,15 +463,19 @@ impl Seen {
             }
             None => Published::default(),
         };
+        let several = address.and_then(|it| self.several_urls(id, it));
+        let mut peer_urls = several.unwrap_or_else(|| urls(self.scheme));
+        if let Some(dialled) = self.etcd.0.tenancy.as_ref().and_then(|it| it.dialled.as_ref()) {
+            client_urls = Vec::from_iter(self.url_under(dialled, id, client_urls.first()));
+            peer_urls.clone_from(&client_urls);
+        }
         if !self.takes_urls {
             client_urls.iter_mut().for_each(|url| *url = input::url(url).0.to_owned());
         }
         pb::Member {
             id: id.into(),
             name,
-            peer_ur_ls: address
-                .and_then(|it| self.several_urls(id, it))
-                .unwrap_or_else(|| urls(self.scheme)),
+            peer_ur_ls: peer_urls,
             client_ur_ls: client_urls,
             is_learner: self.group.as_ref().is_some_and(|group| group.learners.contains(&id)),
         }

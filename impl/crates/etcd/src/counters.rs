@@ -35,7 +35,10 @@ impl Shared {
         let of_group = if is_default { 0 } else { (group.get() as u64 + 1).wrapping_mul(SPREAD) };
         // The lineage of a group on other nodes is not known here, and so its id is this node's own.
         let elsewhere = || (self.member_id << 32).wrapping_mul(SPREAD);
-        let lineage = self.handle.condition(group).map_or_else(elsewhere, |it| it.lineage);
+        let lineage = match &self.tenancy {
+            Some(tenancy) => tenancy.lineage(),
+            None => self.handle.condition(group).map_or_else(elsewhere, |it| it.lineage),
+        };
         let cluster_id = self.cluster_id ^ of_group ^ lineage;
         let raft_term = self.terms.highest(group, cluster_id, term);
         Answerer { cluster_id, member_id: self.member_id, raft_term }

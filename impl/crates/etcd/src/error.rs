@@ -8,12 +8,16 @@
 //!
 //! Whatever means "ask another member" is *Unavailable*. Clients take any other code as final.
 
+mod tenant;
+
+pub(super) use self::tenant::{denied, is_denial, not_for_tenants, of_tenant, redact, reserved};
+
 use super::keyspace::NoGroup;
 use roadstead_base::{
     outcome::{self, Reason},
     response::{Rejection, Response},
 };
-use roadstead_kv::{AuthError, KvError};
+use roadstead_kv::{AuthError, KvError, tenant::Refusal};
 use roadstead_node::GroupError;
 use roadstead_shard::{NotChanged, NotPassedOn, Trouble};
 use roadstead_spec::GroupId;
@@ -49,7 +53,9 @@ pub(super) enum Cause {
     TimedOut,
     Overloaded,
     Restoring,
+    AnotherHistory,
     Service(KvError),
+    Tenant(Refusal),
 }
 
 impl Cause {
@@ -145,8 +151,10 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::DeadlineExceeded => unknown(),
         Rejection::ShuttingDown => stopped(),
         Rejection::Busy(_) => too_many_requests(),
-        Rejection::NoSpace { .. } => Status::resource_exhausted(NO_SPACE),
-        Rejection::TooLarge { .. } => Status::invalid_argument(REQUEST_TOO_LARGE),
+        Rejection::NoSpace { .. } => {
+            Cause::Service(KvError::NoSpace).status(Code::ResourceExhausted, NO_SPACE)
+        }
+        Rejection::TooLarge { .. } => of_service(KvError::TooLarge),
         Rejection::NoSuchGroup => Cause::Absent.status(
             Code::Unavailable,
             format!(
@@ -160,9 +168,8 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
             Status::unavailable(format!("roadstead: group {group}: {why}"))
         }
         // Answers within the process travel in no frame.
-        Rejection::AnswerTooLarge { .. } => {
-            Status::resource_exhausted(format!("roadstead: {rejection}"))
-        }
+        Rejection::AnswerTooLarge { .. } => Cause::Service(KvError::AnswerTooLarge)
+            .status(Code::ResourceExhausted, format!("roadstead: {rejection}")),
         // This node has encoded the request, so a member runs another release.
         Rejection::Malformed(_) | Rejection::Unnumbered => {
             Status::failed_precondition(format!("roadstead: group {group}: {rejection}"))
@@ -199,7 +206,20 @@ pub(super) fn no_leader() -> Status {
 
 /// This member does not keep up with its group.
 pub(super) fn of_trouble(group: GroupId, trouble: Trouble) -> Status {
-    Status::unavailable(format!("roadstead: {}", roadstead_node::explain_trouble(group, trouble)))
+    let message = format!("roadstead: {}", roadstead_node::explain_trouble(group, trouble));
+    match trouble {
+        Trouble::Restoring => Cause::Restoring.status(Code::Unavailable, message),
+        _ => Status::unavailable(message),
+    }
+}
+
+/// Clients give up a watch that ends so, and do not resume it.
+pub(super) fn another_history(group: GroupId) -> Status {
+    let message = format!(
+        "roadstead: group {group} may have another history on this node now; read its keys again, \
+         and watch from there"
+    );
+    Cause::AnotherHistory.status(Code::Aborted, message)
 }
 
 /// Why another member does not lead. Source: etcd's `MoveLeader` in `v3rpc/maintenance.go` and

@@ -65,6 +65,14 @@ impl Etcd {
         self.0.node_query(&Asked::by_this_node(), group, &NodeRequest::Members, true).await
     }
 
+    /// The same with this node's current entry; `None` unless it was started with etcd's flags.
+    pub(super) async fn all_published(&self) -> Result<Option<BTreeMap<u32, Published>>, Status> {
+        let Some(own) = &self.0.published else { return Ok(None) };
+        let mut all = self.published(self.0.first_group()?).await.unwrap_or_default();
+        all.insert(self.0.member_id as u32, own.clone());
+        Ok(Some(all))
+    }
+
     async fn publish(&self, group: GroupId, published: &Published) -> Result<(), Status> {
         let node = self.0.member_id as u32;
         let request = NodeRequest::Publish { node, published: published.clone() };

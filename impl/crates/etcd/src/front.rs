@@ -5,15 +5,15 @@ use super::{
     Etcd,
     error::{self, Cause},
     gateway,
+    passwords::Requester,
 };
 use axum::response::{IntoResponse, Response};
-use roadstead_base::flow::Account;
 use roadstead_http::{error::ApiError, refusal::Refusal};
 use roadstead_spec::GroupId;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
-pub struct PasswordCheck(Etcd, Account);
+pub struct PasswordCheck(Etcd, Requester);
 
 impl PasswordCheck {
     /// `None` if too many wait. A hash that cannot be read fits no password.
@@ -43,6 +43,7 @@ pub fn status(refusal: Refusal) -> Status {
         Refusal::NotRoot(why) => return error::of_users(why),
         Refusal::NoGrpcMethod(path) => return error::not_served(&path),
         Refusal::NoPath => return Status::not_found("Not Found"),
+        Refusal::Tenant(denial) => return error::denied(denial),
         Refusal::Busy => return error::too_many_requests(),
         Refusal::Unprotected { .. } => {
             return Status::unauthenticated(ApiError::from(refusal).to_string());
@@ -57,6 +58,6 @@ pub fn status(refusal: Refusal) -> Status {
 pub fn json(refusal: Refusal) -> Response {
     match refusal {
         Refusal::Unprotected { .. } | Refusal::OtherMethod(_) => refusal.into_response(),
-        _ => gateway::refused(&status(refusal)),
+        _ => gateway::json_error(&status(refusal)),
     }
 }

@@ -125,25 +125,26 @@ pub(super) fn router(etcd: &Etcd) -> Router {
                      Path(path): Path<String>,
                      headers: HeaderMap,
                      body: Body| {
-        let (services, converter) = (services.clone(), converter.clone());
+        let (services, converter) = (services.clone(), converter.of(&share));
         async move {
             let Some(method) = method(&path) else {
-                return refused(&Status::not_found("Not Found"));
+                return json_error(&Status::not_found("Not Found"));
             };
+            let share = share.for_method(method.name());
             let client = client.map(|Extension(name)| name);
             let body = match receive(body, &share.calls, limits).await {
                 Ok(Some(body)) => body,
                 Ok(None) => {
                     let why = Status::invalid_argument(error::REQUEST_TOO_LARGE);
-                    return (StatusCode::PAYLOAD_TOO_LARGE, refused(&why)).into_response();
+                    return (StatusCode::PAYLOAD_TOO_LARGE, json_error(&why)).into_response();
                 }
-                Err(status) => return refused(&status),
+                Err(status) => return json_error(&status),
             };
             let share = Share { answer_bytes_max: ANSWER_BYTES_MAX, ..share };
             let answer =
                 call((services, share), (converter, limits), &method, (client, &headers), body)
                     .await;
-            answer.unwrap_or_else(|status| refused(&status))
+            answer.unwrap_or_else(|status| json_error(&status))
         }
     };
     Router::new().route("/v3/{*path}", post(call))
@@ -402,8 +403,8 @@ fn described(status: &Status) -> Value {
     json!({ "error": message, "code": status.code() as i32, "message": message })
 }
 
-/// As the grpc-gateway of etcd 3.5 maps them.
-pub(super) fn refused(status: &Status) -> Response {
+/// An error as the grpc-gateway of etcd 3.5 returns it.
+pub fn json_error(status: &Status) -> Response {
     let code = match status.code() {
         Code::Ok => StatusCode::OK,
         Code::Cancelled => StatusCode::REQUEST_TIMEOUT,

@@ -1,13 +1,17 @@
 //! Health endpoints: the gRPC health check, and etcd's `/health` and `/version`.
 
-use super::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, asked::Asked, gateway};
+use super::{
+    ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, Services, Share, asked::Asked, error, gateway,
+    tenant::Tenant,
+};
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::{RawQuery, State},
     http::StatusCode,
     response::IntoResponse,
     routing::get,
 };
+use roadstead_http::health::Terse;
 use roadstead_node::router::Scope;
 use roadstead_proto::health::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus, health_server,
@@ -31,7 +35,7 @@ impl health_server::Health for Etcd {
         if !service.is_empty() && !super::SERVED.iter().any(|(name, _)| name == service) {
             return Err(Status::not_found("unknown service"));
         }
-        let status = if self.ill("").await.is_none() {
+        let status = if self.ill("", false).await.is_none() {
             ServingStatus::Serving
         } else {
             ServingStatus::NotServing
@@ -43,19 +47,22 @@ impl health_server::Health for Etcd {
 impl Etcd {
     /// Why this node does not serve; `None` when it does: no alarm, and the default group answers a
     /// linearizable read. As etcd's, the query of the path may leave out an alarm
-    /// (`exclude=NOSPACE`), or ask for this member alone (`serializable=true`).
-    async fn ill(&self, query: &str) -> Option<String> {
-        let checked = roadstead_rt::time::timeout(PROBE_TIMEOUT, self.find_problem(query)).await;
+    /// (`exclude=NOSPACE`), or ask for this member alone (`serializable=true`). A terse reason
+    /// names no group.
+    async fn ill(&self, query: &str, is_terse: bool) -> Option<String> {
+        let problem = self.find_problem(query, is_terse);
+        let checked = roadstead_rt::time::timeout(PROBE_TIMEOUT, problem).await;
         checked.unwrap_or_else(|_| Some("etcdserver: request timed out".to_owned()))
     }
 
-    async fn find_problem(&self, query: &str) -> Option<String> {
+    async fn find_problem(&self, query: &str, is_terse: bool) -> Option<String> {
         let asks = |name: &str, value: &str| {
             query.split('&').any(|part| part.split_once('=') == Some((name, value)))
         };
         let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
         // A node that was taken out of all groups is not well, though its peers would answer.
-        let scope = if self.0.handle.is_ready() { Scope::Proxy } else { Scope::Replica };
+        let may_proxy = self.0.is_tenant() || self.0.handle.is_ready();
+        let scope = if may_proxy { Scope::Proxy } else { Scope::Replica };
         let asked = &Asked { timeout, require_leader: false, scope, ..Asked::by_this_node() };
         let mut alarms = self.own_alarms(asked).await.into_iter();
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
@@ -68,7 +75,26 @@ impl Etcd {
             }
             Err(status) => Err(status),
         };
-        read.err().map(|status| status.message().to_owned())
+        let status = read.err().map(|it| if is_terse { error::redact(it) } else { it })?;
+        Some(status.message().to_owned())
+    }
+}
+
+impl Services {
+    /// Why a connection's tenant cannot be served here. A full quota is no reason: it is the same
+    /// on every node.
+    pub async fn tenant_problem(&self, share: &Share) -> Option<String> {
+        share.pace_probe().await;
+        share.tenant.as_ref()?.ill("exclude=NOSPACE").await
+    }
+}
+
+impl Tenant {
+    async fn ill(&self, query: &str) -> Option<String> {
+        match self.admit().await {
+            Ok(services) => services.etcd().ill(query, true).await,
+            Err(why) => Some(why.message().to_owned()),
+        }
     }
 }
 
@@ -85,8 +111,20 @@ pub fn router(etcd: Etcd) -> Router {
         .merge(gateway)
 }
 
-async fn health(State(etcd): State<Etcd>, RawQuery(query): RawQuery) -> impl IntoResponse {
-    let ill = etcd.ill(query.as_deref().unwrap_or_default()).await;
+async fn health(
+    State(etcd): State<Etcd>,
+    share: Option<Extension<Share>>,
+    terse: Option<Extension<Terse>>,
+    RawQuery(query): RawQuery,
+) -> impl IntoResponse {
+    let query = query.as_deref().unwrap_or_default();
+    if let Some(share) = &share {
+        share.pace_probe().await;
+    }
+    let ill = match share.and_then(|Extension(share)| share.tenant) {
+        Some(tenant) => tenant.ill(query).await,
+        None => etcd.ill(query, terse.is_some()).await,
+    };
     let code = if ill.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let healthy = ill.is_none().to_string();
     (code, Json(BTreeMap::from([("health", healthy), ("reason", ill.unwrap_or_default())])))

@@ -9,10 +9,14 @@ mod file;
 
 use self::file::{NotesFile, Saved, SavedGroup};
 use super::{Etcd, asked::Asked};
-use roadstead_kv::{CompactRequest, KvError, Request};
+use bytes::Bytes;
+use roadstead_kv::{
+    ChangesRequest, ChangesResponse, CompactRequest, KvError, NodeRequest, Request,
+};
 use roadstead_node::Data;
 use roadstead_rt::time::{Instant, Interval};
-use roadstead_spec::GroupId;
+use roadstead_shard::Summary;
+use roadstead_spec::{GroupId, tenant::TenantState};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -33,6 +37,8 @@ struct Noted {
     notes: VecDeque<Note>,
     /// The last revision that it was compacted to, as far as this node knows.
     compacted: i64,
+    /// Of a tenant: an applied index and the revision there, so that an idle one is not queried.
+    seen: Option<(u64, i64)>,
 }
 
 /// A revision that this member had.
@@ -83,7 +89,7 @@ impl Noted {
 
     fn load((generation, notes): SavedGroup, now: Instant) -> Self {
         let note = |(revision, ms)| Note { revision, age: (Duration::from_millis(ms), now) };
-        Self { generation, notes: notes.into_iter().map(note).collect(), compacted: 0 }
+        Self { generation, notes: notes.into_iter().map(note).collect(), ..Self::default() }
     }
 }
 
@@ -99,7 +105,11 @@ pub(super) fn keep(etcd: &Etcd, kept: Duration, data: &Data) {
             rounds.tick().await;
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };
             let groups = etcd.0.all_groups().unwrap_or_default();
-            noted.retain(|group, _| groups.contains(group));
+            let Some(tenants) = etcd.serving_tenants().await else { continue };
+            noted.retain(|group, _| groups.contains(group) || tenants.contains_key(group));
+            for (group, replica) in tenants {
+                etcd.forget_in_tenant(group, &replica, noted.entry(group).or_default(), kept).await;
+            }
             for group in groups {
                 etcd.forget(group, noted.entry(group).or_default(), kept).await;
             }
@@ -121,9 +131,62 @@ impl Etcd {
             return;
         }
         let Some(old) = noted.note(revision, Instant::now(), kept) else { return };
-        if status.leader.map(u64::from) != Some(self.0.member_id) {
-            return;
+        if self.leads(&status) {
+            self.compact_to(group, noted, old).await;
         }
+    }
+
+    /// The local replicas of the tenants that serve. The data of the others stays as it is.
+    async fn serving_tenants(&self) -> Option<BTreeMap<GroupId, Summary>> {
+        if !self.0.handle.has_tenants() {
+            return Some(BTreeMap::new());
+        }
+        let replicas = self.0.handle.summaries(None).await.ok()?;
+        self.0.handle.with_catalog(|catalog| {
+            let serving = |replica: Summary| {
+                let group = GroupId::new(replica.id)?;
+                let tenant = catalog.intent.groups().get(&group)?.tenant.as_ref()?;
+                (tenant.policy.state == TenantState::Serving).then_some((group, replica))
+            };
+            replicas.into_iter().filter_map(serving).collect()
+        })
+    }
+
+    /// One round for a tenant.
+    async fn forget_in_tenant(
+        &self,
+        group: GroupId,
+        replica: &Summary,
+        noted: &mut Noted,
+        kept: Duration,
+    ) {
+        if noted.generation != replica.generation {
+            // An empty store is at revision 1, and need not wake up to compact that.
+            *noted = Noted { generation: replica.generation, compacted: 1, ..Noted::default() };
+        }
+        if noted.seen.is_none_or(|(applied, _)| applied != replica.applied) {
+            noted.seen = self.tenant_revision(group).await.map(|it| (replica.applied, it));
+        }
+        if let Some((_, revision)) = noted.seen
+            && let Some(old) = noted.note(revision, Instant::now(), kept)
+            && replica.leader.map(u64::from) == Some(self.0.member_id)
+        {
+            self.compact_to(group, noted, old).await;
+        }
+    }
+
+    /// A tenant answers ranges only to its clients, so this reads the changes of no keys.
+    async fn tenant_revision(&self, group: GroupId) -> Option<i64> {
+        let key = Bytes::from_static(&[1]);
+        let none = ChangesRequest { key: key.clone(), range_end: key, from: 1, prev_kv: false };
+        let (asked, request) = (&Asked::by_this_node(), &NodeRequest::Changes(none));
+        let (_, changes): (u64, ChangesResponse) =
+            self.0.node_query(asked, group, request, true).await.ok()?;
+        Some(changes.revision)
+    }
+
+    async fn compact_to(&self, group: GroupId, noted: &mut Noted, old: i64) {
+        let asked = &Asked::by_this_node();
         let request = Request::Compact(CompactRequest { revision: old });
         let Ok(answered) = self.0.write(asked, group, &request).await else { return };
         // Refused when somebody has compacted it as far, or further.

@@ -4,7 +4,7 @@ use roadstead_config::EtcdExtras;
 use roadstead_node::NodeOptions;
 
 /// Empty unless the node was started with etcd's flags.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct InitialCluster {
     /// Names and peer URLs. A name may have several.
     urls: Vec<(String, String)>,

@@ -35,10 +35,12 @@ mod keyspace;
 mod known_users;
 mod kv;
 mod lease;
+mod limits;
 mod lock;
 mod maintenance;
 mod memory;
 mod monitor;
+mod offload;
 mod passwords;
 mod permission;
 mod protobuf;
@@ -49,6 +51,7 @@ mod routed;
 mod services;
 mod shared;
 mod snapshot;
+mod tenant;
 mod translate;
 mod unrouted;
 mod upkeep;
@@ -67,7 +70,7 @@ use std::sync::Arc;
 
 pub use self::{
     front::{PasswordCheck, json, status},
-    gateway::{JSON_PREFIX, method_of, resolve_alias},
+    gateway::{JSON_PREFIX, json_error, method_of, resolve_alias},
     health::router,
     memory::{Share, keeping},
     services::Services,
@@ -151,12 +154,13 @@ impl Etcd {
                  while no node has it"
             );
         }
+        handle.reserve_groups(keyspace.groups());
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {
             handle,
             calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
-            passwords: passwords::Passwords::new(extras.bcrypt_cost),
-            feeds: watch::Feeds::default(),
+            passwords: Arc::new(passwords::Passwords::new(extras.bcrypt_cost)),
+            feeds: Arc::default(),
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
             refusals: tokio::sync::watch::Sender::default(),
@@ -165,7 +169,7 @@ impl Etcd {
             lagging_copies: Default::default(),
             meter: Arc::new(services::meter(extras.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
-            terms: counters::Terms::default(),
+            terms: Arc::default(),
             member_id: options.node.0.into(),
             advertised: advertised.as_ref().map(HostPort::to_string),
             has_tls: options.tls.is_some(),
@@ -178,7 +182,10 @@ impl Etcd {
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
                 jwt: options.etcd.jwt.clone(),
+                may_name_group: true,
             },
+            tenancy: None,
+            tenant_snapshots: Arc::default(),
         }));
         upkeep::start(&etcd);
         known_users::start(&etcd, &options.data);

@@ -1,9 +1,9 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error, replicas::Standing};
+use super::{ETCD_VERSION, Etcd, asked::Asked, error, replicas::Standing, shared::query};
 use roadstead_kv as kv;
-use roadstead_kv::{HashKvRequest, Request};
+use roadstead_kv::{HashKvRequest, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
 use roadstead_spec::NodeId;
 use tonic::{Response, Status, async_trait, codegen::BoxStream};
@@ -22,12 +22,7 @@ impl maintenance_server::Maintenance for Etcd {
         let status = self.0.standing(group).await?;
         self.is_user(asked).await?;
         let (revision, _) = self.0.revision(asked, group, true).await?;
-        let bytes =
-            self.0.handle.data_bytes().await.ok_or_else(|| {
-                Status::unavailable("too much waits for the node's disk; try again")
-            })?;
-        // Compression can make the directory smaller than its data, and tools subtract the two.
-        let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
+        let Sizes { bytes, in_use, quota } = self.sizes(asked).await?;
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (node, has_replica) = (self.0.member_id as u32, self.0.is_here(group).await);
         let is_member = has_replica || status.everybody().contains(&node);
@@ -38,7 +33,7 @@ impl maintenance_server::Maintenance for Etcd {
             version: ETCD_VERSION.to_owned(),
             db_size: signed(bytes),
             db_size_in_use: signed(in_use),
-            db_size_quota: self.0.quota_bytes.map_or(0, signed),
+            db_size_quota: quota.map_or(0, signed),
             is_learner: is_member && !status.voters.contains(&node),
             leader: status.leader.map_or(0, u64::from),
             raft_index: own(status.commit),
@@ -57,17 +52,19 @@ impl maintenance_server::Maintenance for Etcd {
     }
 
     /// Gives back the disk space of deleted data, of all groups: they share their databases.
+    /// A tenant only finishes its own compactions, which frees its quota.
     async fn defragment(
         &self,
         request: tonic::Request<pb::DefragmentRequest>,
     ) -> Answer<pb::DefragmentResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         self.is_root(asked).await?;
-        self.0
-            .handle
-            .reclaim()
-            .await
-            .map_err(|why| Status::unavailable(format!("roadstead: {why}")))?;
+        if let Some(tenancy) = &self.0.tenancy {
+            self.sweep(asked, tenancy.group).await?;
+        } else {
+            let reclaimed = self.0.handle.reclaim().await;
+            reclaimed.map_err(|why| Status::unavailable(format!("roadstead: {why}")))?;
+        }
         Ok(Response::new(pb::DefragmentResponse { header: None }))
     }
 
@@ -76,6 +73,9 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::MoveLeaderRequest>,
     ) -> Answer<pb::MoveLeaderResponse> {
+        if self.0.is_tenant() {
+            return Err(error::not_for_tenants());
+        }
         let asked = &Asked::read(request.metadata(), &self.0.policy)?;
         self.is_root(asked).await?;
         let group = self.0.group_without_keys(asked)?;
@@ -114,7 +114,12 @@ impl maintenance_server::Maintenance for Etcd {
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
         // This read bypasses the gate.
         self.prepare(group).await?;
-        let answered = self.0.query_here(asked, group, &request).await?;
+        // A tenant does not choose the node behind its server name.
+        let answered = if self.0.is_tenant() && self.0.member(group).is_none() {
+            self.0.query(asked, group, &request, false).await?
+        } else {
+            self.0.query_here(asked, group, &request).await?
+        };
         match answered.response()? {
             kv::Response::HashKv(hashed) => Ok(Response::new(pb::HashKvResponse {
                 header: answered.from.header(hashed.revision),
@@ -127,7 +132,31 @@ impl maintenance_server::Maintenance for Etcd {
     }
 }
 
+/// What a status reports of the database, in bytes.
+struct Sizes {
+    bytes: u64,
+    in_use: u64,
+    quota: Option<u64>,
+}
+
 impl Etcd {
+    /// Those of the node's data directory, or what a tenant is charged. Tools divide by them.
+    async fn sizes(&self, asked: &Asked) -> Result<Sizes, Status> {
+        if let Some(tenancy) = &self.0.tenancy {
+            let (asked, size) = (&asked.by_node(), query(NodeRequest::Size.encode(), true));
+            let bytes = self.0.ask(asked, tenancy.group, size).await?.decode::<u64>()?.max(1);
+            let quota = tenancy.with_policy(|it| it.limits.quota_bytes).flatten();
+            return Ok(Sizes { bytes, in_use: bytes, quota });
+        }
+        let bytes =
+            self.0.handle.data_bytes().await.ok_or_else(|| {
+                Status::unavailable("too much waits for the node's disk; try again")
+            })?;
+        // Compression can make the directory smaller than its data, and tools subtract the two.
+        let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
+        Ok(Sizes { bytes, in_use, quota: self.0.quota_bytes })
+    }
+
     /// The size of the keys, values and history of all groups on this node.
     async fn stored_bytes(&self) -> Option<u64> {
         let summaries = self.0.handle.summaries(None).await.ok()?;

@@ -67,7 +67,7 @@ impl Monitor {
             // A restore closes all members, so the client would gain nothing by moving on.
             let ends_stream = |it: &Trouble| !self.bears_trouble && *it != Trouble::Restoring;
             if let Some(trouble) = condition.trouble.filter(ends_stream) {
-                return Err(error::of_trouble(group, trouble));
+                return Err(shared.trouble(group, trouble));
             }
             are_led &= condition.leader.is_some();
         }
@@ -82,7 +82,13 @@ impl Monitor {
         group: GroupId,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let mut work = std::pin::pin!(work);
+        let mut work = std::pin::pin!(async {
+            tokio::select! {
+                biased;
+                why = shared.denied() => Err(why),
+                done = work => done,
+            }
+        });
         loop {
             match roadstead_rt::time::timeout(INTERVAL, &mut work).await {
                 Ok(done) => return done,
@@ -93,12 +99,17 @@ impl Monitor {
 }
 
 impl Shared {
+    /// The error for a client of a member that has trouble.
+    pub(super) fn trouble(&self, group: GroupId, trouble: Trouble) -> Status {
+        self.redact(error::of_trouble(group, trouble))
+    }
+
     /// Refuses a client's request at once that would only wait here.
     pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
         let Some(condition) = self.member(group) else { return Ok(()) };
         match condition.trouble {
             Some(trouble) if trouble.is_lag() && !condition.forwards => {
-                Err(error::of_trouble(group, trouble))
+                Err(self.trouble(group, trouble))
             }
             None if asked.require_leader && condition.leader.is_none() => Err(error::no_leader()),
             _ => Ok(()),
@@ -108,6 +119,6 @@ impl Shared {
     /// Refuses what only this member's own state can answer, if that is not up to date.
     pub(super) fn applies(&self, group: GroupId) -> Result<(), Status> {
         let trouble = self.member(group).and_then(|condition| condition.trouble);
-        trouble.map_or(Ok(()), |trouble| Err(error::of_trouble(group, trouble)))
+        trouble.map_or(Ok(()), |trouble| Err(self.trouble(group, trouble)))
     }
 }

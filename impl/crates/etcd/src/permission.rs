@@ -1,6 +1,6 @@
 //! Permission checks outside the state machine, for requests that no single group can decide.
 
-use super::{Etcd, asked::Asked, routed::SHORT_WAIT, shared::Answered};
+use super::{Etcd, asked::Asked, error, routed::SHORT_WAIT, shared::Answered};
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};
 use roadstead_spec::GroupId;
 use tonic::{Code, Status};
@@ -26,6 +26,7 @@ impl Etcd {
         let at_once = &asked.within(SHORT_WAIT);
         let unanswered = match self.0.query_anywhere(at_once, first, request, false).await {
             Ok(answered) => return verdict(&answered),
+            Err(status) if error::is_denial(&status) => return Err(status),
             Err(status) => status,
         };
         let at_once = &asked.within(asked.timeout);

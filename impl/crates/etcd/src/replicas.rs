@@ -78,9 +78,10 @@ impl Shared {
             return Ok(Standing::here(group, status));
         }
         if self.handle.has_left() {
-            return Err(error::of_trouble(group, Trouble::Removed));
+            return Err(self.trouble(group, Trouble::Removed));
         }
-        let report = self.handle.remote_member(group).await.ok_or_else(|| error::nowhere(group))?;
+        let report = self.handle.remote_member(group).await;
+        let report = report.ok_or_else(|| self.redact(error::nowhere(group)))?;
         Ok(Standing::elsewhere(group, report.summary))
     }
 

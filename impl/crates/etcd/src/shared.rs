@@ -9,22 +9,24 @@ use super::{
     initial_cluster::InitialCluster,
     keyspace::Keyspace,
     memory::{self, Share},
-    passwords::Passwords,
+    passwords::{Passwords, Requester},
     replicas::Gates,
+    snapshot::TenantSnapshots,
+    tenant::Tenancy,
     watch::Feeds,
 };
 use bytes::Bytes;
 use roadstead_base::{
-    flow::{Account, AtomicQuota, Permit},
+    flow::{AtomicQuota, Permit},
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
 };
 use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
-use roadstead_kv::{KvError, RangeRequest, Request, RequestLimits};
+use roadstead_kv::{KvError, RangeRequest, Request, RequestLimits, tenant::Refusal};
 use roadstead_node::{Handle, router::Scope};
 use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_spec::{GroupId, tenant::TENANT, wire::body::Consistency};
 use serde::Deserialize;
 use std::{
     sync::{Arc, Mutex},
@@ -32,7 +34,8 @@ use std::{
 };
 use tonic::Status;
 
-/// What the services share.
+/// What the services share. The node has one, and so has each connection of a
+/// [tenant](super::tenant).
 ///
 /// A call's future is as large as its largest branch, and is moved several times. So branches that
 /// few requests take are boxed.
@@ -41,9 +44,9 @@ pub(super) struct Shared {
     pub(super) handle: Handle,
     /// Memory of all calls.
     pub(super) calls: AtomicQuota,
-    pub(super) passwords: Passwords,
+    pub(super) passwords: Arc<Passwords>,
     /// What is watched on this node.
-    pub(super) feeds: Feeds,
+    pub(super) feeds: Arc<Feeds>,
     /// Memory of all watches.
     pub(super) watches: AtomicQuota,
     pub(super) keyspace: Keyspace,
@@ -57,7 +60,7 @@ pub(super) struct Shared {
     pub(super) meter: Arc<EtcdMeter>,
     /// What the cluster ids of all groups are made from.
     pub(super) cluster_id: u64,
-    pub(super) terms: Terms,
+    pub(super) terms: Arc<Terms>,
     pub(super) member_id: u64,
     /// Where others reach this node, if its configuration says so.
     pub(super) advertised: Option<String>,
@@ -72,11 +75,14 @@ pub(super) struct Shared {
     /// `--quota-backend-bytes`.
     pub(super) quota_bytes: Option<u64>,
     pub(super) initial_cluster: InitialCluster,
+    pub(super) tenancy: Option<Tenancy>,
+    pub(super) tenant_snapshots: Arc<TenantSnapshots>,
 }
 
 /// What a group answered.
 pub(super) struct Answered {
     group: GroupId,
+    is_tenant: bool,
     pub(super) from: Answerer,
     pub(super) bytes: Bytes,
     held: Option<Arc<Permit>>,
@@ -110,7 +116,8 @@ impl Answered {
 
     /// The answer is one to another request.
     pub(super) fn foreign(&self) -> Status {
-        error::foreign_answer(self.group)
+        let status = error::foreign_answer(self.group);
+        if self.is_tenant { error::redact(status) } else { status }
     }
 }
 
@@ -125,11 +132,13 @@ impl Shared {
             answer_bytes_max: kv::ANSWER_BYTES_MAX,
             is_admin: false,
             audit: None,
+            tenant: None,
+            limiter: None,
         }
     }
 
     /// The account that is charged while a request's password waits to be hashed.
-    pub(super) fn password_account<T>(&self, request: &tonic::Request<T>) -> Account {
+    pub(super) fn password_account<T>(&self, request: &tonic::Request<T>) -> Requester {
         let share = request.extensions().get::<Share>();
         share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
     }
@@ -139,10 +148,19 @@ impl Shared {
         self.handle.charging(asked.share.as_ref().map(|share| &share.calls))
     }
 
+    /// The group that the metadata names. A tenant's group would reject the client itself, but
+    /// member changes and leader transfers do not pass through it.
+    pub(super) fn named_group(&self, asked: &Asked) -> Result<Option<GroupId>, Status> {
+        let Some(group) = asked.group.filter(|_| !self.is_tenant()) else { return Ok(None) };
+        let is_tenant = self.handle.with_catalog(|catalog| {
+            catalog.intent.groups().get(&group).is_some_and(|it| it.service == TENANT)
+        });
+        if is_tenant == Some(true) { Err(error::reserved(group)) } else { Ok(Some(group)) }
+    }
+
     /// The group of a request without keys.
     pub(super) fn group_without_keys(&self, asked: &Asked) -> Result<GroupId, Status> {
-        asked
-            .group
+        self.named_group(asked)?
             .map_or_else(|| self.keyspace.default_group(), Ok)
             .map_err(|why| error::no_group(&why))
     }
@@ -176,7 +194,7 @@ impl Shared {
 
     /// The group that the metadata names, or else [all](Self::all_groups).
     pub(super) fn groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
-        asked.group.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
+        self.named_group(asked)?.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
     }
 
     /// The same without routed groups that were deleted.
@@ -228,11 +246,12 @@ impl Shared {
         if is_exact || answered.refusal() != Some(KvError::TooManyKeys) {
             return Ok(answered);
         }
-        let exact = Operation::Write(request.encode_exact(asked.asker.as_deref()));
+        let exact =
+            Operation::Write(self.with_caller(request.encode_exact(asked.asker.as_deref())));
         match Box::pin(self.handle_for(asked).send(asked.target(group), exact)).await {
             // A member may run an earlier release, whose limit holds for all.
             Outcome::Plain(Response::Rejected(Rejection::Malformed(_))) => Ok(answered),
-            response => self.answered(asked, group, response),
+            response => self.answered(asked, group, response).map_err(|why| self.redact(why)),
         }
     }
 
@@ -277,11 +296,24 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        if asked.group.is_some() && self.is_catalog(group) {
+        if self.is_tenant() {
+            return Box::pin(self.ask_tenant(asked, group, operation)).await;
+        }
+        if self.named_group(asked)?.is_some() && self.is_catalog(group) {
             return Err(Status::invalid_argument(format!(
                 "roadstead: group {group} is the catalog, and has no keys"
             )));
         }
+        self.send(asked, group, operation).await
+    }
+
+    /// The part of [`Self::ask`] that is the same with and without a tenant.
+    pub(super) async fn send(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Answered, Status> {
         // The encoded request is a second copy, which may wait long for a leader.
         let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
         let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
@@ -344,10 +376,14 @@ impl Shared {
             Response::Answered { term, answer, .. } => (term, answer, error::too_many_requests),
             refused => return Err(error::of_group(group, &refused)),
         };
+        if let Some(refusal) = Refusal::of(&bytes) {
+            return Err(error::of_tenant(refusal));
+        }
         let alone = || self.calls.account();
         let account = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
         let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused())?;
-        Ok(Answered { group, from: self.answerer(group, term.0), bytes, held })
+        let (from, is_tenant) = (self.answerer(group, term.0), self.is_tenant());
+        Ok(Answered { group, is_tenant, from, bytes, held })
     }
 
     /// The newest revision of the group's data on this node, and its term.

@@ -14,11 +14,41 @@ use roadstead_proto::etcdserverpb::SnapshotResponse;
 use roadstead_rt::worker::Executor;
 use roadstead_shard::Trouble;
 use roadstead_spec::{GroupId, wire::body::Consistency};
-use std::fmt::Display;
+use std::{
+    collections::BTreeSet,
+    fmt::Display,
+    sync::{Arc, Mutex, PoisonError},
+};
 use tonic::{
     Code, Status,
     codegen::{BoxStream, tokio_stream::wrappers::ReceiverStream},
 };
+
+/// Snapshots that a node sends to all its tenants at once. Each takes a thread, and one of the few
+/// views that the operators' backups need too.
+const TENANT_SNAPSHOTS_MAX: usize = 2;
+
+/// The groups of the tenants that are receiving a snapshot.
+#[derive(Debug, Default)]
+pub(super) struct TenantSnapshots(Mutex<BTreeSet<GroupId>>);
+
+struct SnapshotPermit(Arc<TenantSnapshots>, GroupId);
+
+impl TenantSnapshots {
+    fn admit(self: &Arc<Self>, group: GroupId) -> Result<SnapshotPermit, Status> {
+        let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = groups.len() < TENANT_SNAPSHOTS_MAX && groups.insert(group);
+        has_room
+            .then(|| SnapshotPermit(Arc::clone(self), group))
+            .ok_or_else(error::too_many_requests)
+    }
+}
+
+impl Drop for SnapshotPermit {
+    fn drop(&mut self) {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+    }
+}
 
 fn failed(why: impl Display) -> Status {
     Status::unavailable(format!("roadstead: cannot take a snapshot: {why}"))
@@ -32,23 +62,59 @@ impl Etcd {
     ) -> Result<BoxStream<SnapshotResponse>, Status> {
         let groups = self.0.remaining_groups_of(asked).await?;
         let groups = try_join_all(groups.iter().map(|it| self.admit_snapshot(asked, *it))).await?;
-        let (node, (to, chunks)) = (self.0.handle.clone(), Chunks::channel());
+        let tenant = self.0.tenancy.as_ref().map(|it| it.group);
+        let permit = tenant.map(|group| self.0.tenant_snapshots.admit(group)).transpose()?;
+        let (etcd, asked, (to, chunks)) = (self.clone(), asked.clone(), Chunks::channel());
         let write = async move || {
+            let _permit = permit;
             roadstead_node::lower_priority();
-            let [(group, consistency)] = groups[..] else {
-                return write_backup(&node, &groups, to).await;
+            let written = match groups[..] {
+                [(group, consistency)] => etcd.write_snapshot(&asked, group, consistency, to).await,
+                _ => write_backup(&etcd.0.handle, &groups, to).await,
             };
-            let input = read_group(&node, group, consistency).await.map_err(failed)?;
-            write_etcd_snapshot(input, Some(group.get()), to).map(drop).map_err(failed)
+            written.map_err(|why| etcd.0.redact(why))
         };
-        let (_, written) = Executor::new("backup").spawn(write).map_err(failed)?;
+        let spawned = Executor::new("backup").spawn(write);
+        let (_, written) = spawned.map_err(|why| self.0.redact(failed(why)))?;
         let responses = ReceiverStream::new(chunks)
             .map(|blob| Ok(SnapshotResponse { blob, ..SnapshotResponse::default() }));
         // A client takes a stream that ends without an error for a complete file.
         let error = stream::once(written).filter_map(|written| async {
             written.unwrap_or_else(|_| Err(error::stopped())).err().map(Err)
         });
-        Ok(Box::pin(responses.chain(error)))
+        Ok(self.clone().until_denied(Box::pin(responses.chain(error))))
+    }
+
+    async fn write_snapshot(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        consistency: Consistency,
+        to: Chunks,
+    ) -> Result<(), Status> {
+        let input = read_group(&self.0.handle, group, consistency).await.map_err(failed)?;
+        if self.0.is_tenant() {
+            // The view may be newer than a revocation that the first check has missed.
+            self.0.revision(asked, group, true).await?;
+        }
+        let named = (!self.0.is_tenant()).then_some(group.get());
+        write_etcd_snapshot(input, named, to).map(drop).map_err(failed)
+    }
+
+    /// Ends a transfer with an error when its client loses its tenant.
+    fn until_denied(self, responses: BoxStream<SnapshotResponse>) -> BoxStream<SnapshotResponse> {
+        let denied = Box::pin(async move { self.0.denied().await });
+        Box::pin(stream::try_unfold(
+            (responses, denied),
+            |(mut responses, mut denied)| async move {
+                let next = tokio::select! {
+                    biased;
+                    why = &mut denied => return Err(why),
+                    next = responses.next() => next.transpose()?,
+                };
+                Ok(next.map(|response| (response, (responses, denied))))
+            },
+        ))
     }
 
     /// Checks that the caller is root in a group, and returns how fresh its data can be. Without a

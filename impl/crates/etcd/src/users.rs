@@ -7,12 +7,12 @@ use super::{
     asked::{Asked, left},
     copies::needs_key,
     error,
+    passwords::Requester,
     routed::{QUORUM_WAIT, SHORT_WAIT},
     shared::Answered,
     unrouted::ON_DEMAND,
 };
 use futures_util::future::{join, join_all};
-use roadstead_base::flow::Account;
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, AuthResponse, Origin, Request, UsersVersion};
 use roadstead_node::router::Retry;
@@ -41,6 +41,10 @@ impl Etcd {
         let request = Request::Auth(request);
         if request.is_read_only() {
             return answer(&self.0.query_anywhere(asked, first, &request, false).await?);
+        }
+        // A tenant's users are not copied to any group, and no node needs to know of them.
+        if self.0.is_tenant() {
+            return answer(&self.0.write_anywhere(asked, first, &request).await?);
         }
         self.0.check_default(asked).await?;
         // A key that is made before this step is replaced later, with all its tokens. What keeps
@@ -163,10 +167,13 @@ impl Etcd {
         &self,
         asked: &Asked,
         group: GroupId,
-        by: &Account,
+        by: &Requester,
         name: String,
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
+        if self.0.is_tenant() {
+            return self.login_to_tenant(asked, group, by, name, password).await;
+        }
         let request = Request::Auth(AuthRequest::Login(name.clone()));
         // Root needs a token to save what is left of a cluster. A stale replica may not know the
         // newest password, so it rejects nobody; and current members reject a token for an old one.
@@ -207,7 +214,7 @@ impl Etcd {
     }
 
     /// A JWT if the node uses them, or else the group's `own` token.
-    fn token(&self, name: String, revision: u64, own: String) -> Result<String, Status> {
+    pub(super) fn token(&self, name: String, revision: u64, own: String) -> Result<String, Status> {
         let Some(jwt) = &self.0.policy.jwt else { return Ok(own) };
         jwt.sign(name, revision).ok_or_else(|| {
             Status::failed_precondition(
@@ -218,7 +225,9 @@ impl Etcd {
     }
 }
 
-fn answer(answered: &Answered) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
+pub(super) fn answer(
+    answered: &Answered,
+) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
     match answered.response()? {
         kv::Response::Auth(answer) => Ok((answered.from.header(answer.revision), answer)),
         _ => Err(answered.foreign()),

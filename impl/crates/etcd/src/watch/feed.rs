@@ -152,9 +152,9 @@ impl Feeds {
         });
         feeds.insert(group, Arc::downgrade(&feed));
         if anywhere {
-            roadstead_rt::spawn(remote::run(etcd.clone(), Arc::downgrade(&feed)));
+            roadstead_rt::spawn(remote::run(etcd.without_caller(), Arc::downgrade(&feed)));
         } else {
-            roadstead_rt::spawn(run(etcd.clone(), Arc::downgrade(&feed), moved));
+            roadstead_rt::spawn(run(etcd.without_caller(), Arc::downgrade(&feed), moved));
         }
         Ok(feed)
     }
@@ -224,21 +224,17 @@ async fn run(
     let Some(feed) = feed.upgrade() else { return };
     feed.lock().is_ending = true;
     roadstead_rt::time::sleep(PAUSE).await;
-    let refused = etcd.0.revision(asked, feed.group, true).await.err();
+    let probe = query(NodeRequest::UsersVersion.encode(), true);
+    let refused = etcd.0.ask(asked, feed.group, probe).await.err();
     let trouble = etcd.0.handle.condition(feed.group).and_then(|condition| condition.trouble);
     let goes_on_elsewhere = |why: &Status| {
         matches!(trouble, Some(Trouble::Removed | Trouble::Failed | Trouble::NuRaft))
             || error::has_stopped(why)
+            // A tenant's group is never founded again, so its replica has moved.
+            || (etcd.0.is_tenant() && error::is_absent(why))
     };
-    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(|| another_history(feed.group)));
-}
-
-/// Clients give up a watch that ends so, and do not resume it.
-pub(super) fn another_history(group: GroupId) -> Status {
-    Status::aborted(format!(
-        "roadstead: group {group} may have another history on this node now; read its keys again, \
-         and watch from there"
-    ))
+    let another_history = || etcd.0.redact(error::another_history(feed.group));
+    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(another_history));
 }
 
 fn is_busy(status: &Status) -> bool {
@@ -285,7 +281,7 @@ impl Feed {
         self.lock().ended.clone().unwrap_or(failed)
     }
 
-    /// A number that changes with the users. All watches are woken then.
+    /// A number that changes with the users, and with a tenant's policy. All watches are woken then.
     pub(super) fn users(&self) -> u64 {
         self.lock().users
     }

@@ -3,7 +3,7 @@
 
 use super::{
     super::{Etcd, error},
-    feed::{Feed, another_history},
+    feed::Feed,
 };
 use roadstead_rt::time::{Interval, sleep};
 use roadstead_shard::Trouble;
@@ -34,7 +34,7 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
         ended = follow(&etcd, &feed) => ended,
     };
     if let (Err(why), Some(feed)) = (ended, feed.upgrade()) {
-        feed.end(why);
+        feed.end(etcd.0.redact(why));
     }
 }
 
@@ -65,7 +65,7 @@ async fn follow(etcd: &Etcd, feed: &Weak<Feed>) -> Result<(), Status> {
         // A linearizable read finds a current replica, and shows whether revisions have gone back.
         let (group, before) = (held.group, held.now().1);
         match held.read_on(etcd, false).await? {
-            newest if newest < before => return Err(another_history(group)),
+            newest if newest < before => return Err(error::another_history(group)),
             newest if held.now().1 < newest => continue,
             newest if newest > before => pause = PAUSE_MIN,
             _ => pause = (pause * 2).min(PAUSE_MAX),

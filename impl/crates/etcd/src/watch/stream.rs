@@ -1,11 +1,14 @@
 //! Serves one `Watch` stream: creates and cancels its watches, and sends their events.
 
+mod progress;
+
 use super::{
     super::{
         Etcd,
         answer::Answerer,
         asked::Asked,
         error,
+        limits::WatchLimits,
         monitor::{self, Monitor},
     },
     cursors::{CursorId, Waker, Wanted},
@@ -18,6 +21,7 @@ use bytes::Bytes;
 use roadstead_base::{env::batch_size, flow::Permit};
 use roadstead_kv as kv;
 use roadstead_kv::{AuthError, AuthRequest, KvError};
+use roadstead_node::tenants::Slot;
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
 };
@@ -44,6 +48,7 @@ pub(super) struct Stream {
     feeds: BTreeMap<GroupId, (Arc<Feed>, usize)>,
     /// Memory of the watches.
     permit: Permit,
+    limits: WatchLimits,
     next_id: i64,
     /// The watch that sent last.
     last: i64,
@@ -72,6 +77,8 @@ struct Watch {
     permitted: Option<u64>,
     /// Its part of the stream's permit.
     bytes: usize,
+    /// Counts it against its tenant's limit.
+    _slot: Option<Slot>,
 }
 
 impl Drop for Watch {
@@ -84,6 +91,7 @@ impl Stream {
     pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, permit: Permit) -> Self {
         Self {
             monitor: Monitor::new(&etcd.0, &asked),
+            limits: WatchLimits::of(&asked),
             etcd,
             asked,
             out,
@@ -98,11 +106,20 @@ impl Stream {
         }
     }
 
-    /// Runs until the client goes.
-    pub(super) async fn run(
-        mut self,
-        mut requests: Streaming<pb::WatchRequest>,
-    ) -> Result<(), Over> {
+    /// Runs until the client goes, or loses its tenant.
+    pub(super) async fn run(mut self, requests: Streaming<pb::WatchRequest>) -> Result<(), Over> {
+        let etcd = self.etcd.clone();
+        let why = tokio::select! {
+            biased;
+            why = etcd.0.denied() => why,
+            served = self.serve(requests) => return served,
+        };
+        // The client may never read its error.
+        (self.watches, self.feeds) = Default::default();
+        Err(self.out.end(&why).await)
+    }
+
+    async fn serve(&mut self, mut requests: Streaming<pb::WatchRequest>) -> Result<(), Over> {
         let (waker, mut look_at) = (Arc::clone(&self.waker), Instant::now() + monitor::INTERVAL);
         let mut asks_on = true;
         loop {
@@ -134,6 +151,9 @@ impl Stream {
     }
 
     async fn request(&mut self, request: pb::WatchRequest) -> Result<(), Over> {
+        if !matches!(request.request_union, Some(RequestUnion::CancelRequest(_))) {
+            self.out.unless_closed(self.limits.admit_request()).await?;
+        }
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(create).await?,
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id, 0, ""),
@@ -148,7 +168,7 @@ impl Stream {
         let response = match self.try_create(request, &mut now).await {
             Ok(id) => header(now, id),
             // Clients try again when a stream ends so. A watch that is canceled they give up.
-            Err(status) if status.code() == tonic::Code::Unavailable => {
+            Err(status) if ends_stream(&status) => {
                 return Err(self.out.end(&status).await);
             }
             Err(status) => {
@@ -193,6 +213,7 @@ impl Stream {
         if request.start_revision < 0 {
             return Err(error::of_service(KvError::Compacted));
         }
+        let slot = self.limits.open()?;
         let id = self.choose_id(request.watch_id)?;
         let bytes = WATCH_BYTES + 2 * wanted.key.len() + wanted.range_end.len();
         self.permit.add_fairly(bytes).map_err(error::exceeded)?;
@@ -222,6 +243,7 @@ impl Stream {
             was_busy: false,
             permitted,
             bytes,
+            _slot: slot,
         };
         self.watches.insert(id, watch);
         Ok(id)
@@ -243,7 +265,9 @@ impl Stream {
         }
         let answered = self.etcd.0.query(&self.asked, group, &request, false).await;
         // Whatever keeps the group from answering, the client is to try again.
-        let answered = answered.map_err(|why| Status::unavailable(why.message()))?;
+        let answered = answered.map_err(|why| {
+            if ends_stream(&why) { why } else { Status::unavailable(why.message()) }
+        })?;
         match answered.response().map_err(refused)? {
             kv::Response::Auth(users) => Ok(users.revision),
             _ => Err(answered.foreign()),
@@ -271,6 +295,7 @@ impl Stream {
     /// Sends for watches that were woken, in turn. The client is heard again before all of them
     /// rest, which may be never.
     async fn send_woken(&mut self) -> Result<(), Over> {
+        self.out.unless_closed(self.limits.admit_events()).await?;
         let _room = self.out.room().await?;
         for _ in 0..batch_size(1, STEPS_MAX) {
             let Some(id) = self.waker.take(self.last) else { return Ok(()) };
@@ -282,12 +307,12 @@ impl Stream {
             match stepped {
                 Ok(()) => {}
                 // The node stops, or the group has stopped here: another member can go on.
-                Err(status) if status.code() == tonic::Code::Unavailable => {
+                Err(status) if ends_stream(&status) => {
                     return Err(self.out.end(&status).await);
                 }
                 Err(status) => self.cancel(id, 0, status.message()),
             }
-            if self.out.is_full() || self.out.is_starved() {
+            if self.out.is_full() || self.out.is_starved() || self.limits.is_exhausted() {
                 break;
             }
         }
@@ -315,7 +340,9 @@ impl Stream {
             Step::Store { from } => {
                 let join = || self.etcd.0.feeds.scan(&watch.feed, &watch.wanted, watch.prev_kv);
                 let scan = watch.scan.insert(scan.unwrap_or_else(join));
+                self.limits.begin_replay();
                 let read = scan.read(&self.etcd, &watch.feed, from).await?;
+                self.limits.end_replay(read.events.marks().len());
                 if read.compact_revision > 0 {
                     self.cancel(id, read.compact_revision, "");
                     return Ok(());
@@ -347,6 +374,7 @@ impl Stream {
         } else {
             self.waker.wake(id);
         }
+        self.limits.sent(&events);
         // All events of a revision go in one response, unless the client takes fragments.
         while watch.fragment
             && let Some(part) = first_part(&mut events)
@@ -374,46 +402,6 @@ impl Stream {
         let response =
             pb::WatchResponse { canceled: true, compact_revision, cancel_reason, ..head };
         self.out.push(&response, &[]);
-    }
-
-    /// The answer is to cover all that this member has applied by now.
-    async fn ask_progress(&mut self) {
-        for (group, (feed, _)) in &self.feeds {
-            if let Ok((revision, _)) = self.etcd.0.revision(&self.asked, *group, true).await {
-                feed.reached(revision).await;
-            }
-        }
-        self.progress_asked = true;
-    }
-
-    /// One response for all watches if they are at one revision of one group, else one for each
-    /// that may have one.
-    fn answer_progress(&mut self) {
-        let of = |(id, watch): (&i64, &Watch)| Some((watch.feed.progress(watch.cursor)?, *id));
-        let each: Vec<_> = self.watches.iter().filter_map(of).collect();
-        // A feed on another thread may have woken a watch meanwhile.
-        if each.len() < self.watches.len() && !self.waker.is_quiet() {
-            return;
-        }
-        self.progress_asked = false;
-        match each.first() {
-            Some((at, _)) if self.feeds.len() == 1 && each.len() == self.watches.len() => {
-                self.out.push(&header(*at, NO_WATCH), &[]);
-            }
-            _ => each.into_iter().for_each(|(at, id)| self.out.push(&header(at, id), &[])),
-        }
-    }
-
-    /// Progress notifications for the watches that asked for them, and had no events.
-    fn notify(&mut self) {
-        self.notify_at = Some(Instant::now() + self.etcd.0.progress_interval);
-        for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
-            if !std::mem::take(&mut watch.was_busy)
-                && let Some(at) = watch.feed.progress(watch.cursor)
-            {
-                self.out.push(&header(at, *id), &[]);
-            }
-        }
     }
 
     fn undisputed(&self) -> Result<(), Status> {
@@ -456,6 +444,11 @@ impl Watch {
         let filtered = if mark.is_deletion { self.no_deletions } else { self.no_puts };
         !filtered && self.wanted.contains(&mark.key)
     }
+}
+
+/// Whether an error concerns the whole stream, and not one of its watches.
+fn ends_stream(status: &Status) -> bool {
+    status.code() == tonic::Code::Unavailable || error::is_denial(status)
 }
 
 fn may_read(wanted: &Wanted) -> kv::Request {

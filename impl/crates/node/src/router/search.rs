@@ -90,7 +90,8 @@ impl Handle {
         operation: Operation,
         retry: &Retry,
     ) -> Outcome {
-        let hop = host.hop(kind).requiring(required_features(&operation));
+        let is_renewal = roadstead_kv::tenant::is_renewal(operation.payload());
+        let hop = host.hop(kind).requiring(required_features(&operation)).renewing(is_renewal);
         let outcome = self.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
         let is_slow = matches!(
             outcome,

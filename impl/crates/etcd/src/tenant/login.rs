@@ -1,0 +1,45 @@
+//! Logs in by a tenant's users. No other group or node has a copy of them.
+
+use crate::{
+    Etcd,
+    asked::Asked,
+    copies::new_secret,
+    error::{self, Cause},
+    passwords::Requester,
+    users::answer,
+};
+use roadstead_kv::{AuthError, AuthRequest, NodeRequest, Request, tenant::Refusal};
+use roadstead_proto::etcdserverpb as pb;
+use roadstead_spec::GroupId;
+use tonic::Status;
+
+impl Etcd {
+    /// [`Etcd::login`] for a tenant.
+    pub(crate) async fn login_to_tenant(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        by: &Requester,
+        name: String,
+        password: String,
+    ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
+        let request = Request::Auth(AuthRequest::Login(name.clone()));
+        let read = || self.0.query_anywhere(asked, group, &request, false);
+        let answered = match read().await {
+            // A restore discards the key, and a state machine has no random bytes for the next one.
+            Err(why) if Cause::of(&why) == Some(Cause::Tenant(Refusal::NoTokenKey)) => {
+                let set = NodeRequest::SetTokenKey(new_secret()?);
+                self.0.node_write::<()>(asked, group, &set).await?;
+                read().await?
+            }
+            answered => answered?,
+        };
+        let (header, answer) = answer(&answered)?;
+        let login = answer.login.ok_or_else(|| answered.foreign())?;
+        if !self.0.passwords.is_right(by, password, login.password).await? {
+            return Err(error::of_users(AuthError::Failed));
+        }
+        let token = self.token(name, answer.users_revision, login.token).map_err(error::redact)?;
+        Ok((header, token))
+    }
+}
