@@ -59,6 +59,8 @@ def simulate(programs: str, options: str, first: int, last: int) -> str:
 SIMULATIONS = {
     "--controller": 60,
     "--controller --liveness": 60,
+    "--tenants": 100,
+    "--tenants --liveness": 60,
     "--protocol raft": 300,
     "--protocol pbft": 100,
     "--members": 100,
@@ -206,7 +208,8 @@ ALWAYS = [
         "some seeds of the simulation",
         f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}; "
         + "; ".join(
-            simulate(DEBUG, it, 1, 1) for it in ("--etcd", "--library", "--restore", "--admin", "--controller")
+            simulate(DEBUG, it, 1, 1)
+            for it in ("--etcd", "--library", "--restore", "--admin", "--controller", "--tenants")
         ),
         10,
         BUILT,

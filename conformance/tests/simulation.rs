@@ -64,6 +64,16 @@ fn a_run_with_an_offline_restore_passes_and_is_reproducible() {
 
 #[test]
 #[ignore = "step sim-tests"]
+fn tenants_are_isolated_and_their_runs_are_reproducible() {
+    let plan = Mix { tenants: true, ..Mix::default() }.plan(5);
+    let report = sim::run(&plan, None);
+    assert_eq!(report.violation, None);
+    assert!(report.tally.decisions(Check::Isolation) > 0, "{report:#?}");
+    assert_eq!(sim::run(&plan, None), report);
+}
+
+#[test]
+#[ignore = "step sim-tests"]
 fn a_restored_quorum_copies_users_before_it_has_met_all_members() {
     let plan = Mix { restore: true, beside_pbft: true, ..Mix::default() }.plan(10112);
     assert_eq!(sim::run(&plan, None).violation, None);
@@ -328,7 +338,7 @@ fn a_deposed_leader_sends_no_snapshot() {
 #[test]
 #[ignore = "step sim-tests"]
 fn injected_bugs_are_noticed() {
-    let some: Vec<_> = MUTANTS.iter().step_by(9).collect();
+    let some: Vec<_> = MUTANTS.iter().filter(|it| !it.bug.needs_tenants()).step_by(9).collect();
     for one in hunt(&some, 1, |_| {}) {
         assert!(one.is_good(), "{one:?}");
     }

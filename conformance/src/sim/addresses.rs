@@ -46,7 +46,7 @@ impl Cluster {
 
     /// A group works with some links missing, but then tolerates fewer faults than it should.
     pub(super) fn reach_each_other(&mut self) {
-        let group = self.plan.groups[0];
+        let Some(&group) = self.plan.groups.first() else { return };
         let nodes = self.servers(group);
         let pairs = nodes.iter().flat_map(|node| nodes.iter().map(|peer| (*node, *peer)));
         let pairs = BTreeSet::from_iter(pairs.filter(|it| !self.plan.is_in_file(it.0, it.1)));

@@ -174,6 +174,20 @@ bugs! {
     ChunkDamaged,
     /// a sync of the witness file does nothing
     WitnessSyncLies,
+    /// a server name selects no tenant, so requests fall back to the default group
+    ServerNameIgnored,
+    /// responses are cached under a key that lacks the tenant
+    TenantsShareCache,
+    /// a tenant accepts tokens that it has not signed
+    AnyTokenAccepted,
+    /// only the nodes' copies of the catalog keep clients from a deleted tenant
+    SealUnenforced,
+    /// only the nodes' copies of the catalog keep clients from a suspended tenant
+    SuspensionUnenforced,
+    /// a tenant acknowledges a new quota, and does not enforce it
+    QuotaUnenforced,
+    /// a tenant loses its limit of leases when its policy changes
+    LeaseLimitUnenforced,
 }
 
 /// For bugs that happen now and then.
@@ -183,6 +197,20 @@ impl Bug {
     /// Whether a bug that happens now and then happens the `count`th time.
     pub(super) const fn is_due(count: u64) -> bool {
         count % OFTEN == OFTEN - 1
+    }
+
+    /// Whether only a run with `--tenants` meets it.
+    pub const fn needs_tenants(self) -> bool {
+        matches!(
+            self,
+            Self::ServerNameIgnored
+                | Self::TenantsShareCache
+                | Self::AnyTokenAccepted
+                | Self::SealUnenforced
+                | Self::SuspensionUnenforced
+                | Self::QuotaUnenforced
+                | Self::LeaseLimitUnenforced
+        )
     }
 
     /// The bug of this name, as `Debug` writes it.

@@ -82,6 +82,7 @@ fn judge(cluster: &mut Cluster) {
         }
     }
     match clients.check() {
+        Ok(_) if plan.groups.is_empty() => {}
         Ok(operations) => tally.decide(Check::Linearizability, operations as u64),
         Err(why) => evidence.violated(None, why),
     }

@@ -243,6 +243,13 @@ pub const MUTANTS: &[Injected] = &[
     mutant(Bug::ReadsLost, "", "", 1, "accepted no write"),
     mutant(Bug::ReadsTorn, "", "", 1, "DUTY-4"),
     mutant(Bug::RecordLost, "", "", 1, "STREAM"),
+    mutant(Bug::ServerNameIgnored, "", "", 1, "Stranger:"),
+    mutant(Bug::TenantsShareCache, "", "", 1, "Isolation:"),
+    mutant(Bug::AnyTokenAccepted, "", "", 1, "Stranger:"),
+    mutant(Bug::SealUnenforced, "", "", 1, "SingleWriter:"),
+    mutant(Bug::SuspensionUnenforced, "", "", 1, "Suspension:"),
+    mutant(Bug::QuotaUnenforced, "", "", 1, "Quota:"),
+    mutant(Bug::LeaseLimitUnenforced, "", "", 1, "LeaseLimit:"),
 ];
 
 /// What nodes must stand.

@@ -46,6 +46,11 @@ pub struct Mix {
     #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "twins", "epochs"])]
     #[arg(conflicts_with_all = ["etcd", "library", "admin", "bounds", "vary"])]
     pub controller: bool,
+    /// Tenants use the same keys, while an operator suspends, restores, deletes and replaces them
+    #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "twins", "epochs"])]
+    #[arg(conflicts_with_all = ["etcd", "library", "restore", "admin", "controller"])]
+    #[arg(conflicts_with_all = ["aimed", "bounds", "vary"])]
+    pub tenants: bool,
     /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
     #[arg(long)]
     pub aimed: bool,
@@ -113,6 +118,9 @@ impl Mix {
         if mix.controller {
             plan.add_controller();
         }
+        if mix.tenants {
+            plan.add_tenants();
+        }
         if mix.beside_pbft {
             plan.add_pbft_group();
         }
@@ -124,6 +132,9 @@ impl Mix {
         }
         if mix.etcd {
             plan.adapt_to_etcd();
+        }
+        if mix.tenants {
+            plan.adapt_to_tenants();
         }
         if mix.members {
             plan.add_changes();
@@ -198,6 +209,7 @@ impl fmt::Display for Mix {
             (self.restore, "restore"),
             (self.admin, "admin"),
             (self.controller, "controller"),
+            (self.tenants, "tenants"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
             (self.bounds, "bounds"),

@@ -190,6 +190,8 @@ pub struct Plan {
     pub has_admin: bool,
     /// See `workload/admin/controller`.
     pub has_controller: bool,
+    /// See `workload/etcd/tenants`. Its operator takes the place of the controller's.
+    pub has_tenants: bool,
     /// See `workload/etcd`.
     pub has_etcd_clients: bool,
     /// See `workload/library`.
@@ -264,6 +266,7 @@ impl Plan {
             has_epochs: false,
             has_admin: false,
             has_controller: false,
+            has_tenants: false,
             has_etcd_clients: false,
             has_programs: false,
             has_restores: false,

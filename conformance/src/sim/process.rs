@@ -57,13 +57,16 @@ pub(super) fn main(
     if plan.has_programs {
         library::configure(plan, &mut options);
     }
-    options.groups.retain(|it| it.members.contains(&node));
     let mut extras = Extras::default();
     extras.etcd.bcrypt_cost = Some(4);
     etcd::configure_extras(plan, node, &mut extras);
     if plan.has_controller {
         admin::controller::configure(plan, &mut options, &mut extras);
     }
+    if plan.has_tenants {
+        etcd::tenants::configure(plan, &mut options, &mut extras);
+    }
+    options.groups.retain(|it| it.members.contains(&node));
     let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
     let plan = plan.clone();
@@ -133,7 +136,7 @@ fn options(plan: &Plan, machine: NodeId, node: NodeId) -> NodeOptions {
         timers: Timers { removed_keep, ..Timers::fast() },
         limits,
         reserve_bytes: Some(RESERVE_BYTES),
-        keys: plan.has_pbft().then(|| keys(plan, node)),
+        keys: (plan.has_pbft() || plan.has_pbft_tenants()).then(|| keys(plan, node)),
         trace: Some(TRACE.into()),
         ..NodeOptions::new(node, world::network(|it| it.address_of(machine)), DATA)
     }

@@ -137,6 +137,22 @@ pub enum Check {
     UnfinishedDirectory,
     /// The replicas of a restored group end with the same data (I-X8).
     SameReplicas,
+    /// Values, events and leases come from the tenant that a client has selected (I-T1).
+    Isolation,
+    /// A wrong name or another tenant's credentials reach no data (I-T2).
+    Stranger,
+    /// An error for a tenant names no other tenant and no group (I-T1).
+    Discretion,
+    /// A tenant serves nothing once it is deleted, or its name has a new group (I-T3).
+    SingleWriter,
+    /// Nor does it while it is suspended (I-T4).
+    Suspension,
+    /// A write leaves a tenant within its quota (I-T5).
+    Quota,
+    /// A tenant has no more leases than its limit (I-T5).
+    LeaseLimit,
+    /// A deleted tenant has its data until it is purged, and then no replicas (I-T6).
+    Purge,
 }
 
 /// Why something may go wrong that normally must not.

@@ -35,6 +35,7 @@ pub(super) struct Workloads {
     /// What each one that has not ended is waiting for.
     running: std::collections::BTreeMap<&'static str, String>,
     bystander_jobs: etcd::Jobs,
+    shared_cache: etcd::tenants::SharedCache,
     library: library::Shared,
     /// What would survive the loss of this cluster.
     pub(super) salvage: Option<restore::Salvage>,
@@ -68,7 +69,10 @@ impl Cluster {
         if self.plan.has_admin {
             world::spawn_task(main, run(admin::NAME, Box::pin(admin::run(self.plan.clone()))));
         }
-        if self.plan.has_controller {
+        if self.plan.has_tenants {
+            let operator = etcd::tenants::run(self.plan.clone());
+            world::spawn_task(main, run(restore::NAME, Box::pin(operator)));
+        } else if self.plan.has_controller {
             let operator = admin::controller::run(self.plan.clone());
             world::spawn_task(main, run(admin::NAME, Box::pin(operator)));
         }

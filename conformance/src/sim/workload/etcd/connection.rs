@@ -4,6 +4,7 @@ use super::{
     Etcd, chance, conditions,
     error::{Error, PRECONDITION},
     pick,
+    tenants::Tenant,
     transport::{Channel, Encoding},
     users::{PASSWORD, ROOT},
 };
@@ -17,7 +18,7 @@ use hyper::header::HeaderValue;
 use roadstead_proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
 use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, rc::Rc, time::Duration};
 use tonic::Status;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
@@ -38,6 +39,8 @@ pub(super) enum User {
     Root,
     /// The `root` of a group that has its own users. It logs in on each connection.
     RootOf(i32),
+    /// The `root` of a tenant, which it selects by the server name.
+    Tenant(Rc<Tenant>),
     /// Keeps its token, if it has one. The caller judges whether it is refused.
     Guest(Option<HeaderValue>),
 }
@@ -91,7 +94,8 @@ impl Etcd {
 
 impl Session<'_> {
     pub(super) fn in_group(self, group: i32) -> Self {
-        Self { group: Some(group), ..self }
+        // A tenant has only one, and may not name it.
+        Self { group: (!matches!(self.user, User::Tenant(_))).then_some(group), ..self }
     }
 
     pub(super) fn with_user(self, user: &User) -> Self {
@@ -112,6 +116,9 @@ impl Session<'_> {
         };
         let result = result.unwrap_or_else(|| Err(Status::deadline_exceeded("no response")));
         result.map(tonic::Response::into_inner).map_err(|status| {
+            if let User::Tenant(tenant) = &self.user {
+                tenant.note_failure(&status);
+            }
             self.failed(Error::of(&status), expected, begun, &format!("{what}: {status}"))
         })
     }
@@ -126,10 +133,13 @@ impl Session<'_> {
         let (etcd, node, is_root) = (self.etcd, self.node, matches!(self.user, User::Root));
         tracing::debug!(%node, what, "a call has failed");
         let is_explained = match error {
+            _ if matches!(&self.user, User::Tenant(it) if it.explains(error, begun)) => true,
             Error::Unknown | Error::Unserved => !etcd.is_calm(begun),
             Error::NoSpace => etcd.had_alarm.get() || conditions::disk_was_full(),
             Error::Corrupt => etcd.had_alarm.get(),
-            Error::Unauthenticated => etcd.swarm.authentication,
+            Error::Unauthenticated => {
+                etcd.swarm.authentication && !matches!(self.user, User::Tenant(_))
+            }
             Error::Denied => matches!(self.user, User::Guest(_)),
             _ => false,
         };
@@ -139,7 +149,10 @@ impl Session<'_> {
         if error == Error::Unauthenticated && is_root {
             etcd.token.take();
         }
-        if matches!(error, Error::Unknown | Error::Unserved | Error::Unauthenticated) {
+        // A node that is cut off for good never hears that a tenant was resumed.
+        if matches!(error, Error::Unknown | Error::Unserved | Error::Unauthenticated)
+            || (error == Error::TenantClosed && chance(4))
+        {
             self.disconnect();
         }
         error
@@ -183,9 +196,10 @@ impl Session<'_> {
         let token = match &self.user {
             User::Guest(token) => token.clone(),
             User::Root => self.log_in(&channel).await.ok()?,
+            User::Tenant(tenant) => return tenant.enter(channel).await,
             User::RootOf(group) => {
                 channel.metadata.insert("roadstead-group", (*group).into());
-                authenticate(&channel).await.ok()?
+                authenticate(&channel, PASSWORD).await.ok()?
             }
         };
         token.map(|it| channel.metadata.insert("token", it));
@@ -197,7 +211,7 @@ impl Session<'_> {
         let Etcd { token, swarm, .. } = self.etcd;
         if swarm.authentication
             && (token.borrow().is_none() || chance(8))
-            && let Some(new) = authenticate(channel).await?
+            && let Some(new) = authenticate(channel, PASSWORD).await?
         {
             token.replace(Some(new));
         }
@@ -206,8 +220,11 @@ impl Session<'_> {
 }
 
 /// Logs in as `root`. `None` if authentication is not enabled.
-async fn authenticate(channel: &Channel) -> tonic::Result<Option<HeaderValue>> {
-    let login = AuthenticateRequest { name: ROOT.into(), password: PASSWORD.into() };
+pub(super) async fn authenticate(
+    channel: &Channel,
+    password: &str,
+) -> tonic::Result<Option<HeaderValue>> {
+    let login = AuthenticateRequest { name: ROOT.into(), password: password.into() };
     match AuthClient::new(channel.clone()).authenticate(login).await {
         Ok(response) => Ok(response.into_inner().token.parse().ok()),
         Err(status) if Error::of(&status) == PRECONDITION => Ok(None),

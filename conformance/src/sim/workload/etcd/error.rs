@@ -21,6 +21,10 @@ pub(super) enum Error {
     SessionExpired,
     NotElected,
     NobodyElected,
+    NoTenant,
+    /// Suspended or deleted.
+    TenantClosed,
+    TooManyLeases,
     Other(Code),
 }
 
@@ -47,13 +51,23 @@ const KNOWN: [(Error, Code, &str); 16] = [
     (Error::NobodyElected, Code::Unknown, "election: no leader"),
 ];
 
+/// How the errors of tenants begin. Advice follows.
+const OF_TENANTS: [(Error, Code, &str); 5] = [
+    (Error::Unserved, Code::ResourceExhausted, "roadstead: the tenant has too many connections"),
+    (Error::NoTenant, Code::PermissionDenied, "roadstead: the tenant does not exist"),
+    (Error::TenantClosed, Code::FailedPrecondition, "roadstead: the tenant is suspended"),
+    (Error::TenantClosed, Code::FailedPrecondition, "roadstead: the tenant has been deleted"),
+    (Error::TooManyLeases, Code::ResourceExhausted, "roadstead: the tenant has reached its limit"),
+];
+
 impl Error {
     pub(super) fn of(status: &Status) -> Self {
         let (code, message) = (status.code(), status.message().trim_start_matches("etcdserver: "));
         // Locks and elections report errors without their codes.
         let known =
             KNOWN.iter().find(|it| it.2 == message && [it.1, Code::Unknown].contains(&code));
-        match (known, code) {
+        let of_tenants = || OF_TENANTS.iter().find(|it| it.1 == code && message.starts_with(it.2));
+        match (known.or_else(of_tenants), code) {
             (Some((error, ..)), _) => *error,
             // The connection has failed.
             _ if status.source().is_some() => Self::Unknown,

@@ -20,6 +20,7 @@ mod requests;
 pub(in crate::sim) mod restore;
 mod routes;
 mod swarm;
+pub(in crate::sim) mod tenants;
 mod transport;
 mod users;
 mod watch_stream;

@@ -46,10 +46,10 @@ impl Swarm {
         let mut rng = StdRng::seed_from_u64(plan.seed ^ 0x6574_6364);
         let (last, think_ms) = (plan.nodes, [60, 200, 500][rng.random_range(0..3)]);
         let first = [1, 1, 2, 2, last][rng.random_range(0..5)];
-        // Restores come with clients of their own.
-        let calm = rng.random_ratio(35, 100) && !plan.has_restores;
+        let has_own_clients = plan.has_restores || plan.has_tenants;
+        let calm = rng.random_ratio(35, 100) && !has_own_clients;
         let authentication = rng.random_ratio(45, 100);
-        let mut on = |percent| rng.random_ratio(percent, 100) && !plan.has_restores;
+        let mut on = |percent| rng.random_ratio(percent, 100) && !has_own_clients;
         let (bystanders, large_values) = (calm && on(30), !calm && on(20));
         Self {
             calm,

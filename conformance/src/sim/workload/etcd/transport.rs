@@ -67,6 +67,8 @@ pub(super) enum Encoding {
 pub(super) struct Channel {
     sender: http2::SendRequest<Body>,
     encoding: Encoding,
+    /// The authority of its requests.
+    host: String,
     pub(super) metadata: HeaderMap,
 }
 
@@ -91,12 +93,16 @@ impl Channel {
         });
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
         roadstead_rt::spawn_local(connection);
-        Some(Self { sender, encoding, metadata: HeaderMap::new() })
+        Some(Self { sender, encoding, host: "cluster".into(), metadata: HeaderMap::new() })
+    }
+
+    pub(super) fn with_host(self, host: String) -> Self {
+        Self { host, ..self }
     }
 
     /// A plain HTTP request. Returns the status code and the body.
     pub(super) async fn get(mut self, path: &str) -> tonic::Result<tonic::Response<(u16, Value)>> {
-        let request = Request::get(format!("http://cluster{path}")).body(Body::empty());
+        let request = Request::get(format!("http://{}{path}", self.host)).body(Body::empty());
         let response = self.sender.send_request(request.expect("a path")).await.map_err(broken)?;
         let code = response.status().as_u16();
         let body = response.collect().await.map_err(broken)?.to_bytes();
@@ -108,7 +114,7 @@ impl Channel {
         head.headers.extend(self.metadata);
         let gateway = (self.encoding == Encoding::Json).then(|| gateway(head.uri.path())).flatten();
         let path = gateway.as_ref().map_or(head.uri.path(), |(path, _)| path);
-        head.uri = format!("http://cluster{path}").parse()?;
+        head.uri = format!("http://{}{path}", self.host).parse()?;
         if let Some((_, method)) = gateway {
             let mut text = Vec::new();
             for message in messages(&body.collect().await?.to_bytes()) {

@@ -17,9 +17,13 @@ pub(super) const PASSWORD: &str = "secret";
 
 impl Session<'_> {
     pub(super) async fn add_user(&mut self, name: &str) -> Result<(), Error> {
+        self.add_user_with(name, PASSWORD).await
+    }
+
+    async fn add_user_with(&mut self, name: &str, password: &str) -> Result<(), Error> {
         let user = pb::AuthUserAddRequest {
             name: name.into(),
-            password: PASSWORD.into(),
+            password: password.into(),
             ..Default::default()
         };
         // It exists if an earlier attempt has added it.
@@ -34,15 +38,19 @@ impl Session<'_> {
         let grant = pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
         rpc!(self, AuthClient::user_grant_role(grant)).await.map(drop)
     }
+
+    /// Adds `root`, and enables authentication.
+    pub(super) async fn protect(&mut self, password: &str) {
+        retry(async || self.add_user_with(ROOT, password).await.ok()).await;
+        retry(async || self.grant_role(ROOT).await.ok()).await;
+        retry(async || rpc!(self, AuthClient::auth_enable(pb::AuthEnableRequest {})).await.ok())
+            .await;
+    }
 }
 
 impl Etcd {
     pub(super) async fn enable_authentication(&self) {
-        let mut root = self.session();
-        retry(async || root.add_user(ROOT).await.ok()).await;
-        retry(async || root.grant_role(ROOT).await.ok()).await;
-        retry(async || rpc!(root, AuthClient::auth_enable(pb::AuthEnableRequest {})).await.ok())
-            .await;
+        self.session().protect(PASSWORD).await;
         self.is_protected.set(true);
         self.check_anonymous(true).await;
     }

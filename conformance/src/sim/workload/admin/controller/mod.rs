@@ -58,7 +58,7 @@ impl Plan {
 
     /// Adopting needs all nodes.
     fn adopts(&self) -> bool {
-        self.ending == Ending::Heals && self.seed.is_multiple_of(5)
+        self.ending == Ending::Heals && self.seed.is_multiple_of(5) && !self.has_tenants
     }
 }
 

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 /// A file with one group.
 #[derive(Clone, Debug)]
-pub(super) struct Backup {
+pub(in crate::sim) struct Backup {
     pub(super) file: Bytes,
     pub(super) revision: i64,
 }
@@ -44,10 +44,10 @@ pub(super) fn encode(export: Export) -> Result<Bytes, String> {
 
 impl Group<'_> {
     /// Never ends.
-    pub(super) async fn run_backups(&self) {
+    pub(in crate::sim) async fn run_backups(&self) {
         let mut newest = self.floor(false) - 1;
         loop {
-            if chance(5) && !self.is_copy() {
+            if chance(5) && !self.is_copy() && self.tenant.is_none() {
                 self.save_for_etcd().await;
             } else if let Some(backup) = self.save().await.filter(|it| it.revision > newest) {
                 // Equal backups would count as one restore.
@@ -68,7 +68,7 @@ impl Group<'_> {
     }
 
     /// Through any node, which may have to fetch the group from a peer.
-    async fn save(&self) -> Option<Backup> {
+    pub(in crate::sim) async fn save(&self) -> Option<Backup> {
         let (group, is_stale) = (self.options.group, chance(3));
         let floor = self.floor(is_stale);
         let consistency = if is_stale { Consistency::Stale } else { Consistency::Linearizable };

@@ -5,6 +5,7 @@ use super::{
     timeline::{HEAD, Keys, head},
 };
 use crate::sim::{
+    plan::Micros,
     tally::Check,
     workload::{
         draw,
@@ -12,13 +13,13 @@ use crate::sim::{
             chance,
             connection::{PATIENCE, Session, User, rpc},
             error::Error,
-            keys::call,
+            keys::{call, may_lag},
             model::Reply,
             requests::{KEYS, below, delete, equals, only, put, read, txn},
             watch_stream::revision_of,
             watches::watch,
         },
-        retry, think,
+        now, retry, think,
     },
 };
 use bytes::Bytes;
@@ -31,19 +32,27 @@ use roadstead_proto::{
     mvccpb::{Event, event::EventType},
 };
 use roadstead_rt::time::timeout;
+use roadstead_spec::NodeId;
 use tonic::Code;
 
 impl<'a> Group<'a> {
     /// Never ends.
-    pub(super) async fn run_clients(&self) {
+    pub(in crate::sim) async fn run_clients(&self) {
         join4(self.run_client(), self.run_client(), self.run_cache(), self.run_guest()).await;
     }
 
-    pub(super) fn session(&self) -> Session<'a> {
+    pub(in crate::sim) fn session(&self) -> Session<'a> {
         self.address(self.etcd.session())
     }
 
+    pub(in crate::sim) fn session_at(&self, node: NodeId) -> Session<'a> {
+        self.address(self.etcd.session_at(node))
+    }
+
     pub(super) fn address(&self, mut session: Session<'a>) -> Session<'a> {
+        if let Some(tenant) = &self.tenant {
+            return session.with_user(&User::Tenant(tenant.clone()));
+        }
         session.group = (self.is_copy() || chance(2)).then_some(self.id());
         if self.is_copy() && self.etcd.swarm.authentication {
             session.user = User::RootOf(self.id());
@@ -68,7 +77,7 @@ impl<'a> Group<'a> {
     }
 
     async fn run_guest(&self) {
-        if !self.etcd.swarm.authentication {
+        if !self.etcd.swarm.authentication || self.tenant.is_some() {
             return;
         }
         loop {
@@ -89,8 +98,10 @@ impl<'a> Group<'a> {
 
     /// Returns the revision in the header, and the keys of the request's last operation.
     async fn send(&self, via: &mut Session<'_>, request: Request) -> Result<(i64, Keys), Error> {
-        let (header, reply) =
-            via.call("kv", &self.errors(), async |it| call(it, request).await).await?;
+        let (begun, tenant) = (now(), self.tenant.as_ref().filter(|_| !may_lag(&request)));
+        let result = via.call("kv", &self.errors(), async |it| call(it, request).await).await;
+        tenant.inspect(|it| it.judge_access(begun, result.is_ok()));
+        let (header, reply) = result?;
         let keys = match &reply {
             Reply::Txn(_, replies) => replies.last().map(Reply::kvs).unwrap_or_default(),
             Reply::Keys { kvs, .. } => kvs,
@@ -111,19 +122,27 @@ impl<'a> Group<'a> {
         });
     }
 
-    pub(super) async fn list(&self, via: &mut Session<'_>, is_stale: bool) -> Option<(i64, Keys)> {
+    pub(in crate::sim) async fn list(
+        &self,
+        via: &mut Session<'_>,
+        is_stale: bool,
+    ) -> Option<(i64, Keys)> {
         let floor = self.floor(is_stale);
         let response = self.send(via, self.range(0, is_stale)).await.ok();
         response.inspect(|it| self.judge_response(floor, it))
     }
 
     /// Returns the revision, if the write is known to have taken effect.
-    pub(super) async fn write(&self, via: &mut Session<'_>) -> Option<i64> {
-        let (floor, value) = (self.floor(false), self.etcd.value());
+    pub(in crate::sim) async fn write(&self, via: &mut Session<'_>) -> Option<i64> {
+        let (begun, floor) = (now(), self.floor(false));
+        let value = Bytes::from(format!("{}{}", self.etcd.unique(), self.mark()));
         let request = self.draw_write(&value);
         self.timeline.borrow_mut().propose(value.clone(), request.clone());
         match self.send(via, request).await.inspect(|it| self.judge_response(floor, it)) {
-            Ok((at, keys)) if head(&keys).is_some_and(|it| it.value == value) => return Some(at),
+            Ok((at, keys)) if head(&keys).is_some_and(|it| it.value == value) => {
+                self.check_quota(begun, at);
+                return Some(at);
+            }
             Err(Error::Unknown) => {}
             refused => {
                 let was_pending = self.timeline.borrow_mut().withdraw(&value);
@@ -135,12 +154,26 @@ impl<'a> Group<'a> {
         None
     }
 
+    fn quota_since(&self, begun: Micros) -> Option<u64> {
+        self.tenant.as_ref()?.quota_since(begun)
+    }
+
+    fn check_quota(&self, begun: Micros, revision: i64) {
+        if let Some(quota) = self.quota_since(begun) {
+            let bytes = self.timeline.borrow().retained_bytes(revision);
+            self.check(Check::Quota, bytes <= quota, || {
+                format!("revision {revision} brings it to {bytes} bytes, with a quota of {quota}")
+            });
+        }
+    }
+
     fn draw_write(&self, value: &Bytes) -> Request {
         let key = |name: &str| Bytes::from(format!("{}{name}", self.prefix));
         let expected = head(self.timeline.borrow().newest()).map_or(0, |it| it.mod_revision);
         let compare = equals(only(&key(HEAD)), TargetUnion::ModRevision(expected));
         // A large value spans several pieces of a restore.
-        let data = value.repeat(if chance(20) { 500 } else { 1 }).into();
+        let is_large = chance(20) || self.quota_since(now()).is_some();
+        let data = value.repeat(if is_large { 500 } else { 1 }).into();
         let lease = if !self.is_copy() && chance(4) { LEASE } else { 0 };
         let other = key(&draw(0..KEYS).to_string());
         let change = if chance(5) { delete(only(&other)) } else { put(&other, data, lease) };
@@ -167,7 +200,7 @@ impl<'a> Group<'a> {
         self.check(Check::EtcdCompaction, holds, || format!("revision {revision} is compacted"));
     }
 
-    pub(super) async fn compact(&self) {
+    pub(in crate::sim) async fn compact(&self) {
         let request = pb::CompactionRequest { revision: self.recent_revision(), physical: false };
         let compactable = self.timeline.borrow().compactable.max(request.revision);
         self.timeline.borrow_mut().compactable = compactable;

@@ -10,8 +10,15 @@ mod timeline;
 
 pub use disaster::Salvage;
 pub(in crate::sim) use disaster::Stage;
+pub(super) use operator::{abandon, restore_in_place};
 
-use super::{Etcd, chance, connection::rpc, error::PRECONDITION, swarm::Swarm};
+use super::{
+    Etcd, chance,
+    connection::{Session, rpc},
+    error::PRECONDITION,
+    swarm::Swarm,
+    tenants::Tenant,
+};
 use crate::sim::{
     plan::Plan,
     tally::Check,
@@ -24,19 +31,24 @@ use futures_util::{
 };
 use roadstead::GroupOptions;
 use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
-use std::cell::{Cell, RefCell};
+use roadstead_spec::NodeId;
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+};
 use timeline::{Keys, Timeline};
 
 pub(in crate::sim) const NAME: &str = "the restore workload";
 
 /// It outlasts the run, so no key that uses it may disappear.
-const LEASE: i64 = 7;
-const LEASE_TTL: i64 = 3600;
+pub(super) const LEASE: i64 = 7;
+pub(super) const LEASE_TTL: i64 = 3600;
 
-/// A `kv` group, and what its clients know of it.
-struct Group<'a> {
+/// A `kv` group or a tenant, and what its clients know of it.
+pub(super) struct Group<'a> {
     etcd: &'a Etcd,
-    options: GroupOptions,
+    pub(super) options: GroupOptions,
+    pub(super) tenant: Option<Rc<Tenant>>,
     prefix: &'static str,
     timeline: RefCell<Timeline>,
     /// The revision that the watcher's cache has reached.
@@ -75,33 +87,45 @@ pub(in crate::sim) async fn run(plan: Plan) {
 }
 
 /// Creates what all backups must contain.
-async fn set_up(etcd: &Etcd, groups: &[Group<'_>]) {
+pub(super) async fn set_up(etcd: &Etcd, groups: &[Group<'_>]) {
     awaits(NAME, "the first writes");
-    let (mut session, grant) =
-        (etcd.session(), pb::LeaseGrantRequest { id: LEASE, ttl: LEASE_TTL });
-    retry(async || {
-        // It exists if an earlier attempt has granted it.
-        let granted = rpc!(session, LeaseClient::lease_grant(grant), PRECONDITION).await;
-        matches!(granted, Ok(_) | Err(PRECONDITION)).then_some(())
-    })
-    .await;
+    let mut session = etcd.session();
+    session.await_lease(LEASE_TTL).await;
     if etcd.swarm.authentication {
         etcd.enable_authentication().await;
     }
     join_all(groups.iter().map(Group::await_write)).await;
 }
 
+impl Session<'_> {
+    pub(super) async fn await_lease(&mut self, ttl: i64) {
+        let grant = pb::LeaseGrantRequest { id: LEASE, ttl };
+        retry(async || {
+            // It exists if an earlier attempt has granted it.
+            let granted = rpc!(self, LeaseClient::lease_grant(grant), PRECONDITION).await;
+            matches!(granted, Ok(_) | Err(PRECONDITION)).then_some(())
+        })
+        .await;
+    }
+}
+
 /// Runs `background` until `work` is done.
-async fn alongside(background: impl Future, work: impl Future<Output = ()>) {
+pub(super) async fn alongside(background: impl Future, work: impl Future<Output = ()>) {
     let background = background.then(|_| std::future::pending::<()>());
     select(work.boxed_local(), background.boxed_local()).await;
 }
 
 impl<'a> Group<'a> {
-    fn new(etcd: &'a Etcd, options: GroupOptions, prefix: &'static str, from: Timeline) -> Self {
+    pub(super) fn new(
+        etcd: &'a Etcd,
+        options: GroupOptions,
+        prefix: &'static str,
+        from: Timeline,
+    ) -> Self {
         Self {
             etcd,
             options,
+            tenant: None,
             prefix,
             timeline: from.into(),
             cached: Cell::new(0),
@@ -110,13 +134,13 @@ impl<'a> Group<'a> {
         }
     }
 
-    fn id(&self) -> i32 {
+    pub(super) fn id(&self) -> i32 {
         self.options.group.get()
     }
 
     /// Whether the operator has created it. No route leads to such a group.
     fn is_copy(&self) -> bool {
-        self.etcd.spaces.iter().all(|it| it.group != self.id())
+        self.tenant.is_none() && self.etcd.spaces.iter().all(|it| it.group != self.id())
     }
 
     /// The lowest revision that a request may see if it begins now.
@@ -125,7 +149,7 @@ impl<'a> Group<'a> {
         if is_stale { timeline.first } else { timeline.highest() }
     }
 
-    fn check(&self, kind: Check, holds: bool, why: impl FnOnce() -> String) {
+    pub(super) fn check(&self, kind: Check, holds: bool, why: impl FnOnce() -> String) {
         check(kind, holds, || format!("group {}: {}", self.id(), why()));
     }
 
@@ -133,11 +157,22 @@ impl<'a> Group<'a> {
         self.check(kind, verdict.is_ok(), || verdict.err().unwrap_or_default());
     }
 
+    /// What ends each of its values. Only a tenant's have a mark.
+    fn mark(&self) -> String {
+        self.tenant.as_ref().map(|_| format!("@{}", self.id() % 1000)).unwrap_or_default()
+    }
+
     fn observe(&self, kind: Check, revision: i64, keys: &Keys) {
+        if let Some(head) = timeline::head(keys) {
+            let mark = head.value.iter().skip_while(|it| **it != b'@');
+            self.check(Check::Isolation, mark.eq(self.mark().as_bytes()), || {
+                format!("it shows {:?}, a value of another group", head.value)
+            });
+        }
         self.require(kind, self.timeline.borrow_mut().observe(revision, keys));
     }
 
-    async fn await_write(&self) -> i64 {
+    pub(super) async fn await_write(&self) -> i64 {
         retry(async || self.write(&mut self.session()).await).await
     }
 
@@ -145,7 +180,7 @@ impl<'a> Group<'a> {
         retry(async || self.list(&mut self.session(), false).await).await;
     }
 
-    async fn await_cache(&self) {
+    pub(super) async fn await_cache(&self) {
         awaits(NAME, format!("a write to group {} to reach its watcher", self.id()));
         let revision = self.await_write().await;
         retry(async || (self.cached.get() >= revision).then_some(())).await;
@@ -156,21 +191,29 @@ impl<'a> Group<'a> {
         awaits(NAME, format!("all replicas of group {} to catch up", self.id()));
         // All pending writes now fail their comparison.
         let last = self.await_write().await;
-        let members = || self.options.members.iter().copied();
+        let members = &self.options.members;
         let read = async |node| {
-            let mut session = self.address(self.etcd.session_at(node));
+            let mut session = self.session_at(node);
             self.list(&mut session, !chance(4)).await.filter(|it| it.0 >= last)
         };
-        join_all(members().map(async |it| retry(async || read(it).await).await)).await;
+        join_all(members.iter().map(async |it| retry(async || read(*it).await).await)).await;
+        self.compare_replicas(|| members.clone()).await;
+        self.judge();
+    }
+
+    pub(super) async fn compare_replicas(&self, members: impl Fn() -> Vec<NodeId>) {
         let digest = async |node| handle(node)?.digest(self.options.group).await.ok();
         let digests = retry(async || {
-            let all = join_all(members().map(&digest)).await.into_iter();
+            let all = join_all(members().into_iter().map(&digest)).await.into_iter();
             all.collect::<Option<Vec<_>>>()
-                .filter(|all| all.iter().all(|it| it.applied == all[0].applied))
+                .filter(|all| !all.is_empty() && all.iter().all(|it| it.applied == all[0].applied))
         })
         .await;
         let are_equal = digests.iter().all(|it| it.sha256 == digests[0].sha256);
         self.check(Check::SameReplicas, are_equal, || format!("{digests:?}"));
+    }
+
+    pub(super) fn judge(&self) {
         for (kind, verdict) in self.timeline.borrow().judge() {
             self.require(kind, verdict);
         }

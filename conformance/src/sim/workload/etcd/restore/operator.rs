@@ -85,7 +85,7 @@ async fn restore_as_new(cluster: &plan::Plan, source: &Group<'_>, id: i32) {
     copy.finish().await;
 }
 
-async fn restore_in_place(groups: &[Group<'_>]) {
+pub(in crate::sim::workload::etcd) async fn restore_in_place(groups: &[Group<'_>]) {
     let (backups, plan) = choose(groups, 0).await;
     let targets = Vec::from_iter(groups.iter().map(|it| Members::of(&it.options)));
     let other = if chance(6) { Some(choose(&groups[..1], 0).await.1) } else { None };
@@ -112,7 +112,7 @@ async fn restore_in_place(groups: &[Group<'_>]) {
     }
 }
 
-async fn abandon(groups: &[Group<'_>]) {
+pub(in crate::sim::workload::etcd) async fn abandon(groups: &[Group<'_>]) {
     let (_, plan) = choose(groups, 0).await;
     replace(groups, |_| Replacement::Abandon, async {
         load_partly(&plan, &groups[0]).await;

@@ -38,7 +38,7 @@ pub(super) enum Replacement {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Timeline {
+pub(in crate::sim) struct Timeline {
     states: BTreeMap<i64, Keys>,
     /// The writes that may still take effect, by their head, with the keys that they expect.
     pending: BTreeMap<Bytes, (Keys, Request)>,
@@ -83,6 +83,13 @@ impl Timeline {
 
     pub(super) fn newest(&self) -> &Keys {
         &self.states[&self.highest()]
+    }
+
+    /// The keys and values that a group must store when it has reached this revision.
+    pub(super) fn retained_bytes(&self, revision: i64) -> u64 {
+        let all = self.states.range(self.compactable.min(revision)..=revision).flat_map(|it| it.1);
+        let sizes = all.map(|it| ((it.mod_revision, &it.key), it.key.len() + it.value.len()));
+        BTreeMap::from_iter(sizes).values().sum::<usize>() as u64
     }
 
     /// Allows a write that expects the newest keys.
