@@ -1,20 +1,23 @@
 """Checks the alert rules and the dashboard of packaging/monitoring: run [rules]
 
 First the rules alone, with promtool; `rules` stops there. Then a real Prometheus scrapes three nodes under load, which
-are healthy, get a slow disk, lose a node, and lose their quorum.
+are healthy, have a tenant run out of space, get a slow disk, lose a node, and lose their quorum.
 
 ROADSTEAD   the program; default: target/debug/roadstead
 ETCD_RULES  a file with etcd's alert rules, which then must fire and be silent at the same times
 PORTS       four ports, for the nodes and Prometheus; default: free ones
 """
 
+import base64
 import contextlib
+import http.client
 import json
 import math
 import os
 import re
 import shutil
 import signal
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -36,6 +39,8 @@ RUNBOOK = "docs/operate/alerts.md"
 NODES = (1, 2, 3)
 # The others stay idle and fall asleep, and must still notice that their leader is gone.
 GROUPS, BUSY_GROUPS = 12, 3
+TENANT, QUOTA_BYTES = "acme", 1 << 20
+TOKEN = "the-admin-token-of-the-monitoring-test"
 # Both sets of rules select their job by a part of its name.
 JOB = "roadstead-etcd"
 # Prometheus scrapes each second instead of every 30, and the rules' times shrink alike. The shortest still outlasts an
@@ -128,6 +133,8 @@ class Cluster:
                 data = "data-{node}"
                 listen.addr = "{address}"
                 etcd.default_group = 1
+                catalog.founders = {list(NODES)}
+                admin.token = "{TOKEN}"
                 backup.folder = "backups"
                 # The machine's own disk may be nearly full.
                 storage.reserve_bytes = "16MiB"
@@ -143,15 +150,29 @@ class Cluster:
             return done.stdout + done.stderr if done.returncode else ""
 
         self.until("the nodes serve", unhealthy)
+        Path("token").write_text(TOKEN)
+        tenant = [TENANT, "--quota", str(QUOTA_BYTES), "--out", TENANT, "--token-file", "token"]
+        run(self.program, "tenant", "create", *tenant, *reach)
+        require(self.tenant_puts(1), "the tenant cannot write")
         load = ["bench", *reach, "--rate", "20", "--read-share", "0.5", "--keys", "100", "--seconds", "900"]
         self.start("native-load", self.program, *load, "--groups", str(BUSY_GROUPS))
         self.start("etcd-load", self.program, *load, "--target", "etcd", "--endpoint-mode", "all", "--connections", "3")
+
+    def tenant_puts(self, size: int) -> bool:
+        """Whether the tenant can write a value of this size."""
+        tls = ssl.create_default_context(cafile="tls/ca.pem")
+        tls.load_cert_chain(f"{TENANT}/client.pem", f"{TENANT}/client-key.pem")
+        with contextlib.closing(http.client.HTTPSConnection(self.addresses[1], context=tls, timeout=30)) as node:
+            body = {"key": "aw==", "value": base64.b64encode(bytes(size)).decode()}
+            node.request("POST", "/v3/kv/put", json.dumps(body))
+            return node.getresponse().status == 200
 
     def start_prometheus(self, rule_files: list[str]) -> None:
         first, *others = self.addresses.values()
         # The first node, which outlives the others, leaves groups out as one with thousands does.
         targets = [{"targets": [first], "labels": {"__param_groups": str(GROUPS // 2)}}, {"targets": others}]
         job = {"job_name": JOB, "scheme": "https", "tls_config": {"ca_file": "tls/ca.pem"}, "static_configs": targets}
+        job["authorization"] = {"credentials_file": "token"}
         times = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         config = {"global": times, "rule_files": rule_files, "scrape_configs": [job]}
         Path("prometheus.yml").write_text(json.dumps(config))
@@ -226,9 +247,17 @@ def check_healthy(cluster: Cluster) -> None:
     # A rule that reads a misspelt name is silent, too. These have no series until something has happened.
     read = {name for rule in rules for name in METRIC.findall(rule["query"])}
     read -= {"roadstead_group_equivocation", "roadstead_connections_closed_total", "roadstead_cluster_problems"}
+    read.remove("roadstead_tenant_problem")
     unknown = read - set(cluster.ask("label/__name__/values"))
     require(not unknown, f"rules read metrics that no node exports: {unknown}")
     print(f"none of {len(rules)} rules fires on the healthy cluster, and their metrics exist")
+
+
+def check_full_tenant(cluster: Cluster) -> None:
+    require(not all(cluster.tenant_puts(QUOTA_BYTES // 16) for _ in range(20)), "the tenant has exceeded its quota")
+    cluster.await_alerts("a full tenant", {"RoadsteadTenantNoSpace", "RoadsteadTenantNearLimit"})
+    others = [it for it in cluster.fired() if it.get("tenant") != TENANT]
+    require(not others, f"a full tenant has raised alerts about the cluster: {others}")
 
 
 def check_faults(cluster: Cluster, has_etcd_rules: bool) -> None:
@@ -245,14 +274,15 @@ def check_faults(cluster: Cluster, has_etcd_rules: bool) -> None:
     down = alerts({"RoadsteadNodeDown", "RoadsteadPeerUnreachable"}, {"etcdMembersDown"})
     cluster.await_alerts("a lost node", down)
     leaderless = alerts(
-        {"RoadsteadNoLeader", "RoadsteadGroupsUnavailable"}, {"etcdNoLeader", "etcdInsufficientMembers"}
+        {"RoadsteadNoLeader", "RoadsteadGroupsUnavailable", "RoadsteadTenantUnavailable"},
+        {"etcdNoLeader", "etcdInsufficientMembers"},
     )
     early = [it for it in cluster.query('ALERTS{alertstate="firing"}') if it["alertname"] in leaderless]
     require(not early, f"two nodes are a quorum, and yet these fire: {early}")
 
     cluster.kill("node-2")
     cluster.await_alerts("a lost quorum", leaderless)
-    uncounted = f"roadstead_groups_leaderless != {GROUPS}"
+    uncounted = f"roadstead_groups_leaderless != {GROUPS + 1}"  # with the tenant's
     cluster.until("all groups count as leaderless", lambda: cluster.query(uncounted))
     pages = cluster.query('ALERTS{alertname="RoadsteadNoLeader"}')
     require(len(pages) == 1, f"one lost quorum raised {len(pages)} alerts")
@@ -297,6 +327,7 @@ def main() -> None:
         cluster.start_prometheus(list(rules))
         check_healthy(cluster)
         check_dashboard(cluster)
+        check_full_tenant(cluster)
         check_faults(cluster, bool(etcd_rules))
 
 

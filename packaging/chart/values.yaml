@@ -17,6 +17,9 @@ previousNodes: 0
 tlsSecret: ""
 # An existing secret whose key `token` is the admin token. Empty: the chart makes one, NAME-admin.
 adminSecret: ""
+# With db.example, the server name acme.db.example selects the tenant acme. Point *.db.example at the Service, and add
+# that name to the nodes' certificates. Empty: only client certificates select tenants.
+tenantDomain: ""
 
 # Further keys and tables of node.toml, such as [etcd], [catalog] or [backup].
 config: ""
@@ -53,3 +56,8 @@ affinity: {}
 serviceMonitor:
   enabled: false
   labels: {}
+  # A cluster with tenants serves metrics only to callers with credentials. Name a secret of the type kubernetes.io/tls
+  # with a client certificate from the cluster's CA.
+  clientSecret: ""
+  # Without clientSecret, Prometheus gets the admin token. A cluster without tenants does not need that.
+  sendAdminToken: true

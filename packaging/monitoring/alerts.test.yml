@@ -617,3 +617,135 @@ tests:
     alert_rule_test:
       - {alertname: RoadsteadCatalogUnhealthy, eval_time: 4m, exp_alerts: []}
       - {alertname: RoadsteadCatalogUnhealthy, eval_time: 5m, exp_alerts: []}
+
+  - name: a tenant is unavailable
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="unavailable"}
+        values: 1x20
+      - series: roadstead_cluster_groups{job="roadstead", instance="a", health="unavailable"}
+        values: 1x20
+    alert_rule_test:
+      - alertname: RoadsteadTenantUnavailable
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme}
+            exp_annotations:
+              summary: Tenant acme of roadstead does not accept writes.
+              runbook: docs/operate/alerts.md#roadsteadtenantunavailable
+
+  - name: only a node that is cut off finds a tenant unavailable
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="unavailable"}
+        values: 1x20
+      - series: roadstead_cluster_groups{job="roadstead", instance="a", health="unavailable"}
+        values: 1x20
+      - series: roadstead_cluster_groups{job="roadstead", instance="b", health="unavailable"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: RoadsteadTenantUnavailable, eval_time: 12m, exp_alerts: []}
+
+  - name: a large outage raises no alert per tenant
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="unavailable"}
+        values: 1x20
+      - series: roadstead_cluster_groups{job="roadstead", instance="a", health="unavailable"}
+        values: 900x20
+    alert_rule_test:
+      - {alertname: RoadsteadTenantUnavailable, eval_time: 12m, exp_alerts: []}
+
+  - name: a tenant is full
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="tenant_no_space"}
+        values: 1x20
+    alert_rule_test:
+      - alertname: RoadsteadTenantNoSpace
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme}
+            exp_annotations:
+              summary: Tenant acme of roadstead has the NOSPACE alarm.
+              runbook: docs/operate/alerts.md#roadsteadtenantnospace
+
+  - name: a suspended tenant has no alarm
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="tenant_suspended"}
+        values: 1x20
+    alert_rule_test:
+      - {alertname: RoadsteadTenantNoSpace, eval_time: 12m, exp_alerts: []}
+
+  - name: a tenant is close to its quota
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_usage{job="roadstead", instance="a", tenant="acme", resource="bytes"}
+        values: 80x20
+      - series: roadstead_tenant_limit{job="roadstead", instance="a", tenant="acme", resource="bytes"}
+        values: 100x20
+    alert_rule_test:
+      - alertname: RoadsteadTenantNearLimit
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme, resource: bytes}
+            exp_annotations:
+              summary: Tenant acme of roadstead is close to a limit (bytes).
+              runbook: docs/operate/alerts.md#roadsteadtenantnearlimit
+
+  - name: a tenant is below one limit, and lacks another
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_usage{job="roadstead", instance="a", tenant="acme", resource="bytes"}
+        values: 79x20
+      - series: roadstead_tenant_limit{job="roadstead", instance="a", tenant="acme", resource="bytes"}
+        values: 100x20
+      - series: roadstead_tenant_usage{job="roadstead", instance="a", tenant="acme", resource="leases"}
+        values: 500x20
+    alert_rule_test:
+      - {alertname: RoadsteadTenantNearLimit, eval_time: 12m, exp_alerts: []}
+
+  - name: a tenant is throttled for long
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_rejected_total{job="roadstead", instance="a", tenant="acme", resource="rate"}
+        values: 0+9x20
+    alert_rule_test:
+      - alertname: RoadsteadTenantThrottled
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme, resource: rate}
+            exp_annotations:
+              summary: Tenant acme of roadstead keeps exceeding a limit (rate).
+              runbook: docs/operate/alerts.md#roadsteadtenantthrottled
+
+  - name: a tenant is throttled once
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_rejected_total{job="roadstead", instance="a", tenant="acme", resource="rate"}
+        values: 0 9x20
+    alert_rule_test:
+      - {alertname: RoadsteadTenantThrottled, eval_time: 12m, exp_alerts: []}
+
+  - name: the certificate of a tenant expires
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="tenant_certificate"}
+        values: 1x20
+    alert_rule_test:
+      - alertname: RoadsteadTenantCertificateExpiresSoon
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme}
+            exp_annotations:
+              summary: Tenant acme of roadstead has a certificate with less than 14 days left.
+              runbook: docs/operate/alerts.md#roadsteadtenantcertificateexpiressoon
+
+  - name: the certificate of a tenant is rotated
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="tenant_certificate"}
+        values: 1x9 stale
+    alert_rule_test:
+      - {alertname: RoadsteadTenantCertificateExpiresSoon, eval_time: 12m, exp_alerts: []}

@@ -201,3 +201,51 @@ groups:
         annotations:
           summary: "The catalog of {{ $labels.job }} needs attention ({{ $labels.cause }})."
           runbook: docs/operate/alerts.md#roadsteadcatalogunhealthy
+
+  # Route these by the label `tenant`. None is critical, so a tenant cannot page the operator.
+  - name: roadstead-tenants
+    rules:
+      - alert: RoadsteadTenantUnavailable
+        # Names the tenants behind RoadsteadGroupsUnavailable, unless a large outage would raise a flood of alerts. All nodes
+        # must agree, since one that is cut off finds all tenants unavailable.
+        expr: |
+          count by (job, tenant) (roadstead_tenant_problem{cause="unavailable"})
+            == on (job) group_left count by (job) (roadstead_cluster_groups{health="unavailable"})
+          and on (job) min by (job) (roadstead_cluster_groups{health="unavailable"}) <= 20
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} of {{ $labels.job }} does not accept writes."
+          runbook: docs/operate/alerts.md#roadsteadtenantunavailable
+
+      - alert: RoadsteadTenantNoSpace
+        expr: max by (job, tenant) (roadstead_tenant_problem{cause="tenant_no_space"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} of {{ $labels.job }} has the NOSPACE alarm."
+          runbook: docs/operate/alerts.md#roadsteadtenantnospace
+
+      - alert: RoadsteadTenantNearLimit
+        expr: max by (job, tenant, resource) (roadstead_tenant_usage / roadstead_tenant_limit) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} of {{ $labels.job }} is close to a limit ({{ $labels.resource }})."
+          runbook: docs/operate/alerts.md#roadsteadtenantnearlimit
+
+      - alert: RoadsteadTenantThrottled
+        expr: sum by (job, tenant, resource) (rate(roadstead_tenant_rejected_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} of {{ $labels.job }} keeps exceeding a limit ({{ $labels.resource }})."
+          runbook: docs/operate/alerts.md#roadsteadtenantthrottled
+
+      - alert: RoadsteadTenantCertificateExpiresSoon
+        expr: max by (job, tenant) (roadstead_tenant_problem{cause="tenant_certificate"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} of {{ $labels.job }} has a certificate with less than 14 days left."
+          runbook: docs/operate/alerts.md#roadsteadtenantcertificateexpiressoon

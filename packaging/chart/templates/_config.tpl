@@ -12,6 +12,9 @@
 {{- if not .is03 }}
 {{- $voters := min 5 (sub (len $founders) (mod (add1 (len $founders)) 2)) }}
 {{- $_ := set $tables "catalog" (list "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson))) }}
+{{- with .Values.tenantDomain }}
+{{- $_ := set $tables "tenants" (list "domain" (printf "domain = %q" .)) }}
+{{- end }}
 {{- /* A node with an empty volume also asks all its peers. */}}
 {{- $_ := set $top "join" (include "roadstead.address" (list .Release 1) | quote) }}
 {{- end }}

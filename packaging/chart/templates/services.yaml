@@ -37,6 +37,8 @@ spec:
   selector:
     matchLabels: {{- include "roadstead.selector" . | nindent 6 }}
 {{- if .Values.serviceMonitor.enabled }}
+{{- $certificate := .Values.serviceMonitor.clientSecret }}
+{{- if and $certificate (not .Values.tlsSecret) }}{{ fail "serviceMonitor.clientSecret requires tlsSecret" }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -55,10 +57,18 @@ spec:
       # The alert rules expect one job per cluster, with "roadstead" in its name.
       relabelings:
         - { action: replace, targetLabel: job, replacement: "roadstead/{{ .Release.Namespace }}/{{ .Release.Name }}" }
+      {{- if and .Values.serviceMonitor.sendAdminToken (not $certificate) }}
+      authorization:
+        credentials: { name: {{ include "roadstead.adminSecret" . }}, key: token }
+      {{- end }}
       {{- if .Values.tlsSecret }}
       scheme: https
       tlsConfig:
         serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
         ca: { secret: { name: {{ .Values.tlsSecret }}, key: ca.pem } }
+        {{- with $certificate }}
+        cert: { secret: { name: {{ . }}, key: tls.crt } }
+        keySecret: { name: {{ . }}, key: tls.key }
+        {{- end }}
       {{- end }}
 {{- end }}

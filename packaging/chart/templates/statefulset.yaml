@@ -16,7 +16,7 @@ spec:
       labels: {{- include "roadstead.selector" . | nindent 8 }}
       annotations:
         # Without the peers, so that scaling restarts no pod.
-        checksum/config: {{ list .Chart.Version .Values.config .Values.nodeConfig .Values.peerKeys .Values.groupConfig | toJson | sha256sum }}
+        checksum/config: {{ list .Chart.Version .Values.config .Values.nodeConfig .Values.peerKeys .Values.groupConfig .Values.tenantDomain | toJson | sha256sum }}
     spec:
       {{- include "roadstead.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ add $stopWait 30 }}
