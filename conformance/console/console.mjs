@@ -4,7 +4,7 @@ import { randomInt } from "node:crypto";
 import { after, test } from "node:test";
 import { browser, firstCellColour, sees, withConsole } from "./browser.mjs";
 import { GROUPS, addGroups, addresses, load, signal, until } from "./cluster.mjs";
-import { firstViewIsFast, hostileTextStaysText, pollsSparingly } from "./routed.mjs";
+import { firstViewIsFast, hostileTextStaysText, pollsSparingly, tenantsAreFound } from "./routed.mjs";
 
 await addGroups();
 after(() => browser.close());
@@ -62,6 +62,7 @@ test("the address of a group that does not exist says so", () =>
   }));
 
 test("names and error texts stay text", hostileTextStaysText);
+test("one of 1,000 tenants is found by its name", tenantsAreFound);
 test("the first view of 10,000 groups takes less than a second of work", firstViewIsFast);
 test("the page asks one request at a time, and none while hidden", pollsSparingly);
 

@@ -40,6 +40,22 @@ export async function hostileTextStaysText() {
   });
 }
 
+export async function tenantsAreFound() {
+  const cluster = await overview();
+  const load = { connections: 3, watches: 0, requests_per_second: 0 };
+  const usage = { data: { bytes: 1024, leases: 0 }, total: { ...load, connections: 9 }, peak: load };
+  const tenant = { state: "serving", health: "ok", causes: [], limits: { quota_bytes: 2048, connections: 4 }, usage };
+  cluster.tenants = cluster.groups.map(({ id }) => ({ ...tenant, group: id, name: `team-${id}` })).reverse();
+  Object.assign(cluster.tenants[0], { name: "<b>full</b>", causes: ["tenant_no_space"] });
+  await withConsole({ prepare: (page) => answer(page, "/v1/cluster", cluster) }, async (page) => {
+    await sees(page, "#tenants-found", "50 of 1,000 tenants");
+    await sees(page, "#tenants tbody tr:first-child", /<b>full<\/b>.*NOSPACE/);
+    await page.getByLabel("Search tenants").fill("team-7");
+    await page.getByRole("link", { name: "team-7", exact: true }).click();
+    await sees(page, "#usage", /team-7ok.*1 KiB of 2 KiB.*3 of 4/);
+  });
+}
+
 /** Notes when the frame with the first groups has been painted, counted from the start of the navigation. */
 export function timeFirstView() {
   window.firstView = new Promise((resolve) => {

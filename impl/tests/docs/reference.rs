@@ -56,7 +56,8 @@ async fn metrics_are_those_of_a_node() {
     let exposition = scrape().await;
     let families = exposition.lines().filter_map(|it| it.strip_prefix("# TYPE ")?.split_once(' '));
     let real = families.map(|(name, kind)| (name.to_owned(), kind));
-    let page = read("docs/reference/metrics.md") + &read("docs/reference/etcd-metrics.md");
+    let page =
+        ["", "etcd-", "tenant-"].map(|it| read(&format!("docs/reference/{it}metrics.md"))).concat();
     let listed = Vec::from_iter(rows(&page).filter(|row| row.len() == 4));
     assert_same(listed.iter().map(|row| (row[0].replace('`', ""), row[1])), real);
 

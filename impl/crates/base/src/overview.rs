@@ -1,8 +1,14 @@
 //! The JSON of `GET /v1/cluster`: the whole cluster as one node finds it. The console and
 //! `roadstead top` show it. Fields are only ever added. Of a group, what is 0 or false is left out.
 
-pub use roadstead_spec::cluster::health::Health;
+use crate::tenants::TenantInfo;
+pub use roadstead_spec::cluster::health::{Health, TenantData, TenantLoad, TenantUsage};
+use roadstead_spec::{
+    cluster::health::Verdict,
+    tenant::{Limits, TenantName, TenantState},
+};
 use serde::{Deserialize, Serialize};
+use std::{cmp::Reverse, collections::BTreeMap};
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -26,6 +32,8 @@ pub struct Overview {
     pub nodes: Vec<NodeRow>,
     /// Ascending by id.
     pub groups: Vec<GroupRow>,
+    /// The worst first.
+    pub tenants: Vec<TenantRow>,
     /// The newest first.
     pub events: Vec<EventRow>,
     /// To replicas that are catching up, by sender.
@@ -74,6 +82,9 @@ pub struct Problem {
     pub advice: String,
     /// The first of the groups that it is about.
     pub groups: Vec<i32>,
+    /// The tenants among `groups`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tenants: BTreeMap<i32, TenantName>,
 }
 
 /// Whether a node has answered.
@@ -120,6 +131,8 @@ pub struct NodeRow {
 #[allow(missing_docs, reason = "docs/reference/admin-api.md has the fields")]
 pub struct GroupRow {
     pub id: i32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub tenant: Option<TenantName>,
     pub health: Health,
     pub leader: Option<u32>,
     /// The voters.
@@ -141,6 +154,68 @@ pub struct GroupRow {
     /// No member has answered, so this is from an earlier answer or from the catalog.
     #[serde(skip_serializing_if = "is_default")]
     pub stale: bool,
+}
+
+/// A tenant, with its usage and its limits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "docs/reference/status.md has the fields")]
+pub struct TenantRow {
+    pub name: TenantName,
+    pub group: i32,
+    pub state: TenantState,
+    /// That of its group.
+    pub health: Health,
+    pub limits: Limits,
+    pub usage: TenantUsage,
+    /// The names of the notices about it.
+    pub causes: Vec<String>,
+}
+
+impl TenantRow {
+    /// All tenants, the worst first.
+    pub fn all(verdict: &Verdict) -> Vec<Self> {
+        let mut rows = Vec::from_iter(verdict.tenants.iter().map(|(id, it)| Self {
+            name: it.name.clone(),
+            group: id.get(),
+            state: it.state,
+            health: verdict.groups.get(id).map_or(Health::Unknown, |group| group.health),
+            limits: it.limits,
+            usage: it.usage,
+            causes: it.causes.iter().map(|cause| cause.name().to_owned()).collect(),
+        }));
+        rows.sort_by_cached_key(|it| (Reverse(it.urgency()), it.name.clone()));
+        rows
+    }
+
+    /// One lost node degrades most tenants, and must not bury those whose requests fail.
+    fn urgency(&self) -> impl Ord + use<> {
+        let is_limited =
+            self.usage.total.throttled || self.usage.data.is_some_and(|it| it.no_space);
+        (
+            self.state != TenantState::Deleted,
+            self.health.max(Health::Degraded),
+            self.state == TenantState::Serving && is_limited,
+            !self.causes.is_empty(),
+            self.health,
+            self.usage.percent_of(&self.limits),
+            self.usage.total.requests_per_second,
+        )
+    }
+}
+
+impl From<&TenantInfo> for TenantRow {
+    fn from(it: &TenantInfo) -> Self {
+        Self {
+            name: it.name.clone(),
+            group: it.group.get(),
+            state: it.state,
+            health: it.health.unwrap_or(Health::Unknown),
+            limits: it.limits,
+            usage: it.usage.unwrap_or_default(),
+            causes: it.causes.clone(),
+        }
+    }
 }
 
 /// Something that has happened on a node.

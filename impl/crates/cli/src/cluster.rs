@@ -110,7 +110,8 @@ impl<'a> Cluster<'a> {
 
     pub(super) fn judge(&self) -> (Verdict, Vec<GroupView>) {
         let verdict = health(self.intent.as_ref(), &self.survey);
-        let view = |(id, it): (&_, _)| GroupView::new(*id, it, &self.survey, &self.replicas);
+        let view =
+            |(id, it): (&_, _)| GroupView::new(*id, it, &self.survey, &verdict, &self.replicas);
         let groups = verdict.groups.iter().map(view).collect();
         (verdict, groups)
     }

@@ -1,11 +1,14 @@
 //! The log of a node: levels, form, where it goes.
 
+mod tenants;
+
 use std::{env, io::IsTerminal, sync::OnceLock};
 
 use tracing::{Level, level_filters::LevelFilter};
 use tracing_subscriber::{filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt};
 
 use roadstead_config::{LogConfig, LogFormat, LogLevel};
+use tenants::WithTenant;
 
 /// Says more finely than a level what is written, for example `info,roadstead::port=debug`.
 const FILTER_VARIABLE: &str = "ROADSTEAD_LOG";
@@ -57,16 +60,23 @@ pub(super) fn init(config: LogConfig) {
         LogLevel::Debug => LevelFilter::DEBUG,
         LogLevel::Trace => LevelFilter::TRACE,
     };
-    let writer =
-        || fmt::layer().with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal());
+    roadstead_base::tenant_names::enable();
+    let has_colour = std::io::stderr().is_terminal();
+    let writer = || fmt::layer().with_writer(std::io::stderr).with_ansi(has_colour);
     let targets = filter(level);
     let databases = Databases::of(&targets);
     let targets = targets.with_target(DATABASE, databases.finest());
     databases.install();
     let registry = tracing_subscriber::registry().with(targets);
     let _ = match config.format {
-        LogFormat::Text => registry.with(writer()).try_init(),
-        LogFormat::Json => registry.with(writer().json().flatten_event(true)).try_init(),
+        LogFormat::Text => {
+            let format = WithTenant(fmt::format().with_ansi(has_colour), LogFormat::Text);
+            registry.with(writer().event_format(format)).try_init()
+        }
+        LogFormat::Json => {
+            let format = WithTenant(fmt::format().json().flatten_event(true), LogFormat::Json);
+            registry.with(writer().json().event_format(format)).try_init()
+        }
     };
 }
 

@@ -6,9 +6,9 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 
 use roadstead_base::{
-    api_types::{PeerState, PeerStatus, StatusAnswer, TransferStatus},
+    api_types::{ErrorCode, PeerState, PeerStatus, StatusAnswer, TransferStatus},
     health::Explainer,
-    overview::{Health, Problem},
+    overview::{Health, Problem, TenantRow},
 };
 use roadstead_spec::priority::DEFAULT;
 
@@ -19,6 +19,7 @@ use super::{
     endpoints::Writer,
     failure::Failure,
     output::{Output, lines, seconds, table},
+    tenant_table::{self, group_label},
 };
 
 const AFTER_HELP: &str = "\
@@ -34,6 +35,8 @@ Exit code 0 does not say that all nodes run; `health` in --json does.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
 const GROUPS_SHOWN: usize = 32;
+/// Tenants that each table and the list of problems show without `--all`.
+const TENANTS_SHOWN: usize = 16;
 /// Groups whose priorities are shown for one node.
 const PRIORITIES_SHOWN: usize = 5;
 
@@ -43,7 +46,7 @@ const PRIORITIES_SHOWN: usize = 5;
 pub(crate) struct Args {
     #[command(flatten)]
     access: Writer,
-    /// Show healthy groups also when there are many
+    /// Show all groups and tenants, also when there are many
     #[arg(long)]
     all: bool,
 }
@@ -56,6 +59,7 @@ struct Report<'a> {
     notices: Vec<Problem>,
     nodes: Vec<NodeReport<'a>>,
     groups: Vec<GroupView>,
+    tenants: Vec<TenantRow>,
 }
 
 #[derive(Serialize)]
@@ -68,15 +72,17 @@ struct NodeReport<'a> {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    // Status needs no login, so credentials are accepted, but not sent.
-    let (admin, endpoints) = (Admin::reader(&args.access.endpoints)?, &args.access.endpoints);
+    let (admin, endpoints) = (Admin::writer(&args.access)?, &args.access.endpoints);
     block_on(async {
         let answers = cluster::ask_cluster(&admin, &endpoints.nodes()).await;
         let mut cluster = Cluster::new(&answers);
         cluster.complete(&admin).await?;
         let report = Report::of(&answers, &cluster);
-        if let Some(errors) = Option::<Vec<_>>::from_iter(report.errors()) {
-            return Err(endpoints.nobody(&errors));
+        let errors = Option::<Vec<_>>::from_iter(report.errors());
+        if let Some(errors) = errors {
+            let mut failed = answers.into_iter().filter_map(|it| it.answer.err());
+            let forbidden = failed.find(|it| it.code() == Some(ErrorCode::Forbidden));
+            return Err(forbidden.map_or_else(|| endpoints.nobody(&errors), Failure::from));
         }
         output.value(&report, |report| text(report, args.all))?;
         // A group is not down just because only the other nodes can reach its members.
@@ -88,13 +94,14 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl<'a> Report<'a> {
     fn of(answers: &'a [NodeAnswer], cluster: &Cluster<'_>) -> Self {
         let (verdict, groups) = cluster.judge();
-        let (problems, notices) = Explainer::new(&cluster.survey).all(&verdict);
+        let (problems, notices) = Explainer::new(&cluster.survey, &verdict).all();
         let nodes = answers.iter().map(|NodeAnswer { endpoint, answer }| NodeReport {
             endpoint: endpoint.to_string(),
             status: answer.as_ref().ok().map(|it| &it.0),
             error: answer.as_ref().err().map(ToString::to_string),
         });
-        Self { health: verdict.health, problems, notices, nodes: nodes.collect(), groups }
+        let tenants = TenantRow::all(&verdict);
+        Self { health: verdict.health, problems, notices, nodes: nodes.collect(), groups, tenants }
     }
 
     fn errors(&self) -> impl Iterator<Item = Option<String>> {
@@ -109,12 +116,24 @@ impl<'a> Report<'a> {
 }
 
 fn text(report: &Report<'_>, all: bool) -> String {
-    let mut text = groups_text(&report.groups, all) + "\n" + &nodes_text(&report.nodes);
+    let tenants =
+        tenant_table::section(&report.tenants, if all { usize::MAX } else { TENANTS_SHOWN });
+    let mut text = groups_text(&report.groups, all) + &tenants + "\n" + &nodes_text(&report.nodes);
     text.extend(report.nodes.iter().filter_map(|node| priorities(node.status?)));
     text.push_str(&transfers_text(&report.nodes, all));
     text.extend(report.notices.iter().map(|notice| format!("note: {notice}\n")));
-    text.extend(problems(report).map(|problem| format!("! {problem}\n")));
+    text.extend(problems(report, all).map(|problem| format!("! {problem}\n")));
     text
+}
+
+/// Tenants have their own table, so only their worst groups are listed unless `all` are wanted.
+fn listed(groups: &[GroupView], all: bool) -> Vec<&GroupView> {
+    let (mut listed, mut tenants): (Vec<_>, Vec<_>) =
+        groups.iter().partition(|it| all || it.tenant.is_none());
+    tenants.retain(|it| it.health != Health::Ok || !it.problems.is_empty());
+    tenants.sort_by_key(|it| it.healthy);
+    listed.extend(tenants.into_iter().take(TENANTS_SHOWN));
+    listed
 }
 
 /// The operator's questions in their order: leader, quorum, behind, waiting. Of many groups only
@@ -122,22 +141,19 @@ fn text(report: &Report<'_>, all: bool) -> String {
 fn groups_text(groups: &[GroupView], all: bool) -> String {
     let healthy = groups.iter().filter(|group| group.healthy).count();
     let lacking = groups.iter().filter(|it| it.healthy && it.alive < it.members.len()).count();
-    let degraded = || groups.iter().filter(|it| it.healthy && it.health != Health::Ok);
-    let detail = match degraded().count() {
+    let degraded = groups.iter().filter(|it| it.healthy && it.health != Health::Ok);
+    let detail = match degraded.count() {
         0 => String::new(),
         count if count == lacking => format!(", {count} of them without all members"),
         count => format!(", {count} of them degraded"),
     };
     let mut text = format!("{healthy} of {} groups healthy{detail}\n", groups.len());
-    let mut shown: Vec<&GroupView> = groups
-        .iter()
-        .filter(|group| all || groups.len() <= GROUPS_SHOWN || !group.healthy)
-        .collect();
-    if shown.len() < GROUPS_SHOWN && shown.len() < groups.len() {
-        let room = GROUPS_SHOWN - shown.len();
-        shown.extend(degraded().take(room));
-        shown.sort_by_key(|group| group.id);
-    }
+    let listed = listed(groups, all);
+    let (mut shown, rest): (Vec<&GroupView>, Vec<_>) =
+        listed.iter().partition(|it| all || listed.len() <= GROUPS_SHOWN || !it.healthy);
+    let room = GROUPS_SHOWN.saturating_sub(shown.len());
+    shown.extend(rest.into_iter().filter(|it| it.health != Health::Ok).take(room));
+    shown.sort_by_key(|group| group.id);
     if shown.is_empty() {
         return text;
     }
@@ -145,7 +161,7 @@ fn groups_text(groups: &[GroupView], all: bool) -> String {
     for group in &shown {
         let quorum = if group.alive < group.quorum { ", no quorum" } else { "" };
         table.add_row([
-            group.id.to_string(),
+            group_label(group.id, group.tenant.as_ref()),
             group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
             format!("{} of {}{quorum}", group.alive, group.members.len()),
             group.epoch.to_string(),
@@ -278,7 +294,7 @@ fn transfers_text(nodes: &[NodeReport<'_>], all: bool) -> String {
 }
 
 /// The verdict's problems, and then what single nodes and replicas report.
-fn problems(report: &Report<'_>) -> impl Iterator<Item = String> {
+fn problems(report: &Report<'_>, all: bool) -> impl Iterator<Item = String> {
     let refused = report.nodes.iter().filter_map(|node| node.status).flat_map(|status| {
         status.peers.iter().filter(|peer| peer.state == PeerState::Refused).map(move |peer| {
             let reason = peer.reason.as_deref().unwrap_or("no reason given");
@@ -291,7 +307,11 @@ fn problems(report: &Report<'_>) -> impl Iterator<Item = String> {
         .chain(report.errors().flatten())
         .chain(report.is_inconclusive().then(|| inconclusive.to_owned()))
         .chain(refused)
-        .chain(report.groups.iter().flat_map(|group| group.problems.clone()))
+        .chain(listed(&report.groups, all).into_iter().flat_map(|group| {
+            let tenant =
+                group.tenant.as_ref().map(|it| format!("tenant {it}, ")).unwrap_or_default();
+            group.problems.iter().map(move |problem| format!("{tenant}{problem}"))
+        }))
         .filter(move |it| seen.insert(it.clone()))
 }
 
@@ -359,6 +379,20 @@ members to other nodes, and `roadstead node replace 3 NEW` to a new one
             assert!(text.starts_with(&format!("{healthy} of 1 groups healthy")), "{text}");
             assert_eq!(text.matches("! node 3, alarm corrupt: why\n").count(), 1, "{text}");
         }
+    }
+
+    #[test]
+    fn an_outage_of_many_tenants_is_summarized() {
+        let groups = (1..=1_000).map(|id| group(id, Role::Follower, None, 2, 5));
+        let answers = [node(1, &[], groups.collect())];
+        let mut report = Report::of(&answers, &Cluster::new(&answers));
+        for it in &mut report.groups {
+            (it.tenant, it.problems) =
+                (format!("t{}", it.id).parse().ok(), vec![it.id.to_string()]);
+        }
+        let short = super::text(&report, false);
+        assert!(short.lines().count() < 50 && short.contains("t7 (7)"), "{short}");
+        assert!(super::text(&report, true).contains("t1000 (1000)"));
     }
 
     /// Goal: what is wrong is seen among many groups. Method: 40, of which the leader of one

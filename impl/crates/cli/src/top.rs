@@ -7,10 +7,13 @@ use super::{
     failure::Failure,
     output::{Output, lines, seconds, table},
     signals::Stop,
+    tenant_table::{self, group_label},
 };
 use crossterm::{cursor, execute, terminal};
 use indicatif::HumanBytes;
-use roadstead_base::overview::{GroupRow, Health, NodeRow, NodeState, Overview, Problem};
+use roadstead_base::overview::{
+    GroupRow, Health, NodeRow, NodeState, Overview, Problem, TenantRow,
+};
 use serde::Serialize;
 use std::{
     io::{IsTerminal, stdout},
@@ -30,6 +33,8 @@ Examples:
 const PROBLEMS_MAX: usize = 4;
 /// Lines beside those of problems and groups.
 const FIXED_LINES: usize = 9;
+/// Lines above the rows of tenants.
+const TENANT_LINES: usize = 3;
 /// Groups of each list where no terminal decides.
 const GROUPS_DEFAULT: usize = 10;
 
@@ -56,11 +61,15 @@ struct Top<'a> {
     nodes: &'a [NodeRow],
     busiest: Vec<&'a GroupRow>,
     slowest: Vec<&'a GroupRow>,
+    /// The worst first.
+    tenants: &'a [TenantRow],
+    #[serde(skip)]
+    tenant_section: String,
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let endpoints = &args.access.endpoints;
-    let admin = Admin::reader(endpoints)?;
+    let admin = Admin::writer(&args.access)?;
     let look = async || Ok::<Overview, _>(admin.get_any(endpoints, "/v1/cluster").await?.1);
     let rows = args.groups.map(|count| count as usize);
     block_on(async {
@@ -99,7 +108,9 @@ async fn live(
         // Some terminals, such as a container's, do not report their size.
         let height = terminal::size().ok().filter(|it| it.1 > 0).map_or(24, |it| usize::from(it.1));
         let room = height.saturating_sub(FIXED_LINES + view.problems.len().min(PROBLEMS_MAX));
-        let text = silence.clone() + &Top::of(&view, rows.unwrap_or((room / 2).max(1))).text();
+        let each =
+            if view.tenants.is_empty() { room / 2 } else { room.saturating_sub(TENANT_LINES) / 3 };
+        let text = silence.clone() + &Top::of(&view, rows.unwrap_or(each.max(1))).text();
         execute!(stdout(), cursor::MoveTo(0, 0), terminal::Clear(terminal::ClearType::All))?;
         output.line(&Vec::from_iter(text.lines().take(height - 1)).join("\n"))?;
         pause(&view).await;
@@ -154,6 +165,8 @@ impl<'a> Top<'a> {
             nodes: &view.nodes,
             busiest: first(|it| it.writes_per_second + it.reads_per_second),
             slowest: first(|it| it.latency_seconds),
+            tenants: &view.tenants[..rows.min(view.tenants.len())],
+            tenant_section: tenant_table::section(&view.tenants, rows),
         }
     }
 
@@ -171,6 +184,7 @@ impl<'a> Top<'a> {
         for problem in self.problems.iter().take(PROBLEMS_MAX) {
             text += &format!("! {}\n", problem.to_string().replace('\n', " "));
         }
+        text += &self.tenant_section;
         if self.busiest.is_empty() {
             return text + "\nno group has had a request lately\n";
         }
@@ -193,7 +207,7 @@ fn groups(groups: &[&GroupRow]) -> String {
     let rate = |rate: f32| format!("{rate:.*}", usize::from(rate > 0.0 && rate < 10.0));
     table.add_rows(groups.iter().map(|it| {
         [
-            it.id.to_string(),
+            group_label(it.id, it.tenant.as_ref()),
             it.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
             rate(it.writes_per_second),
             rate(it.reads_per_second),

@@ -4,7 +4,7 @@ use super::{
     NodeOptions,
     conditions::NotApplying,
     data_dir::DataDir,
-    handle::Observation,
+    handle::{Handle, Observation},
     introductions::Introductions,
     members::Remembered,
     nuraft::{self, Link},
@@ -23,6 +23,7 @@ use std::sync::Arc;
 /// A read-only view of the node, for status, alarms and surveys.
 pub(crate) struct StatusView<'a> {
     pub(crate) started: Instant,
+    pub(crate) handle: &'a Handle,
     pub(crate) shard: &'a Shard,
     pub(crate) registry: &'a Registry,
     pub(crate) workers: &'a Workers,

@@ -2,6 +2,7 @@
 //! node can show the whole cluster. Questions and answers are postcard (docs/reference/wire.md).
 
 mod diagnostics;
+mod tenants;
 
 use super::{
     event_loop::EventLoop,
@@ -61,6 +62,10 @@ pub(crate) enum Question {
     },
     /// A call of [`crate::backup`] follows.
     Backup,
+    /// The answer is a string of JSON, too.
+    Tenants {
+        from: i32,
+    },
 }
 
 /// What a node says of itself.
@@ -271,6 +276,9 @@ impl StatusView<'_> {
             Question::Node => encode(&self.report()),
             Question::Diagnostics { lists_kv_groups } => {
                 encode(&serde_json::to_string(&self.diagnostics(lists_kv_groups)).ok()?)
+            }
+            Question::Tenants { from } => {
+                encode(&serde_json::to_string(&self.tenants_page(GroupId::new(from)?)).ok()?)
             }
             Question::Transfers => encode(&shard.transfers()),
             Question::Census { founder, from } => encode(&self.census_page(founder, from)),

@@ -159,6 +159,7 @@ impl Slot {
     /// Begins to open a group. A group whose data cannot be read starts as failed.
     pub(crate) fn open(ctx: &mut Context, open: OpenGroup) -> Self {
         let OpenGroup { record, recovered, size, epoch, machine } = open;
+        roadstead_base::tenant_names::record(record.group, &record.service, &record.genesis);
         let key = GroupKey { local: record.local, incarnation: record.incarnation };
         let gauge = machine.as_ref().ok().and_then(|machine| machine.size());
         let mut has_database = false;

@@ -11,7 +11,7 @@ use super::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
-    cluster::health::{Fault, ReplicaFacts},
+    cluster::health::{Fault, ReplicaFacts, TenantData},
 };
 use roadstead_store::Protocol;
 use serde::{Deserialize, Serialize};
@@ -108,6 +108,16 @@ impl Shard {
         let page =
             slots.filter(|it| it.is_listed()).filter_map(|slot| self.summarize(slot)).collect();
         (page, groups.next().map(|(group, _)| group))
+    }
+
+    /// What a tenant's replica stores, if it runs. This does not wake it.
+    #[doc(hidden)]
+    pub fn tenant_data(&self, group: GroupId) -> Option<TenantData> {
+        let slot = self.slot(group).filter(|it| matches!(it.phase, Phase::Running(_)))?;
+        let (size, mut data) = (slot.size.as_ref()?, TenantData::default());
+        (data.keys, data.bytes) = (size.keys(), size.bytes());
+        (data.leases, data.no_space) = (size.leases(), size.is_out_of_space());
+        Some(data)
     }
 
     fn summarize(&self, slot: &Slot) -> Option<Summary> {

@@ -112,6 +112,20 @@ pub enum Cause {
     Evacuating(NodeId),
     /// The group needs no login although authentication is enabled.
     Open,
+    /// The group serves anonymous clients, and so any tenant that omits its certificate.
+    OpenToTenants,
+    /// The tenant's group is not known to have committed its latest policy.
+    TenantChangePending,
+    /// The tenant's own `NOSPACE` alarm is active.
+    TenantNoSpace,
+    /// A limit has recently rejected the tenant's requests.
+    TenantThrottled,
+    /// The tenant is close to one of its limits.
+    TenantNearLimit,
+    /// A certificate of the tenant expires soon, or has expired.
+    TenantCertificate,
+    /// An operator has suspended the tenant.
+    TenantSuspended,
 }
 
 impl Cause {
@@ -122,7 +136,17 @@ impl Cause {
                 Health::Unavailable
             }
             Self::Unheard => Health::Unknown,
-            Self::NodeReplaced(_) | Self::Paused | Self::Evacuating(_) | Self::Open => Health::Ok,
+            Self::NodeReplaced(_)
+            | Self::Paused
+            | Self::Evacuating(_)
+            | Self::Open
+            | Self::OpenToTenants
+            | Self::TenantChangePending
+            | Self::TenantNoSpace
+            | Self::TenantThrottled
+            | Self::TenantNearLimit
+            | Self::TenantCertificate
+            | Self::TenantSuspended => Health::Ok,
             _ => Health::Degraded,
         }
     }
@@ -177,6 +201,13 @@ impl Cause {
             Self::Pinned(_) => "pinned",
             Self::Evacuating(_) => "evacuating",
             Self::Open => "open",
+            Self::OpenToTenants => "open_to_tenants",
+            Self::TenantChangePending => "tenant_change_pending",
+            Self::TenantNoSpace => "tenant_no_space",
+            Self::TenantThrottled => "tenant_throttled",
+            Self::TenantNearLimit => "tenant_near_limit",
+            Self::TenantCertificate => "tenant_certificate",
+            Self::TenantSuspended => "tenant_suspended",
         }
     }
 }

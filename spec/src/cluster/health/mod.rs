@@ -7,14 +7,18 @@ mod cause;
 mod group;
 mod rollout;
 mod survey;
+mod tenant;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod zones;
 
 pub use cause::{Cause, Health};
 pub use group::{GroupVerdict, Member};
 pub use rollout::{CatchUp, groups_that_need};
 pub use survey::{Fault, MemberState, NodeFacts, ReplicaFacts, Resources, Survey};
+pub use tenant::TenantVerdict;
+pub use usage::{TenantData, TenantFacts, TenantLoad, TenantUsage};
 
 use super::{Intent, NodeState, Presence, Wait};
 use crate::{GroupId, NodeId};
@@ -36,6 +40,8 @@ pub struct Verdict {
     pub health: Health,
     /// The user's groups, including those that should exist and do not.
     pub groups: BTreeMap<GroupId, GroupVerdict>,
+    /// Those of them that belong to a tenant.
+    pub tenants: BTreeMap<GroupId, TenantVerdict>,
     /// The group that stores the catalog.
     pub catalog: Option<GroupVerdict>,
     /// Each cause, with the groups that it is known to affect.
@@ -59,12 +65,13 @@ pub fn health(intent: Option<&Intent>, survey: &Survey) -> Verdict {
             verdict.add(Cause::RouteWithoutGroup, [id]);
         }
     }
-    survey.open.iter().for_each(|id| verdict.add(Cause::Open, [*id]));
+    survey.open.difference(&survey.anonymous).for_each(|id| verdict.add(Cause::Open, [*id]));
     verdict.check_nodes(intent, survey);
     if let Some(intent) = intent {
         verdict.catalog = survey.catalog.and_then(judge);
         verdict.check_catalog(intent, survey);
         verdict.check_repairs(intent, survey);
+        verdict.check_tenants(intent, survey);
     }
     verdict.health = verdict.causes.keys().map(|it| it.health()).max().unwrap_or_default();
     verdict
@@ -131,6 +138,16 @@ impl Verdict {
         } else if intent.settings().is_paused {
             self.add(Cause::Paused, []);
         }
+    }
+
+    fn check_tenants(&mut self, intent: &Intent, survey: &Survey) {
+        for (id, record) in intent.tenants() {
+            let Some(group) = self.groups.get(&id) else { continue };
+            let tenant = tenant::judge(id, record, group, survey);
+            tenant.causes.iter().for_each(|cause| self.add(*cause, [id]));
+            self.tenants.insert(id, tenant);
+        }
+        survey.anonymous.iter().for_each(|id| self.add(Cause::OpenToTenants, [*id]));
     }
 
     fn check_repairs(&mut self, intent: &Intent, survey: &Survey) {

@@ -1,5 +1,6 @@
 //! The observations that health is derived from.
 
+use super::TenantFacts;
 use crate::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{Presence, Task, Wait},
@@ -32,6 +33,12 @@ pub struct Survey {
     pub routed: BTreeSet<GroupId>,
     /// Groups that need no login although authentication is enabled.
     pub open: BTreeSet<GroupId>,
+    /// In a cluster with tenants, the other groups that need neither a certificate nor a login.
+    pub anonymous: BTreeSet<GroupId>,
+    /// What the nodes that are up report about each tenant.
+    pub tenants: BTreeMap<GroupId, BTreeMap<NodeId, TenantFacts>>,
+    /// The time of the survey, to compare with times in the catalog.
+    pub unix_seconds: u64,
     /// The number of founders of each group that has had a forced recovery.
     pub recovered: BTreeMap<GroupId, usize>,
     /// For each membership change, its age in milliseconds and the voters that it adds.

@@ -1,8 +1,9 @@
 use super::*;
 use crate::{
     Incarnation, Index, Term,
-    cluster::{CATALOG, Group, GroupState, Node, Record, Settings, Task},
+    cluster::{CATALOG, Certificate, Group, GroupState, Node, Record, Settings, Task, Tenant},
     raft::{Goal, NodeSet},
+    tenant::{Policy, TenantId, TenantState},
 };
 use alloc::{string::String, vec};
 
@@ -42,7 +43,7 @@ impl Cluster {
         self.intent.iter_mut().for_each(|it| it.extend([record.clone()]));
     }
 
-    fn edit(&mut self, change: fn(&mut Group)) -> &mut Self {
+    fn edit(&mut self, change: impl FnOnce(&mut Group)) -> &mut Self {
         let mut group = self.intent.as_ref().unwrap().groups()[&ID].clone();
         change(&mut group);
         self.record(Record::Group(ID, group));
@@ -101,6 +102,22 @@ impl Cluster {
         });
         self.survey.tasks.insert(ID, serde_json::from_value::<Task>(task).unwrap());
         self.survey.waiting.insert(wait, 1);
+    }
+
+    /// Gives the group to a tenant with a quota of 100 bytes, and 10 watches per node.
+    fn tenant(&mut self, change: fn(&mut Tenant)) -> &mut Self {
+        let mut tenant = Tenant::new(Policy::new("acme".parse().unwrap(), TenantId::new(1)));
+        (tenant.policy.limits.quota_bytes, tenant.policy.limits.watches) = (Some(100), Some(10));
+        tenant.effective = tenant.policy.version;
+        change(&mut tenant);
+        self.edit(|it| it.tenant = Some(tenant.into()))
+    }
+
+    fn uses(&mut self, node: NodeId, bytes: u64, watches: u64) -> &mut Self {
+        let data = Some(TenantData { bytes, no_space: bytes >= 100, ..TenantData::default() });
+        let load = Some(TenantLoad { watches, throttled: watches >= 10, ..TenantLoad::default() });
+        self.survey.tenants.entry(ID).or_default().insert(node, TenantFacts { data, load });
+        self
     }
 
     fn verdict(&self) -> Verdict {
@@ -317,4 +334,42 @@ fn one_pbft_member_cannot_keep_another_waiting() {
         cluster.on(node).commit = Index(1_000);
         assert_eq!(CatchUp::default().behind(N3, 60_000, &cluster.survey), behind);
     }
+}
+
+#[test]
+fn a_tenant_cannot_make_the_cluster_unhealthy() {
+    fn expiring(days: u64) -> Certificate {
+        Certificate { expires_at: Some(days * 86_400), ..Certificate::new([0; 32].into()) }
+    }
+    let cases: &[(Change, &[Cause])] = &[
+        (|it| _ = it.tenant(|_| {}).uses(N1, 79, 7).uses(N2, 79, 7), &[]),
+        (|it| _ = it.tenant(|_| {}).uses(N1, 80, 0), &[Cause::TenantNearLimit]),
+        (|it| _ = it.tenant(|_| {}).uses(N1, 100, 0), &[Cause::TenantNoSpace]),
+        (|it| _ = it.tenant(|_| {}).uses(N4, 0, 10), &[Cause::TenantThrottled]),
+        (|it| _ = it.tenant(|it| it.policy.version += 1), &[Cause::TenantChangePending]),
+        (|it| _ = it.tenant(|it| it.certificates.push(expiring(14))), &[]),
+        (|it| _ = it.tenant(|it| it.certificates.push(expiring(13))), &[Cause::TenantCertificate]),
+        (
+            |it| _ = it.tenant(|it| it.policy.state = TenantState::Suspended),
+            &[Cause::TenantSuspended],
+        ),
+        (|it| _ = it.tenant(|it| it.policy.state = TenantState::Deleted).uses(N1, 100, 10), &[]),
+    ];
+    check(true, Health::Ok, cases);
+}
+
+#[test]
+fn a_policy_that_fails_to_commit_is_stuck() {
+    let fail: Change =
+        |it| it.tenant(|it| it.policy.version += 1).wait(Wait::Policy, 5_000, Some("timeout"));
+    check(true, Health::Degraded, &[(fail, &[Cause::Stuck, Cause::TenantChangePending])]);
+}
+
+#[test]
+fn data_comes_from_the_leader_and_load_from_all_nodes() {
+    let mut cluster = Cluster::new(true);
+    cluster.tenant(|_| {}).uses(N1, 20, 1).uses(N2, 100, 2).uses(N4, 50, 4);
+    let TenantUsage { data, total, peak } = cluster.verdict().tenants[&ID].usage;
+    assert_eq!((data.map(|it| it.bytes), total.watches, peak.watches), (Some(20), 7, 4));
+    assert_eq!(cluster.stop(N1).stop(N2).verdict().tenants[&ID].usage.data, None);
 }

@@ -10,6 +10,7 @@ use roadstead_spec::{
         Wait,
         health::{Cause, Fault, Health, Survey, Verdict},
     },
+    tenant::TenantName,
 };
 use std::fmt;
 
@@ -19,7 +20,10 @@ const DAY_SECONDS: i64 = 24 * 3_600;
 
 /// Puts causes into words, with details from the survey.
 #[derive(Clone, Copy, Debug)]
-pub struct Explainer<'a>(&'a Survey);
+pub struct Explainer<'a> {
+    survey: &'a Survey,
+    verdict: &'a Verdict,
+}
 
 macro_rules! say {
     ($text:literal, $advice:literal $(,)?) => {
@@ -29,14 +33,14 @@ macro_rules! say {
 
 impl<'a> Explainer<'a> {
     /// For the verdict on this survey.
-    pub const fn new(survey: &'a Survey) -> Self {
-        Self(survey)
+    pub const fn new(survey: &'a Survey, verdict: &'a Verdict) -> Self {
+        Self { survey, verdict }
     }
 
     /// The problems, with the critical ones first, and the notices.
-    pub fn all(self, verdict: &Verdict) -> (Vec<Problem>, Vec<Problem>) {
+    pub fn all(self) -> (Vec<Problem>, Vec<Problem>) {
         let (mut problems, mut notices) = (Vec::new(), Vec::new());
-        for (cause, groups) in &verdict.causes {
+        for (cause, groups) in &self.verdict.causes {
             let list = if cause.health() == Health::Ok { &mut notices } else { &mut problems };
             list.push(self.one(*cause, groups));
         }
@@ -47,11 +51,15 @@ impl<'a> Explainer<'a> {
     /// One cause, which affects these groups.
     pub fn one(self, cause: Cause, groups: &[GroupId]) -> Problem {
         // The controller names only some of the groups that wait.
-        let waiting = if let Cause::Blocked(it) = cause { self.0.waiting.get(&it) } else { None };
+        let waiting =
+            if let Cause::Blocked(it) = cause { self.survey.waiting.get(&it) } else { None };
         let count = waiting.copied().unwrap_or(groups.len()).max(1);
         let named = match groups {
             [] => "the catalog".to_owned(),
-            [id] => format!("group {id}"),
+            [id] => {
+                self.tenant(*id).map_or_else(|| format!("group {id}"), |it| format!("tenant {it}"))
+            }
+            _ if groups.iter().all(|id| self.tenant(*id).is_some()) => format!("{count} tenants"),
             _ => format!("{count} groups"),
         };
         let first = groups.first().copied().unwrap_or_default();
@@ -59,14 +67,55 @@ impl<'a> Explainer<'a> {
             .or_else(|| self.of_catalog(cause))
             .or_else(|| self.of_replicas(cause, first, &named))
             .or_else(|| self.of_placement(cause, first, &named))
+            .or_else(|| self.of_tenants(cause, first, &named))
             .unwrap_or_else(|| (cause.name().to_owned(), String::new()));
-        let groups = groups.iter().take(NAMED_MAX).map(|it| it.get()).collect();
+        let shown = groups.iter().take(NAMED_MAX);
+        let tenants = shown.clone().filter_map(|id| Some((id.get(), self.tenant(*id)?.clone())));
+        let (tenants, groups) = (tenants.collect(), shown.map(|it| it.get()).collect());
         let (critical, cause) = (cause.is_critical(), cause.name().to_owned());
-        Problem { critical, text, advice, groups, cause, count }
+        Problem { critical, text, advice, groups, tenants, cause, count }
+    }
+
+    fn tenant(self, group: GroupId) -> Option<&'a TenantName> {
+        self.verdict.tenants.get(&group).map(|it| &it.name)
+    }
+
+    fn of_tenants(self, cause: Cause, first: GroupId, tenants: &str) -> Option<(String, String)> {
+        let name = self.tenant(first)?;
+        Some(match cause {
+            Cause::TenantChangePending => say!(
+                "a change is not in effect yet for {tenants}",
+                "the previous state, limits and certificates may still apply; the change \
+                 completes once the tenant and the catalog have a quorum",
+            ),
+            Cause::TenantNoSpace => say!(
+                "the NOSPACE alarm rejects the writes of {tenants}",
+                "run `roadstead tenant set {name} --quota SIZE`, or have the tenant delete keys, \
+                 compact, defragment and run `etcdctl alarm disarm`",
+            ),
+            Cause::TenantThrottled => say!(
+                "limits reject requests of {tenants}",
+                "see `roadstead tenant show {name}`; `roadstead tenant set` changes limits",
+            ),
+            Cause::TenantNearLimit => say!(
+                "usage is at or near a limit for {tenants}",
+                "see `roadstead tenant show {name}`; `roadstead tenant set` changes limits",
+            ),
+            Cause::TenantCertificate => say!(
+                "a certificate of {tenants} has expired, or expires within 14 days",
+                "see `roadstead tenant show {name}`; rotate or revoke it with `roadstead tenant \
+                 cert`",
+            ),
+            Cause::TenantSuspended => say!(
+                "an operator has suspended {tenants}",
+                "to serve clients again, run `roadstead tenant resume {name}`",
+            ),
+            _ => return None,
+        })
     }
 
     fn of_node(self, cause: Cause) -> Option<(String, String)> {
-        let nodes = &self.0.nodes;
+        let nodes = &self.survey.nodes;
         Some(match cause {
             Cause::Isolated => say!(
                 "this node reaches no other",
@@ -74,7 +123,7 @@ impl<'a> Explainer<'a> {
                  before you follow any further advice",
             ),
             Cause::NodeDown(id) => {
-                let advice = match self.0.catalog {
+                let advice = match self.survey.catalog {
                     Some(_) => format!(
                         "start it; otherwise each replica of an unpinned Raft group is rebuilt \
                          after `replace_after` on a node that lacks the group, and `roadstead node \
@@ -97,7 +146,7 @@ impl<'a> Explainer<'a> {
                 "start it to use it again, or run `roadstead node remove {id}`",
             ),
             Cause::Alarm(position) => {
-                let ((id, kind, _), reason) = self.0.alarms.iter().nth(position)?;
+                let ((id, kind, _), reason) = self.survey.alarms.iter().nth(position)?;
                 say!("node {id}, alarm {kind}", "{reason}")
             }
             Cause::DiskLow(id) => {
@@ -131,7 +180,7 @@ impl<'a> Explainer<'a> {
     }
 
     fn of_catalog(self, cause: Cause) -> Option<(String, String)> {
-        let id = self.0.catalog.unwrap_or_default();
+        let id = self.survey.catalog.unwrap_or_default();
         Some(match cause {
             Cause::CatalogUnavailable => say!(
                 "the catalog has no quorum, or no leader",
@@ -161,12 +210,18 @@ impl<'a> Explainer<'a> {
 
     fn of_replicas(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
         let reason = |fault, node: Option<_>| {
-            let mut all = self.0.replicas.get(&first).into_iter().flatten();
+            let mut all = self.survey.replicas.get(&first).into_iter().flatten();
             let it = all.find(|it| it.fault == Some(fault) && node.is_none_or(|id| it.node == id));
             let unknown = "it is behind; if that lasts, check its disk and network";
             it.and_then(|it| it.reason.as_deref()).unwrap_or(unknown).to_owned()
         };
+        let restores = if self.tenant(first).is_some() { "tenant" } else { "backup" };
         Some(match cause {
+            Cause::Missing if self.tenant(first).is_some() => say!(
+                "no running node has a replica of {groups}",
+                "start the nodes that are down; if the data is lost, see \
+                 docs/operate/disaster-recovery.md",
+            ),
             Cause::Missing => say!(
                 "no running node has a replica of {groups}",
                 "start the nodes that are down; if the data is lost, restore a backup, or give the \
@@ -187,7 +242,7 @@ impl<'a> Explainer<'a> {
             }
             Cause::Closed(Fault::Restoring) => say!(
                 "a restore has closed {groups}",
-                "wait for it, or repeat `roadstead backup restore` if it was interrupted",
+                "wait for it, or repeat `roadstead {restores} restore` if it was interrupted",
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
                 "NuRaft still takes the writes of {groups}",
@@ -210,7 +265,7 @@ impl<'a> Explainer<'a> {
                 (format!("node {node} applies nothing new in {groups}"), reason(it, Some(node)))
             }
             Cause::Absent(node) => {
-                let advice = match self.0.catalog {
+                let advice = match self.survey.catalog {
                     Some(_) => {
                         "if it is not restored soon, replace it with `roadstead group members`"
                     }
@@ -233,7 +288,7 @@ impl<'a> Explainer<'a> {
     }
 
     fn of_placement(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
-        let unless_automatic = match self.0.catalog {
+        let unless_automatic = match self.survey.catalog {
             Some(_) => "the controller corrects that in unpinned Raft groups; otherwise ",
             None => "",
         };
@@ -253,7 +308,7 @@ impl<'a> Explainer<'a> {
                  `group members`",
             ),
             Cause::Stuck => {
-                let error = self.0.tasks.get(&first).and_then(|it| it.error.as_deref());
+                let error = self.survey.tasks.get(&first).and_then(|it| it.error.as_deref());
                 let advice = error.unwrap_or("check that the new members run and catch up");
                 say!(
                     "a change is stuck in {groups}",
@@ -271,6 +326,11 @@ impl<'a> Explainer<'a> {
                 "{groups} left to move off node {node}",
                 "the controller rebuilds these replicas on other nodes",
             ),
+            Cause::OpenToTenants => say!(
+                "a tenant that omits its certificate can use {groups}",
+                "set `clients = \"certificate\"` in [tls], or enable authentication and close \
+                 public groups; see docs/operate/users.md",
+            ),
             Cause::Open => say!(
                 "authentication is enabled, but leaves {groups} open",
                 "any client can read and write there, unless the group has users of its own; see \
@@ -285,7 +345,8 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
         if self.groups.len() > 1 {
-            let ids = Vec::from_iter(self.groups.iter().map(i32::to_string)).join(", ");
+            let name = |id: &i32| self.tenants.get(id).map_or(id.to_string(), ToString::to_string);
+            let ids = Vec::from_iter(self.groups.iter().map(name)).join(", ");
             write!(f, " ({ids}{})", if self.count > self.groups.len() { ", …" } else { "" })?;
         }
         write!(f, ": {}", self.advice)

@@ -10,12 +10,13 @@ pub use view::{GroupView, MemberView, Statuses};
 use crate::{
     api_types::{GroupState, GroupStatus, NamedAlarm, PeerState, PeerStatus, Role, StatusAnswer},
     catalog::{Head, Progress},
+    env::clock::unix_time,
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{
         Presence,
-        health::{Fault, MemberState, NodeFacts, ReplicaFacts, Resources, Survey},
+        health::{Fault, MemberState, NodeFacts, ReplicaFacts, Resources, Survey, TenantFacts},
     },
     raft::NodeSet,
 };
@@ -43,6 +44,12 @@ pub struct Diagnostics {
     pub routed: Vec<GroupId>,
     /// See [`Survey::open`].
     pub open: Vec<GroupId>,
+    /// Whether it serves clients that have no certificate.
+    pub admits_anonymous: bool,
+    /// See [`Survey::anonymous`].
+    pub anonymous: Vec<GroupId>,
+    /// The tenants that have a replica or clients on it.
+    pub tenants: BTreeMap<GroupId, TenantFacts>,
     /// See [`Survey::recovered`].
     pub recovered: BTreeMap<GroupId, usize>,
     /// See [`Survey::changes`]. Only the leader reports a change.
@@ -73,6 +80,10 @@ impl Diagnostics {
         }
         survey.routed.extend(&self.routed);
         survey.open.extend(&self.open);
+        survey.anonymous.extend(&self.anonymous);
+        for (id, facts) in &self.tenants {
+            survey.tenants.entry(*id).or_default().insert(node, *facts);
+        }
         survey.recovered.extend(&self.recovered);
         survey.changes.extend(self.changes.clone());
     }
@@ -81,6 +92,7 @@ impl Diagnostics {
 /// Adds what is known of the catalog.
 pub fn add_catalog(survey: &mut Survey, head: Head, progress: Option<Progress>) {
     survey.catalog = (head != Head::default()).then_some(head.lineage.group);
+    survey.unix_seconds = unix_time().as_secs();
     if let Some(Progress { now_ms, waiting, tasks, .. }) = progress {
         (survey.controller_ms, survey.waiting, survey.tasks) = (Some(now_ms), waiting, tasks);
     }

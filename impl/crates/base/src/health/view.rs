@@ -4,7 +4,8 @@ use super::{Explainer, complaints};
 use crate::api_types::{GroupState, GroupStatus, Queues, Role};
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::health::{Cause, GroupVerdict, Health, MemberState, Survey},
+    cluster::health::{Cause, GroupVerdict, Health, MemberState, Survey, Verdict},
+    tenant::TenantName,
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ pub type Statuses<'a> = BTreeMap<i32, BTreeMap<NodeId, &'a GroupStatus>>;
 #[allow(missing_docs, reason = "docs/reference/status.md has the fields")]
 pub struct GroupView {
     pub id: i32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<TenantName>,
     pub healthy: bool,
     pub health: Health,
     pub leader: Option<u32>,
@@ -51,6 +54,7 @@ impl GroupView {
         id: GroupId,
         group: &GroupVerdict,
         survey: &Survey,
+        verdict: &Verdict,
         replicas: &Statuses<'_>,
     ) -> Self {
         let all = || replicas.get(&id.get()).into_iter().flatten();
@@ -69,9 +73,10 @@ impl GroupView {
             MemberView { node, state: member.state, reason: member.reason.clone(), role, behind }
         });
         let rivals = group.causes.iter().filter(|it| matches!(it, Cause::OtherGroup(_)));
-        let rivals = rivals.map(|it| Explainer::new(survey).one(*it, &[id]).to_string());
+        let rivals = rivals.map(|it| Explainer::new(survey, verdict).one(*it, &[id]).to_string());
         Self {
             id: id.get(),
+            tenant: verdict.tenants.get(&id).map(|it| it.name.clone()),
             healthy: group.serves(),
             health: group.health,
             leader: group.leader.map(|it| it.0),

@@ -4,7 +4,8 @@ use super::collect::{Heard, Said};
 use roadstead_base::{
     health::Explainer,
     overview::{
-        EvacuationRow, EventRow, GroupDetail, GroupRow, NodeRow, Overview, ReplicaRow, WaitRow,
+        EvacuationRow, EventRow, GroupDetail, GroupRow, NodeRow, Overview, ReplicaRow, TenantRow,
+        WaitRow,
     },
 };
 use roadstead_config::Protocol;
@@ -14,7 +15,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
         self, Presence,
-        health::{Cause, GroupVerdict, Survey, Verdict},
+        health::{Cause, GroupVerdict, Survey, TenantVerdict, Verdict},
     },
 };
 use std::collections::BTreeMap;
@@ -29,6 +30,7 @@ const INTERVAL_SECONDS_MIN: f64 = 2.0;
 struct Group<'a> {
     id: GroupId,
     verdict: &'a GroupVerdict,
+    tenant: Option<&'a TenantVerdict>,
     nodes: &'a [Heard],
 }
 
@@ -63,6 +65,7 @@ impl<'a> Group<'a> {
         let size = self.newest().and_then(|it| it.size).unwrap_or_default();
         let row = GroupRow {
             id: self.id.get(),
+            tenant: self.tenant.map(|it| it.name.clone()),
             health: self.verdict.health,
             leader: self.verdict.leader.map(|it| it.0),
             members: self.verdict.members.iter().map(|it| it.node.0).collect(),
@@ -79,8 +82,10 @@ impl<'a> Group<'a> {
 }
 
 pub(super) fn overview(node: u32, nodes: &[Heard], survey: &Survey, verdict: &Verdict) -> Overview {
-    let groups = verdict.groups.iter().map(|(&id, verdict)| Group { id, verdict, nodes }.row().0);
-    let (problems, notices) = Explainer::new(survey).all(verdict);
+    let groups = verdict.groups.iter().map(|(&id, it)| {
+        Group { id, verdict: it, tenant: verdict.tenants.get(&id), nodes }.row().0
+    });
+    let (problems, notices) = Explainer::new(survey, verdict).all();
     let evacuations = verdict.causes.iter().filter_map(|(cause, groups)| match cause {
         Cause::Evacuating(node) => Some(EvacuationRow { node: node.0, groups: groups.len() }),
         _ => None,
@@ -98,7 +103,8 @@ pub(super) fn overview(node: u32, nodes: &[Heard], survey: &Survey, verdict: &Ve
         notices,
         nodes: nodes.iter().map(node_row).collect(),
         groups: groups.collect(),
-        events: events(nodes),
+        tenants: TenantRow::all(verdict),
+        events: events(nodes, verdict),
         transfers: Vec::new(),
         evacuations: evacuations.collect(),
         waiting: waiting.collect(),
@@ -132,7 +138,7 @@ fn node_row(heard: &Heard) -> NodeRow {
     }
 }
 
-fn events(nodes: &[Heard]) -> Vec<EventRow> {
+fn events(nodes: &[Heard], verdict: &Verdict) -> Vec<EventRow> {
     let mut all = Vec::new();
     for (node, said) in nodes.iter().filter_map(|it| Some((it.id, it.said.as_ref()?))) {
         let since = said.at.elapsed().as_secs_f64();
@@ -142,6 +148,13 @@ fn events(nodes: &[Heard]) -> Vec<EventRow> {
     }
     all.sort_by(|one, other| one.age_seconds.total_cmp(&other.age_seconds));
     all.truncate(EVENTS_MAX);
+    for event in &mut all {
+        if let [id] = event.groups[..]
+            && let Some(tenant) = GroupId::new(id).and_then(|id| verdict.tenants.get(&id))
+        {
+            event.text = format!("{} (tenant {})", event.text, tenant.name);
+        }
+    }
     all
 }
 
@@ -153,8 +166,9 @@ pub(super) fn detail(
     survey: &Survey,
     verdict: &Verdict,
 ) -> Option<GroupDetail> {
+    let (explainer, tenants) = (Explainer::new(survey, verdict), &verdict.tenants);
     let (&id, verdict) = verdict.groups.first_key_value()?;
-    let group = Group { id, verdict, nodes };
+    let group = Group { id, verdict, tenant: tenants.get(&id), nodes };
     let (row, commit) = group.row();
     let replica = |node: NodeId| {
         let member = group.member(node);
@@ -190,7 +204,7 @@ pub(super) fn detail(
         None => record.map(|it| (it.service, it.is_pbft, it.generation))?,
     };
     Some(GroupDetail {
-        problem: verdict.causes.first().map(|it| Explainer::new(survey).one(*it, &[id])),
+        problem: verdict.causes.first().map(|it| explainer.one(*it, &[id])),
         service,
         consensus_protocol: if is_pbft { Protocol::Pbft } else { Protocol::Raft }.name(),
         generation,

@@ -23,11 +23,12 @@ use futures_util::future::join_all;
 use roadstead_base::{
     api_types::ErrorCode,
     health::Diagnostics,
-    overview::{GroupDetail, NodeState, Overview},
+    overview::{GroupDetail, NodeState, Overview, TenantRow},
 };
 use roadstead_rt::time::{Instant, timeout};
-use roadstead_spec::NodeId;
+use roadstead_spec::{GroupId, NodeId};
 use std::{
+    collections::BTreeMap,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
@@ -52,6 +53,7 @@ pub(super) struct Surveys {
 }
 
 pub(super) struct Latest {
+    begun: Instant,
     ended: Instant,
     pub(super) overview: Overview,
     json: OnceLock<Bytes>,
@@ -63,12 +65,15 @@ impl Surveys {
     }
 }
 
-async fn refresh(admin: Admin) -> Result<Arc<Latest>, ApiError> {
+/// Reuses a recent survey, unless that began before `not_before`.
+async fn refresh(admin: Admin, not_before: Option<Instant>) -> Result<Arc<Latest>, ApiError> {
     let (handle, surveys) = (&admin.handle, &admin.surveys);
     let mut earlier = surveys.nodes.lock().await;
-    if let Some(latest) = surveys.latest().filter(|it| it.ended.elapsed() < REUSED) {
+    let is_recent = |it: &Arc<Latest>| it.ended.elapsed() < REUSED && Some(it.begun) > not_before;
+    if let Some(latest) = surveys.latest().filter(is_recent) {
         return Ok(latest);
     }
+    let begun = Instant::now();
     let mut responses = Responses::collect(handle, |peer| handle.summaries(peer)).await?;
     let (own, nodes) = (responses.own, responses.nodes.iter());
     let up = nodes.filter(|it| it.state == NodeState::Up);
@@ -83,7 +88,7 @@ async fn refresh(admin: Admin) -> Result<Arc<Latest>, ApiError> {
         let zone = handle.with_catalog(|it| it.intent.nodes().get(&NodeId(row.id))?.zone.clone());
         row.zone = zone.flatten();
     }
-    let latest = Arc::new(Latest { ended: Instant::now(), overview, json: OnceLock::new() });
+    let latest = Arc::new(Latest { begun, ended: Instant::now(), overview, json: OnceLock::new() });
     *earlier = responses.nodes;
     if surveys.latest.send_replace(Some(Arc::clone(&latest))).is_none() {
         roadstead_rt::spawn(forget_when_unused(Arc::downgrade(surveys)));
@@ -92,10 +97,17 @@ async fn refresh(admin: Admin) -> Result<Arc<Latest>, ApiError> {
 }
 
 pub(super) async fn overview(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
-    let latest = refresh(admin).await?;
+    let latest = refresh(admin, None).await?;
     let encode = || serde_json::to_vec(&latest.overview).unwrap_or_default().into();
     let json = latest.json.get_or_init(encode).clone();
     Ok(([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")], json))
+}
+
+/// All tenants, from a survey that begins after this call. Concurrent callers share one.
+pub(super) async fn tenants(admin: &Admin) -> Result<BTreeMap<GroupId, TenantRow>, ApiError> {
+    let latest = refresh(admin.clone(), Some(Instant::now())).await?;
+    let rows = latest.overview.tenants.iter();
+    Ok(rows.filter_map(|it| Some((GroupId::new(it.group)?, it.clone()))).collect())
 }
 
 /// A slow peer must not fail this node's scrape, so a late survey only serves the next one.
@@ -103,7 +115,7 @@ pub(super) async fn for_scrape(admin: &Admin) -> Option<Arc<Latest>> {
     let is_old =
         |it: Arc<Latest>| it.ended.elapsed() >= REUSED_PER_GROUP * it.overview.groups.len() as u32;
     if admin.surveys.latest().is_none_or(is_old) && admin.surveys.nodes.try_lock().is_ok() {
-        let _ = timeout(SCRAPE_WAIT, roadstead_rt::spawn(refresh(admin.clone()))).await;
+        let _ = timeout(SCRAPE_WAIT, roadstead_rt::spawn(refresh(admin.clone(), None))).await;
     }
     admin.surveys.latest()
 }

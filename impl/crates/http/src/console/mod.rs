@@ -29,6 +29,7 @@ const SCRIPTS: &str = joined![
     "nodes.js",
     "repairs.js",
     "transfers.js",
+    "tenants.js",
     "events.js",
     "groups.js",
     "group.js",

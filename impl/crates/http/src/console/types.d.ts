@@ -10,11 +10,24 @@ interface Overview {
   nodes: NodeRow[];
   groups: Group[];
   events: EventRow[];
+  tenants?: Tenant[];
   transfers?: Transfer[];
   notices?: Problem[];
   evacuations?: { node: number; groups: number }[];
   waiting?: { text: string; blocked: boolean; groups: number }[];
 }
+
+interface Tenant {
+  name: string;
+  group: number;
+  state: string;
+  health: Health;
+  causes: string[];
+  limits: Record<"quota_bytes" | "leases" | "rate" | "connections" | "watches", number | null>;
+  usage: { data: { bytes: number; leases: number } | null; total: TenantLoad; peak: TenantLoad };
+}
+
+type TenantLoad = Record<"connections" | "watches" | "requests_per_second", number>;
 
 interface Transfer {
   group: number;
@@ -33,6 +46,7 @@ interface Problem {
   text: string;
   advice: string;
   groups: number[];
+  tenants?: Record<number, string>;
 }
 
 interface NodeRow {
@@ -56,6 +70,7 @@ interface NodeRow {
 
 interface Group {
   id: number;
+  tenant?: string;
   health: Health;
   leader: number | null;
   members: number[];

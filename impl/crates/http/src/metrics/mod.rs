@@ -10,6 +10,7 @@ mod etcd_meter;
 mod format;
 mod groups;
 mod node;
+mod tenants;
 mod transfers;
 
 pub use etcd_meter::{EtcdMeter, Method};
@@ -32,7 +33,8 @@ pub(super) async fn exposition(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiError> {
-    let room = room(query.as_deref().unwrap_or_default())?;
+    let query = query.unwrap_or_default();
+    let (tenant_room, room) = (room(&query, "tenants")?, room(&query, "groups")?);
     let latest = super::cluster::for_scrape(&admin).await;
     let Admin { handle, etcd: meter, .. } = admin;
     if let Some(meter) = &meter {
@@ -45,6 +47,7 @@ pub(super) async fn exposition(
     let observation = handle.observe_some(ids).await.ok_or_else(ApiError::ending)?;
     let (alarms, conditions) = (handle.named_alarms().await, handle.conditions());
     let transfers = handle.transfers(None).await;
+    let tenants = handle.tenant_facts(None).await.map_err(|_| ApiError::ending())?;
     let default = match conditions.default_group() {
         Some(group) => handle.group(group).await,
         None => None,
@@ -72,6 +75,8 @@ pub(super) async fn exposition(
     groups::totals(registry, id, &summaries, chosen.len());
     groups::statuses(registry, &observation.groups, chosen.len() == summaries.len());
     groups::loads(registry, &chosen);
+    tenants::usage(registry, &handle, &tenants, tenant_room);
+    tenants::verdict(registry, latest.as_deref(), tenant_room);
     if let Some(age) = handle.backup_age() {
         let help = "Age of the schedule's last good backup; without one, time since the start";
         one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
@@ -86,14 +91,14 @@ pub(super) async fn exposition(
     ))
 }
 
-/// How many groups a query asks for. Scrapers may add parameters of their own.
-fn room(query: &str) -> Result<usize, ApiError> {
-    match query.split('&').find_map(|part| part.strip_prefix("groups=")) {
+/// How many groups or tenants a query asks for. Scrapers may add parameters of their own.
+fn room(query: &str, of: &str) -> Result<usize, ApiError> {
+    match query.split('&').find_map(|part| part.strip_prefix(of)?.strip_prefix('=')) {
         None => Ok(groups::GROUPS_MAX),
         Some("all") => Ok(usize::MAX),
         Some(count) => count.parse().map_err(|_| {
-            ApiError::new(ErrorCode::BadRequest, format!("groups={count:?} is no number of groups"))
-                .with_hint("for example /metrics?groups=100, or /metrics?groups=all")
+            ApiError::new(ErrorCode::BadRequest, format!("{of}={count:?} is no number of {of}"))
+                .with_hint("for example /metrics?groups=100, /metrics?groups=all, or ?tenants=all")
         }),
     }
 }

@@ -90,6 +90,7 @@ impl EventLoop {
     pub(crate) fn status_view(&self) -> StatusView<'_> {
         StatusView {
             started: self.started,
+            handle: self.router.handle(),
             shard: &self.shard,
             registry: &self.registry,
             workers: &self.workers,

@@ -4,11 +4,13 @@ use super::{NodeReport, Question, Surveyed};
 use crate::{Handle, open::millis, status::StatusView};
 use roadstead_base::{env::clock::unix_time, health::Diagnostics};
 use roadstead_kv::{self as kv, Asker, AuthRequest};
+use roadstead_net::tls::Protection;
 use roadstead_rt::time::timeout;
 use roadstead_shard::Millis;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, health::Resources},
+    tenant::TENANT,
 };
 use std::time::Duration;
 
@@ -40,10 +42,8 @@ impl Handle {
         has_authentication: bool,
     ) -> Option<Diagnostics> {
         let lists_kv_groups = has_authentication && !self.has_catalog();
-        let json: String =
-            self.survey(peer, Question::Diagnostics { lists_kv_groups }).await.ok()?;
-        let (mut found, routed): (Diagnostics, _) =
-            (serde_json::from_str(&json).ok()?, self.routed_groups());
+        let mut found = self.bare_diagnostics(peer, lists_kv_groups).await?;
+        let routed = self.routed_groups();
         if peer.is_none() {
             let head = self.with_catalog(|catalog| {
                 let groups = catalog.intent.groups().iter().take_while(|_| has_authentication);
@@ -57,7 +57,45 @@ impl Handle {
             found.routed.clone_from(&routed);
         }
         found.open.retain(|id| !routed.contains(id));
+        if found.admits_anonymous && self.has_tenants() {
+            found.anonymous = self.groups_without_login();
+        }
+        found.tenants = self.tenant_facts(peer).await.unwrap_or_default();
         Some(found)
+    }
+
+    /// The groups that this node serves to clients with neither a certificate nor a login. Those of
+    /// tenants are not among them.
+    #[doc(hidden)]
+    pub async fn open_groups(&self) -> Vec<GroupId> {
+        let own = self.bare_diagnostics(None, false).await;
+        own.filter(|it| it.admits_anonymous)
+            .map(|_| self.groups_without_login())
+            .unwrap_or_default()
+    }
+
+    /// The cluster's users cover only `kv` groups that are routed, or not public.
+    fn groups_without_login(&self) -> Vec<GroupId> {
+        let (has_users, routed) = (self.is_auth_enabled(), self.routed_groups());
+        let open = self.with_catalog(|catalog| {
+            let open = catalog.intent.groups().iter().filter(|(id, it)| {
+                let is_covered = it.service == KV && (!it.is_public || routed.contains(id));
+                it.is_listed() && it.service != TENANT && !(has_users && is_covered)
+            });
+            open.map(|it| *it.0).collect()
+        });
+        open.unwrap_or_default()
+    }
+
+    /// The part that the node's event loop reports.
+    async fn bare_diagnostics(
+        &self,
+        peer: Option<NodeId>,
+        lists_kv_groups: bool,
+    ) -> Option<Diagnostics> {
+        let json: String =
+            self.survey(peer, Question::Diagnostics { lists_kv_groups }).await.ok()?;
+        serde_json::from_str(&json).ok()
     }
 }
 
@@ -109,6 +147,8 @@ impl StatusView<'_> {
             Some((group, (now.0.saturating_sub(since.0), joining.collect())))
         }));
         (found.peers, found.named_alarms) = (self.status().peers, self.named_alarms());
+        let tls = self.options.tls.as_ref();
+        found.admits_anonymous = tls.is_none_or(|it| it.demands.clients != Protection::Certificate);
         found.resources = self.report().resources();
         found.recovered.clone_from(&self.surveyed.recovered);
         found

@@ -34,8 +34,8 @@ const dom = (() => {
   /** @param {string} query @param {Child} label */
   const searchLink = (query, label) => link(`#${new URLSearchParams({ find: query })}`, label);
 
-  /** @param {number[]} ids */
-  const groupLinks = (ids) => ids.map((id, at) => [at > 0 && ", ", groupLink(id)]);
+  /** @param {number[]} ids @param {Record<number, string>} [names] */
+  const groupLinks = (ids, names) => ids.map((id, at) => [at > 0 && ", ", groupLink(id, names?.[id])]);
 
   /** @param {string} health @param {Child} [label] */
   function badge(health, label = health) {

@@ -15,21 +15,25 @@ const eventsView = (() => {
   /** Groups that one event links to; more would not fit on its line. */
   const NAMED_MAX = 4;
 
-  /** @param {number[]} groups */
-  const named = (groups) => [
+  /** @param {number[]} groups @param {Record<number, string>} names */
+  const named = (groups, names) => [
     groups.length > 1 ? " · groups " : " · group ",
-    dom.groupLinks(groups.slice(0, NAMED_MAX)),
+    dom.groupLinks(groups.slice(0, NAMED_MAX), names),
     groups.length > NAMED_MAX && ", …",
   ];
 
-  /** @param {string} id @param {EventRow[]} events @param {number} since Seconds since the node reported them. */
-  function show(id, events, since) {
+  /**
+   * @param {string} id @param {EventRow[]} events @param {number} since Seconds since the node reported them.
+   * @param {Tenant[]} [tenants]
+   */
+  function show(id, events, since, tenants = []) {
+    const names = Object.fromEntries(tenants.map((it) => [it.group, it.name]));
     const items = events.map(({ kind, text, groups, age_seconds: age }) =>
       el(
         "li",
         el("span", kind === "alarm" ? dom.badge("degraded", dom.prose(text)) : dom.prose(text)),
         el("span.when", `${format.duration(age + since)} ago`),
-        el("span.ids", KINDS.get(kind) ?? kind, groups.length > 0 && named(groups)),
+        el("span.ids", KINDS.get(kind) ?? kind, groups.length > 0 && named(groups, names)),
       ),
     );
     dom.show(id, items.length ? items : el("li.muted", "None"));

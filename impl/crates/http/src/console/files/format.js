@@ -49,5 +49,8 @@ const format = (() => {
   /** @param {string} text */
   const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-  return { NONE, count, counted, rate, latency, bytes, duration, printable, capital };
+  /** @param {{ id: number, tenant?: string }} group */
+  const group = ({ id, tenant }) => (tenant ? `${tenant} (group ${id})` : `Group ${id}`);
+
+  return { NONE, count, counted, rate, latency, bytes, duration, printable, capital, group };
 })();

@@ -1,5 +1,5 @@
 // One group: its state, its members, its plots and its events.
-/* global dom, eventsView, format, plots, samples, summary */
+/* global dom, eventsView, format, plots, samples, summary, tenantsView */
 /* exported groupView */
 "use strict";
 
@@ -63,7 +63,7 @@ const groupView = (() => {
     // A group that was removed has no figures worth keeping.
     const group = failure?.status === 404 ? undefined : poll.answer;
     const overview = cluster.answer;
-    dom.show("group-title", `Group ${id}`);
+    dom.show("group-title", format.group(group ?? { id }));
     dom.show("group-health", health(poll, group));
     dom.show(
       "group-cluster",
@@ -79,9 +79,12 @@ const groupView = (() => {
     dom.byId("group-body").hidden = !group;
     if (!group) return dom.show("group-facts");
     showFigures(group);
+    const tenants = (overview?.tenants ?? []).filter((it) => it.group === id);
+    dom.byId("usage-card").hidden = tenants.length === 0;
+    dom.show("usage", tenantsView.table(tenants));
     plots.show(samples.of(id));
     const events = (overview?.events ?? []).filter((it) => it.groups.includes(id));
-    eventsView.show("group-events", events.slice(0, EVENTS_MAX), cluster.ageSeconds);
+    eventsView.show("group-events", events.slice(0, EVENTS_MAX), cluster.ageSeconds, overview?.tenants);
   }
 
   return { show };

@@ -15,7 +15,7 @@ const groupsView = (() => {
 
   /** @type {Column<Group>[]} */
   const COLUMNS = [
-    { title: "Group", cell: (it) => dom.groupLink(it.id, `Group ${it.id}`) },
+    { title: "Group", cell: (it) => dom.groupLink(it.id, format.group(it)) },
     { title: "Health", cell: (it) => [dom.badge(it.health), it.stale && dom.el("span.tag", "old")] },
     { title: "Leader", cell: (it) => (it.leader == null ? "none" : `node ${it.leader}`) },
     { title: "Members", cell: (it) => it.members.join(", ") },

@@ -124,7 +124,7 @@ const heatmap = (() => {
     const { el } = dom;
     dom.show(
       "map-tip",
-      el("div", el("strong", `Group ${group.id}`), dom.badge(group.health)),
+      el("div", el("strong", format.group(group)), dom.badge(group.health)),
       group.stale && el("div.muted", "Old figures: no member answers"),
       describe(group).map(([name, value]) => el("div", el("span.muted", name), value)),
     );
@@ -146,7 +146,7 @@ const heatmap = (() => {
     [chosen, hovered] = [group.id, -1];
     point();
     const figures = describe(group).map((it) => it.join(" "));
-    dom.show("map-spoken", [`Group ${group.id}`, group.health + (group.stale ? ", old" : ""), ...figures].join("; "));
+    dom.show("map-spoken", [format.group(group), group.health + (group.stale ? ", old" : ""), ...figures].join("; "));
   }
 
   /** @param {Group | undefined} group */

@@ -1,6 +1,6 @@
 // Starts the polls, and shows the view that the address names: `#group=7`, or else the whole cluster.
 /* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, repairsView, samples, summary */
-/* global theme, transfersView */
+/* global tenantsView, theme, transfersView */
 "use strict";
 
 (() => {
@@ -39,7 +39,8 @@
     repairsView.show(answer);
     nodesView.show(answer.nodes);
     transfersView.show(answer.transfers ?? []);
-    eventsView.show("events", answer.events, cluster.ageSeconds);
+    tenantsView.show(answer.tenants ?? []);
+    eventsView.show("events", answer.events, cluster.ageSeconds, answer.tenants);
     groupsView.show(answer.groups);
   }
 

@@ -29,13 +29,14 @@ const summary = (() => {
   }
 
   /** @param {Problem} problem */
-  function problem({ critical, text, advice, groups }, isNotice = false) {
+  function problem({ critical, text, advice, groups, tenants }, isNotice = false) {
+    const links = dom.groupLinks(groups, tenants);
     const tone = isNotice ? "unknown" : critical ? "unavailable" : "degraded";
     return el(
       `li.${tone}`,
       el("span.spoken", isNotice ? "Notice: " : critical ? "Critical: " : "Warning: "),
       dom.badge(tone, dom.prose(text)),
-      groups.length > 0 && el("span.ids", groups.length > 1 ? " such as " : " open group ", dom.groupLinks(groups)),
+      groups.length > 0 && el("span.ids", groups.length > 1 ? " such as " : tenants ? " show " : " show group ", links),
       advice && el("p", dom.prose(advice)),
     );
   }
@@ -59,7 +60,7 @@ const summary = (() => {
       ["Groups", format.count(groups.length)],
       ["Writes/s", format.rate(writes)],
       ["Reads/s", format.rate(reads)],
-      ["Busiest group", busiest ? dom.groupLink(busiest.id) : format.NONE],
+      ["Busiest group", busiest ? dom.groupLink(busiest.id, busiest.tenant) : format.NONE],
     ]);
     dom.show("totals", totals);
     // Evacuations have a card of their own.

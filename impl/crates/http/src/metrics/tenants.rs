@@ -1,0 +1,147 @@
+//! The metrics of tenants. A node exports those that have a replica or clients on it, and of many
+//! only those closest to a limit, so that the number of series is bounded.
+
+use super::encode::{Kind, many, one};
+use crate::cluster::Latest;
+use prometheus_client::registry::Registry;
+use roadstead_base::overview::{Health, TenantUsage};
+use roadstead_node::{
+    Handle,
+    tenants::{Limit, Usage},
+};
+use roadstead_spec::{
+    GroupId,
+    cluster::health::TenantFacts,
+    tenant::{Limits, TenantId, TenantName, TenantState},
+};
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// A tenant on this node.
+struct Local {
+    name: TenantName,
+    id: TenantId,
+    group: GroupId,
+    limits: Limits,
+    facts: TenantFacts,
+}
+
+impl Local {
+    /// Each resource that the tenant holds here, with its usage and limit.
+    fn resources(&self) -> impl Iterator<Item = (&'static str, u64, Option<u64>)> {
+        let Limits { quota_bytes, leases, rate, connections, watches, .. } = self.limits;
+        let data = self
+            .facts
+            .data
+            .map(|it| [("bytes", it.bytes, quota_bytes), ("leases", it.leases, leases)]);
+        let load = self.facts.load.map(|it| {
+            [
+                ("rate", it.requests_per_second, rate),
+                ("connections", it.connections, connections),
+                ("watches", it.watches, watches),
+            ]
+        });
+        data.into_iter().flatten().chain(load.into_iter().flatten())
+    }
+}
+
+/// A tenant, the value of the second label, and the sample.
+type Sample<'a> = (&'a TenantName, &'a str, u64);
+
+fn labelled<'a>(
+    registry: &mut Registry,
+    kind: Kind,
+    about: (&str, &str),
+    label: &'static str,
+    samples: impl Iterator<Item = Sample<'a>>,
+) {
+    many(registry, kind, about, &Vec::from_iter(samples), |&(tenant, text, value)| {
+        (vec![("tenant", tenant.to_string()), (label, text.to_owned())], value as f64)
+    });
+}
+
+/// Deleted tenants are left out, because a successor would have the same labels.
+fn choose(handle: &Handle, facts: &BTreeMap<GroupId, TenantFacts>, room: usize) -> Vec<Local> {
+    let all = handle.with_catalog(|catalog| {
+        let live = catalog.intent.tenants().filter(|it| it.1.policy.state != TenantState::Deleted);
+        Vec::from_iter(live.filter_map(|(group, tenant)| {
+            let (policy, facts) = (&tenant.policy, *facts.get(&group)?);
+            Some(Local {
+                name: policy.name.clone(),
+                id: policy.id,
+                group,
+                limits: policy.limits,
+                facts,
+            })
+        }))
+    });
+    let mut all = all.unwrap_or_default();
+    all.sort_by_cached_key(|it| {
+        let usage = TenantUsage::new(it.facts.data, it.facts.load);
+        Reverse((usage.peak.throttled, usage.percent_of(&it.limits), it.facts.load.is_some()))
+    });
+    all.truncate(room);
+    all
+}
+
+/// What up to `room` tenants use on this node.
+pub(super) fn usage(
+    registry: &mut Registry,
+    handle: &Handle,
+    facts: &BTreeMap<GroupId, TenantFacts>,
+    room: usize,
+) {
+    let chosen = choose(handle, facts, room);
+    let help = "Tenants that have series of their own";
+    one(registry, Kind::Gauge, "tenants_exported", help, chosen.len() as f64);
+    many(registry, Kind::Gauge, ("tenant_info", "1, with the tenant's group"), &chosen, |it| {
+        (vec![("tenant", it.name.to_string()), ("group", it.group.to_string())], 1.0)
+    });
+    let resources = || chosen.iter().flat_map(|it| it.resources().map(|of| (&it.name, of)));
+    let used = resources().map(|(tenant, (resource, used, _))| (tenant, resource, used));
+    labelled(registry, Kind::Gauge, ("tenant_usage", "Usage on this node"), "resource", used);
+    let limits =
+        resources().filter_map(|(tenant, (resource, _, limit))| Some((tenant, resource, limit?)));
+    labelled(
+        registry,
+        Kind::Gauge,
+        ("tenant_limit", "The limit of that usage"),
+        "resource",
+        limits,
+    );
+    clients(
+        registry,
+        &Vec::from_iter(chosen.iter().filter_map(|it| handle.tenants().usage_of(it.id))),
+    );
+}
+
+fn clients(registry: &mut Registry, active: &[Usage]) {
+    let mut figure = |kind, about, of: fn(&Usage) -> u64| {
+        many(registry, kind, about, active, |it| {
+            (vec![("tenant", it.name.to_string())], of(it) as f64)
+        });
+    };
+    figure(Kind::Counter, ("tenant_requests", "Requests admitted"), |it| it.requests);
+    figure(Kind::Counter, ("tenant_delayed", "Requests delayed by the rate limit"), |it| {
+        it.delayed
+    });
+    figure(Kind::Gauge, ("tenant_memory_bytes", "Memory held for clients"), |it| it.memory_bytes);
+    let rejected = active.iter().flat_map(|it| {
+        Limit::ALL.iter().map(move |limit| (&it.name, limit.as_str(), it.rejected(*limit)))
+    });
+    let about = ("tenant_rejected", "Requests rejected by a limit");
+    labelled(registry, Kind::Counter, about, "resource", rejected);
+}
+
+/// The verdict on the whole cluster's tenants, with the problems of the worst `room`.
+pub(super) fn verdict(registry: &mut Registry, latest: Option<&Latest>, room: usize) {
+    let all = latest.iter().flat_map(|it| &it.overview.tenants);
+    let live = all.filter(|it| it.state != TenantState::Deleted);
+    let about = ("cluster_tenants", "Tenants of the whole cluster, without deleted ones");
+    many(registry, Kind::Gauge, about, latest, |_| (Vec::new(), live.clone().count() as f64));
+    let problems = live.take(room).flat_map(|it| {
+        let outage = (it.health == Health::Unavailable).then_some(it.health.name());
+        it.causes.iter().map(String::as_str).chain(outage).map(|cause| (&it.name, cause, 1))
+    });
+    let about = ("tenant_problem", "1 for each cause that affects the tenant");
+    labelled(registry, Kind::Gauge, about, "cause", problems);
+}

@@ -1,0 +1,94 @@
+//! What a tenant uses of its [`Limits`].
+
+use crate::tenant::Limits;
+use serde::{Deserialize, Serialize};
+
+/// What a replica of a tenant stores.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantData {
+    /// Keys.
+    pub keys: u64,
+    /// The bytes that count towards its quota.
+    pub bytes: u64,
+    /// Leases.
+    pub leases: u64,
+    /// Its own `NOSPACE` alarm is active.
+    pub no_space: bool,
+}
+
+/// What a tenant's clients are doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantLoad {
+    /// Open connections.
+    pub connections: u64,
+    /// Open watches.
+    pub watches: u64,
+    /// Over the last few seconds, weighted as for the rate limit.
+    pub requests_per_second: u64,
+    /// A limit has rejected something within the last minute.
+    pub throttled: bool,
+}
+
+impl TenantLoad {
+    fn combine(self, other: Self, with: fn(u64, u64) -> u64) -> Self {
+        Self {
+            connections: with(self.connections, other.connections),
+            watches: with(self.watches, other.watches),
+            requests_per_second: with(self.requests_per_second, other.requests_per_second),
+            throttled: self.throttled || other.throttled,
+        }
+    }
+}
+
+/// What one node reports about a tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantFacts {
+    /// `None` if the node has no running replica.
+    pub data: Option<TenantData>,
+    /// `None` if the node has not served a client of the tenant lately.
+    pub load: Option<TenantLoad>,
+}
+
+/// A tenant's usage on the nodes that have responded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TenantUsage {
+    /// According to the most recent replica; `None` if no replica has responded.
+    pub data: Option<TenantData>,
+    /// The sum over all nodes.
+    pub total: TenantLoad,
+    /// The highest value of each figure on any node. The limits apply to these.
+    pub peak: TenantLoad,
+}
+
+impl TenantUsage {
+    /// From one replica's data, and each node's load.
+    pub fn new(data: Option<TenantData>, loads: impl IntoIterator<Item = TenantLoad>) -> Self {
+        loads.into_iter().fold(Self { data, ..Self::default() }, |usage, load| Self {
+            total: usage.total.combine(load, u64::saturating_add),
+            peak: usage.peak.combine(load, u64::max),
+            data,
+        })
+    }
+
+    /// How much it uses of the limit that it is closest to.
+    pub fn percent_of(&self, limits: &Limits) -> u64 {
+        let data = self.data.unwrap_or_default();
+        percent(data.bytes, limits.quota_bytes)
+            .max(percent(data.leases, limits.leases))
+            .max(percent(self.peak.requests_per_second, limits.rate))
+            .max(percent(self.peak.connections, limits.connections))
+            .max(percent(self.peak.watches, limits.watches))
+    }
+}
+
+fn percent(used: u64, limit: Option<u64>) -> u64 {
+    limit.map_or(0, |limit| used.saturating_mul(100) / limit.max(1))
+}
