@@ -153,6 +153,7 @@ async fn the_table_holds_for_a_tenants_host_name() {
 
 /// A tenant can leave out its certificate, and can then make itself root of an open default group.
 #[tokio::test]
+#[ignore = "step slow-tests"]
 async fn the_table_holds_for_anonymous_clients_beside_tenants() {
     let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
     let nobody = site.caller(None).await;
