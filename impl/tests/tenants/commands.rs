@@ -127,7 +127,7 @@ fn certificates_are_issued_rotated_registered_and_revoked() {
     }
     assert!(fixture.does("group list").contains("tenant acme"));
     let group = &fixture.json("tenant show acme")["tenant"]["group"];
-    fixture.refuses(&format!("group remove 1..{group}"), "roadstead tenant delete acme");
+    fixture.refuses(&format!("group remove {group}"), "roadstead tenant delete acme");
     fixture.refuses(&format!("kv get a --group {group}"), "cannot reach a tenant");
 }
 
