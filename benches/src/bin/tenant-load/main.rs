@@ -1,0 +1,155 @@
+//! The clients of `compare/tenants`, for any server of etcd's v3 API with TLS.
+
+mod noisy;
+mod quiet;
+
+use clap::{Parser, ValueEnum};
+use roadstead::tls::ClientTls;
+use roadstead_command::connector::Connector;
+use roadstead_proto::etcdserverpb::{
+    self as pb, watch_client::WatchClient, watch_request::RequestUnion,
+};
+use std::{collections::BTreeMap, io, path::Path, sync::Mutex, time::Duration};
+use tokio::{
+    sync::RwLock,
+    task::{JoinSet, spawn_blocking},
+};
+use tonic::{
+    Streaming,
+    codegen::{
+        StdError,
+        tokio_stream::{self, StreamExt},
+    },
+    transport::Channel,
+};
+
+type Outcome<T = ()> = Result<T, StdError>;
+
+/// Print "ready", run a load until standard input is closed, and print the results as JSON
+#[derive(Debug, Parser)]
+#[command(after_help = "Example:\n  sleep 10 | tenant-load probe 127.0.0.1:7400=acme")]
+struct Arguments {
+    load: Load,
+    /// Servers, each with a directory that has ca.pem, client.pem and client-key.pem
+    #[arg(value_name = "HOST:PORT=DIR", required = true)]
+    targets: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Load {
+    /// A lease, a watch, and five writes per second
+    Light,
+    /// 200 writes and 200 reads per second, with their latencies
+    Probe,
+    /// Write the keys for `ranges` and `replays`, before printing "ready"
+    Fill,
+    /// 256 clients write 100 bytes
+    Writes,
+    /// 16 clients write 256 KiB
+    LargeWrites,
+    /// 16 clients read 20,000 keys of 200 bytes
+    Ranges,
+    /// 1,000 streams watch a key that 16 clients write
+    Watches,
+    /// 64 clients watch 20,000 old events again and again
+    Replays,
+}
+
+/// What the clients have done, by kind.
+static COUNTS: Mutex<BTreeMap<&str, usize>> = Mutex::new(BTreeMap::new());
+/// Latencies in seconds, by kind.
+static LATENCIES: Mutex<BTreeMap<&str, Vec<f64>>> = Mutex::new(BTreeMap::new());
+/// Shared by the timed requests. The results wait for them, or they would lack the slowest ones.
+static IN_FLIGHT: RwLock<()> = RwLock::const_new(());
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Outcome {
+    let (Arguments { load, targets }, mut tasks) = (Arguments::parse(), JoinSet::new());
+    for (number, target) in targets.iter().enumerate() {
+        let (channel, tasks) = (connect(target).await?, &mut tasks);
+        match load {
+            Load::Light => {
+                quiet::light(tasks, channel, number as f64 / targets.len() as f64).await?
+            }
+            Load::Probe => _ = tasks.spawn(quiet::probe(channel)),
+            Load::Fill => noisy::fill(channel).await?,
+            Load::Writes => repeat(tasks, 256, |_| noisy::write(channel.clone(), 100)),
+            Load::LargeWrites => repeat(tasks, 16, |_| noisy::write(channel.clone(), 256 << 10)),
+            Load::Ranges => repeat(tasks, 16, |_| noisy::read(channel.clone())),
+            Load::Watches => {
+                for _ in 0..1_000 {
+                    tasks.spawn(receive(watch(channel.clone(), noisy::HOT_KEY, "", 0).await?));
+                }
+                repeat(tasks, 16, |_| noisy::write(channel.clone(), 100));
+            }
+            Load::Replays => repeat(tasks, 64, |client| noisy::replay(channel.clone(), client)),
+        }
+    }
+    println!("ready");
+    tokio::select! {
+        _ = spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())) => {}
+        Some(ended) = tasks.join_next() => return ended?.and(Err("a stream has ended".into())),
+    }
+    let _finished = IN_FLIGHT.write().await;
+    println!("{}", serde_json::json!({ "counts": &COUNTS, "latencies": &LATENCIES }));
+    Ok(())
+}
+
+fn repeat<F>(tasks: &mut JoinSet<Outcome>, clients: usize, client: impl Fn(usize) -> F)
+where
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    (0..clients).for_each(|number| _ = tasks.spawn(client(number)));
+}
+
+async fn connect(target: &str) -> Outcome<Channel> {
+    let (address, directory) = target.split_once('=').ok_or("a target is HOST:PORT=DIR")?;
+    let [ca, cert, key] =
+        ["ca.pem", "client.pem", "client-key.pem"].map(|it| Path::new(directory).join(it));
+    let tls = ClientTls::load(&ca, Some((&cert, &key)))?;
+    let connector = Connector::http2(Duration::from_secs(10), Some(tls));
+    Ok(Channel::from_shared(format!("http://{address}"))?.connect_with_connector(connector).await?)
+}
+
+fn count(kind: &'static str, amount: usize) {
+    *COUNTS.lock().unwrap().entry(kind).or_default() += amount;
+}
+
+fn put(key: &str, bytes: usize) -> pb::PutRequest {
+    pb::PutRequest {
+        key: key.to_owned().into(),
+        value: vec![b'v'; bytes].into(),
+        ..Default::default()
+    }
+}
+
+/// Creates a watch on a stream of its own.
+async fn watch(
+    channel: Channel,
+    key: &str,
+    end: &str,
+    start_revision: i64,
+) -> Outcome<Streaming<pb::WatchResponse>> {
+    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+    let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+    let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let mut stream =
+        WatchClient::new(channel).watch(tokio_stream::once(request)).await?.into_inner();
+    next_events(&mut stream).await?;
+    Ok(stream)
+}
+
+async fn receive(mut stream: Streaming<pb::WatchResponse>) -> Outcome {
+    loop {
+        next_events(&mut stream).await?;
+    }
+}
+
+async fn next_events(stream: &mut Streaming<pb::WatchResponse>) -> Outcome<usize> {
+    let response = stream.next().await.ok_or("a watch has ended")??;
+    if response.canceled {
+        return Err(format!("a watch was canceled: {}", response.cancel_reason).into());
+    }
+    count("events", response.events.len());
+    Ok(response.events.len())
+}
