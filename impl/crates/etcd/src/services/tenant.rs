@@ -46,6 +46,8 @@ pub(super) async fn call(
     response.extensions().get().into_iter().for_each(note);
     let (head, body) = response.into_parts();
     let body = match (service, &answer) {
+        // The headers of an error must end the stream, or Go's client does not read its status.
+        _ if hyper::body::Body::is_end_stream(&body) => body,
         _ if !is_charged || matches!(method, "Watch" | RENEWAL) => body,
         // This service charges its own responses.
         ("etcdserverpb.KV", Some(answer)) => limiter.encoded(body, answer.bytes(), is_grpc).await?,
