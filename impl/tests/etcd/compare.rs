@@ -79,8 +79,8 @@ struct Pair {
 
 impl Pair {
     async fn start(protocol: Protocol, layout: Layout) -> Self {
-        let reference =
-            if layout == Layout::Alone { vec![Etcd::start()] } else { Etcd::cluster().await };
+        let is_single = matches!(layout, Layout::Alone | Layout::Tenant);
+        let reference = if is_single { vec![Etcd::start()] } else { Etcd::cluster().await };
         let asked = if layout == Layout::Follower { &reference[..1] } else { &reference[..] };
         let addresses: Vec<_> = asked.iter().map(|member| member.address).collect();
         let deployment = Deployment::start(protocol, layout).await;
@@ -211,6 +211,18 @@ async fn tls_users_and_routes_change_no_answer() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
+async fn a_tenant_answers_as_etcd() {
+    answers_are_those_of_etcd_in(Protocol::Raft, Layout::Tenant).await;
+}
+
+#[tokio::test]
+#[ignore = "long tier"]
+async fn a_tenant_on_pbft_answers_as_etcd() {
+    answers_are_those_of_etcd_in(Protocol::Pbft, Layout::Tenant).await;
+}
+
+#[tokio::test]
 #[ignore = "long tier"]
 async fn members_of_pbft_answer_as_etcds() {
     for layout in [Layout::Follower, Layout::Changing, Layout::Guarded] {
@@ -265,6 +277,14 @@ on_both_protocols! {
 #[ignore = "long tier"]
 async fn a_hundred_thousand_random_requests_get_etcds_answers() {
     let mut pair = Pair::start(Protocol::Raft, Layout::Changing).await;
+    pair.random(100_000).await;
+    pair.finish().await;
+}
+
+#[tokio::test]
+#[ignore = "long tier"]
+async fn a_hundred_thousand_random_requests_of_a_tenant_get_etcds_answers() {
+    let mut pair = Pair::start(Protocol::Raft, Layout::Tenant).await;
     pair.random(100_000).await;
     pair.finish().await;
 }

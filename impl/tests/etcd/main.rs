@@ -37,6 +37,8 @@ mod script;
 mod server;
 mod sessions;
 mod support;
+mod tenant_cluster;
+mod tenants;
 mod users;
 mod watch;
 
