@@ -98,6 +98,7 @@ impl Cluster<'_> {
         tenant.describe_certificates(&settings.certificates);
         let (id, is_pbft) = (self.next_tenant_group()?, settings.is_pbft() == Some(true));
         let replicas = if is_pbft { pbft::MEMBERS_MIN } else { nodes().count().min(REPLICAS) };
+        let replicas = settings.replicas.unwrap_or(replicas);
         let (genesis, salt) = inputs.genesis(&tenant.policy);
         let new = NewGroups {
             first: id,
@@ -107,14 +108,24 @@ impl Cluster<'_> {
             is_pbft,
             genesis,
             members: settings.members.clone(),
-            replicas: settings.replicas.unwrap_or(replicas),
+            replicas,
             is_public: false,
             salt,
         };
-        let Some(Record::Group(_, group)) = self.add_groups(&new)?.pop() else {
+        let mut records = match self.add_groups(&new) {
+            // A minority that is down must not stop provisioning. The controller adds it later.
+            Err(Refusal::TooFewNodes { nodes: up, .. })
+                if !is_pbft && up > replicas / 2 && replicas <= nodes().count() =>
+            {
+                self.add_groups(&NewGroups { replicas: up, ..new })?
+            }
+            records => records?,
+        };
+        let Some(Record::Group(_, group)) = records.pop() else {
             return Err(TenantRefusal::NoGroupId.into());
         };
-        Ok((id, Group { tenant: Some(Box::new(tenant)), ..group }))
+        let replicas = if group.is_pinned { group.replicas } else { replicas };
+        Ok((id, Group { replicas, tenant: Some(Box::new(tenant)), ..group }))
     }
 
     /// Ids only grow, so the newest tenant of a name is known even after the catalog was lost.

@@ -102,6 +102,17 @@ const fn delete(seconds: u64) -> TenantChange {
 }
 
 #[test]
+fn a_majority_of_the_replicas_can_found_a_tenant() {
+    let mut it = Cluster::new();
+    it.set_up(1);
+    assert_eq!(it.change(create()), Err(Refusal::TooFewNodes { replicas: 3, nodes: 1 }));
+    it.set_up(2);
+    let id = it.apply(create());
+    let group = &it.intent.groups()[&id];
+    assert_eq!((&group.members.voters, group.replicas), (&set(1..=2), 3));
+}
+
+#[test]
 fn data_is_kept_until_the_grace_period_ends_in_a_current_catalog() {
     let mut it = Cluster::new();
     let group = it.apply(create());
