@@ -340,12 +340,6 @@ impl NodeConfig {
         Sources::of_text(file, text.to_owned()).load_without_extras()
     }
 
-    /// The same, with the settings that this struct has no field for.
-    #[doc(hidden)]
-    pub fn parse_all(file: &Path, text: &str) -> Result<(Self, Extras), ConfigError> {
-        Sources::of_text(file, text.to_owned()).load_alone()
-    }
-
     fn read(
         top: &Section<'_>,
         admission: Option<&join::Admission>,

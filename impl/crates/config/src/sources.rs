@@ -86,7 +86,8 @@ impl Sources {
                     .to_owned();
                 return Err(top.table("tls", &keys_of("tls"))?.refuse("crl", Problem::Key { why }));
             }
-            if extras.tenant_domain.is_some() {
+            // Programs may read the files of `roadstead dev`, whose domain is not reachable remotely.
+            if extras.tenant_domain.is_some_and(|it| !it.as_str().ends_with(".localhost")) {
                 let why = "only `roadstead node` reads this key; remove it, and call \
                            `LauncherBuilder::tenant_domain` instead"
                     .to_owned();

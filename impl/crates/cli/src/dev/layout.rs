@@ -326,7 +326,7 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
     let file = place.config();
     let text = config_text(place, content);
     fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
-    let new = NodeConfig::parse_all(&file, &text)?.0;
+    let new = NodeConfig::parse(&file, &text)?;
     if file.exists() {
         let old = load_config(&file)?;
         if (old.node, old.listen, &old.peers, &old.groups, old.tls.is_some())
