@@ -59,5 +59,5 @@ serviceMonitor:
   # A cluster with tenants serves metrics only to callers with credentials. Name a secret of the type kubernetes.io/tls
   # with a client certificate from the cluster's CA.
   clientSecret: ""
-  # Without clientSecret, Prometheus gets the admin token. A cluster without tenants does not need that.
-  sendAdminToken: true
+  # Gives Prometheus the admin token. A cluster with tenants needs either this or clientSecret.
+  sendAdminToken: false
