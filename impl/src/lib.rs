@@ -90,6 +90,21 @@ pub mod cluster {
     };
 }
 
+/// What [`node::Handle::change_tenant`] takes and returns.
+pub mod tenant {
+    #[doc(inline)]
+    pub use {
+        roadstead_base::tenants::{TenantInfo, TenantList, TenantResponse},
+        roadstead_spec::{
+            cluster::{Certificate, Limit, TenantChange, TenantRequest, TenantSettings},
+            tenant::{
+                Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName, Limits, TenantId,
+                TenantName, TenantState,
+            },
+        },
+    };
+}
+
 /// The JSON of the admin API.
 pub mod api {
     #[doc(inline)]

@@ -57,7 +57,7 @@ async fn metrics_are_those_of_a_node() {
     let families = exposition.lines().filter_map(|it| it.strip_prefix("# TYPE ")?.split_once(' '));
     let real = families.map(|(name, kind)| (name.to_owned(), kind));
     let page =
-        ["", "etcd-", "tenant-"].map(|it| read(&format!("docs/reference/{it}metrics.md"))).concat();
+        ["", "etcd-", "tenant-"].map(|it| read(format!("docs/reference/{it}metrics.md"))).concat();
     let listed = Vec::from_iter(rows(&page).filter(|row| row.len() == 4));
     assert_same(listed.iter().map(|row| (row[0].replace('`', ""), row[1])), real);
 

@@ -10,10 +10,7 @@ use roadstead_proto::etcdserverpb::{
     self as pb, watch_client::WatchClient, watch_request::RequestUnion,
 };
 use std::{collections::BTreeMap, io, path::Path, sync::Mutex, time::Duration};
-use tokio::{
-    sync::RwLock,
-    task::{JoinSet, spawn_blocking},
-};
+use tokio::{sync::RwLock, task::JoinSet};
 use tonic::{
     Streaming,
     codegen::{
@@ -86,8 +83,10 @@ async fn main() -> Outcome {
         }
     }
     println!("ready");
+    let (close, closed) = tokio::sync::oneshot::channel();
+    std::thread::spawn(|| close.send(io::copy(&mut io::stdin(), &mut io::sink())));
     tokio::select! {
-        _ = spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())) => {}
+        _ = closed => {}
         Some(ended) = tasks.join_next() => return ended?.and(Err("a stream has ended".into())),
     }
     let _finished = IN_FLIGHT.write().await;

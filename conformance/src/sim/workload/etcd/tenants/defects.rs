@@ -38,7 +38,7 @@ impl Cluster {
             if let Job::Group(key, Work::Open { machine, .. }) = job
                 && node.registry.groups().any(|it| it.local == key.local && it.service == TENANT)
             {
-                let inner = std::mem::replace(machine, Box::<Kv>::default());
+                let inner = std::mem::replace(machine, Box::new(Kv::default()));
                 let cache = Arc::clone(&self.workloads.shared_cache);
                 *machine = Box::new(Defective { inner, bug, cache });
             }
