@@ -245,11 +245,11 @@ pub const MUTANTS: &[Injected] = &[
     mutant(Bug::RecordLost, "", "", 1, "STREAM"),
     mutant(Bug::ServerNameIgnored, "", "", 1, "Stranger:"),
     mutant(Bug::TenantsShareCache, "", "", 1, "Isolation:"),
-    mutant(Bug::AnyTokenAccepted, "", "", 1, "Stranger:"),
-    mutant(Bug::SealUnenforced, "", "", 1, "SingleWriter:"),
-    mutant(Bug::SuspensionUnenforced, "", "", 1, "Suspension:"),
-    mutant(Bug::QuotaUnenforced, "", "", 1, "Quota:"),
-    mutant(Bug::LeaseLimitUnenforced, "", "", 1, "LeaseLimit:"),
+    mutant(Bug::AnyTokenAccepted, "", "", 4, "Stranger:"),
+    mutant(Bug::SealUnenforced, "", "", 9, "SingleWriter:"),
+    mutant(Bug::SuspensionUnenforced, "", "", 10, "Suspension:"),
+    mutant(Bug::QuotaUnenforced, "", "", 4, "Quota:"),
+    mutant(Bug::LeaseLimitUnenforced, "", "", 4, "LeaseLimit:"),
 ];
 
 /// What nodes must stand.
