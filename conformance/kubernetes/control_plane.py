@@ -72,8 +72,8 @@ def running(name: str, command: list[str]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def control_plane(store: list[str]) -> Iterator[None]:
-    """`store`: the API server's flags that name its etcd. Files go into the current folder."""
+def api_server(store: list[str], port: int = 6443) -> Iterator[None]:
+    """`store`: the API server's flags that name its etcd. Files go into the current directory."""
     if not Path("kubeconfig").exists():
         Path("kubeconfig").write_text(json.dumps(KUBECONFIG))
         Path("tokens.csv").write_text("secret,admin,admin,system:masters\n")
@@ -81,15 +81,21 @@ def control_plane(store: list[str]) -> Iterator[None]:
     os.environ.update(KUBECONFIG=str(Path("kubeconfig").resolve()), HOME=str(Path.cwd()))
     server = (
         "kube-apiserver --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none "
-        "--cert-dir=certificates --token-auth-file=tokens.csv --authorization-mode=RBAC "
+        f"--secure-port={port} --cert-dir=certificates --token-auth-file=tokens.csv --authorization-mode=RBAC "
         "--service-cluster-ip-range=10.96.0.0/24 --service-account-issuer=https://kubernetes.default.svc "
         "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"
     )
+    with running(f"apiserver-{port}", server.split() + store):
+        until("the API server", lambda: run("kubectl", f"--server=https://127.0.0.1:{port}", "get", "--raw", "/readyz"))
+        yield
+
+
+@contextlib.contextmanager
+def control_plane(store: list[str]) -> Iterator[None]:
+    """An API server with the controllers."""
     controllers = "kube-controller-manager --kubeconfig=kubeconfig --secure-port=0"
-    with running("apiserver", server.split() + store):
-        until("the API server", lambda: run("kubectl", "get", "--raw", "/readyz"))
-        with running("controllers", controllers.split()):
-            yield
+    with api_server(store), running("controllers", controllers.split()):
+        yield
 
 
 def objects(kinds: str, namespace: str) -> list[Any]:
