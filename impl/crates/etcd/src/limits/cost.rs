@@ -1,10 +1,16 @@
 //! What a tenant's requests cost. The unit is that of the rate limit: one small request.
 
-use roadstead_kv::{RangeRequest, RangeResponse, Request, RequestOp, Response, ResponseOp};
-use roadstead_kv::{SortOrder, TxnRequest, TxnResponse};
+use roadstead_kv::{
+    RangeRequest, RangeResponse, Request, RequestOp, Response, ResponseOp, SortOrder, TxnRequest,
+    TxnResponse,
+};
+use roadstead_spec::wire::SMALL_BYTES_MAX;
 
 /// Request bytes per unit. They cost more than response bytes, because every member stores them.
 const REQUEST_BYTES: usize = 4 << 10;
+/// The same beyond [`SMALL_BYTES_MAX`]. All groups wait for the fsync of a large write, so such
+/// writes must be rare.
+const BULK_BYTES: usize = 1 << 10;
 /// Response bytes per unit.
 const RESPONSE_BYTES: usize = 32 << 10;
 /// Keys that are read per unit.
@@ -23,7 +29,8 @@ pub(super) fn of_request(method: &str, bytes: usize, rate: Option<u64>) -> u64 {
         _ if hashes_password(method) => PASSWORD,
         _ => 1,
     };
-    base + (bytes / REQUEST_BYTES) as u64
+    let bulk = bytes.saturating_sub(SMALL_BYTES_MAX);
+    base + ((bytes - bulk) / REQUEST_BYTES + bulk / BULK_BYTES) as u64
 }
 
 pub(super) fn hashes_password(method: &str) -> bool {
@@ -117,6 +124,11 @@ impl Reach {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn large_requests_cost_more_per_byte() {
+        assert_eq!([0, 64, 256].map(|kib| of_request("Put", kib << 10, None)), [1, 17, 209]);
+    }
 
     #[test]
     fn a_page_costs_its_keys_unless_the_whole_range_is_sorted() {

@@ -15,8 +15,8 @@ const RESPONSES_PER_REQUEST: u64 = 8;
 const EVENT_BYTES: usize = 4 << 10;
 /// A read from the store, without its events.
 const REPLAY: u64 = 16;
-/// Events from the store per unit.
-const REPLAYED_EVENTS: usize = 4;
+/// Events per unit, if each is read from the store or copied on its own.
+const EVENTS: usize = 4;
 /// Charged until a read has returned, so that thousands of streams cannot start theirs at once.
 const REPLAY_DEPOSIT: u64 = 256;
 
@@ -62,11 +62,11 @@ impl WatchLimits {
         self.allowance().is_some_and(|it| it.events.is_exhausted(rate(it)))
     }
 
-    /// Charges one step of a watch.
+    /// Charges one step of a watch. Adjacent events of one batch come as one part.
     pub(crate) fn sent(&self, events: &[bytes::Bytes]) {
         if let Some(it) = self.allowance() {
             let bytes: usize = events.iter().map(bytes::Bytes::len).sum();
-            it.events.charge(rate(it), 1 + (bytes / EVENT_BYTES) as u64);
+            it.events.charge(rate(it), 1 + (bytes / EVENT_BYTES + events.len() / EVENTS) as u64);
         }
     }
 
@@ -79,7 +79,7 @@ impl WatchLimits {
     pub(crate) fn end_replay(&self, events: usize) {
         if let Some(it) = self.allowance() {
             it.events.refund(rate(it), REPLAY_DEPOSIT);
-            it.events.charge(rate(it), REPLAY + (events / REPLAYED_EVENTS) as u64);
+            it.events.charge(rate(it), REPLAY + (events / EVENTS) as u64);
         }
     }
 
