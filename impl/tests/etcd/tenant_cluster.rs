@@ -64,7 +64,7 @@ impl TenantCluster {
         let fingerprint = TenantCertificate::from_pem(signed.cert.as_bytes()).unwrap().fingerprint;
         let mut settings = TenantSettings::default();
         settings.protocol = Some(self.protocol.name().to_owned());
-        settings.replicas = Some(protocols::nodes(self.protocol).len());
+        settings.members = (1..).map(NodeId).take(protocols::nodes(self.protocol).len()).collect();
         settings.is_public = Some(true);
         settings.certificates.push(Certificate::new(fingerprint));
         let request = TenantRequest::new(name.clone(), TenantChange::Create(settings));

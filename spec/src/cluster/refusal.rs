@@ -119,11 +119,8 @@ pub enum TenantRefusal {
          nodes, or run `roadstead group remove {0} --yes` if it is lost"
     )]
     UnknownGroup(GroupId),
-    #[error(
-        "node {0} does not respond to the controller, and may run a release without tenants; \
-         upgrade all nodes first"
-    )]
-    SilentNode(NodeId),
+    #[error("node {0} runs a release without tenants; upgrade all nodes first")]
+    OutdatedNode(NodeId),
     #[error("all group ids for tenants have been used")]
     NoGroupId,
 }
@@ -131,10 +128,10 @@ pub enum TenantRefusal {
 impl Refusal {
     /// Whether the same request may succeed once more nodes are up.
     pub const fn is_about_availability(&self) -> bool {
-        use TenantRefusal::{NotSealed, Pending, SilentNode, UnknownGroup, UnknownNode};
+        use TenantRefusal::{NotSealed, OutdatedNode, Pending, UnknownGroup, UnknownNode};
         matches!(
             self,
-            Self::Tenant(Pending(_) | NotSealed(_) | SilentNode(_))
+            Self::Tenant(Pending(_) | NotSealed(_) | OutdatedNode(_))
                 | Self::Tenant(UnknownNode(_) | UnknownGroup(_))
                 | Self::NodeDown(_)
                 | Self::TooFewNodes { .. }

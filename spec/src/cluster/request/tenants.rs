@@ -4,8 +4,8 @@ use super::{Cluster, NewGroups};
 use crate::{
     GroupId,
     cluster::{
-        CERTIFICATES_MAX, FIRST_TENANT_GROUP, Group, Intent, Observed, Presence, Record, Refusal,
-        Rules, Tenant, TenantChange, TenantInputs, TenantRefusal, TenantRequest, TenantSettings,
+        CERTIFICATES_MAX, FIRST_TENANT_GROUP, Group, Intent, Observed, Record, Refusal, Rules,
+        Tenant, TenantChange, TenantInputs, TenantRefusal, TenantRequest, TenantSettings,
     },
     pbft,
     tenant::{Policy, TENANT, TenantState},
@@ -89,8 +89,8 @@ impl Cluster<'_> {
         R::check_names(intent, self.observed)?;
         // A release without tenants would serve their clients from the default group.
         let nodes = || intent.nodes().keys().copied().filter(|it| !intent.is_leaving(*it));
-        if let Some(node) = nodes().find(|it| self.observed.presence(*it) == Presence::Silent) {
-            return Err(TenantRefusal::SilentNode(node).into());
+        if let Some(node) = nodes().find(|it| inputs.is_outdated(*it)) {
+            return Err(TenantRefusal::OutdatedNode(node).into());
         }
 
         let mut tenant = Tenant::new(settings.first_policy(request.name.clone(), tenant_id));

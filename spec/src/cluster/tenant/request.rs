@@ -2,6 +2,7 @@
 
 use super::Certificate;
 use crate::{
+    NodeId,
     cluster::{Intent, TenantRefusal},
     raft::NodeSet,
     tenant::{Fingerprint, Policy, TenantId, TenantName},
@@ -176,4 +177,10 @@ pub trait TenantInputs {
     /// The genesis of a group that begins with this policy, and its
     /// [salt](crate::cluster::NewGroups::salt).
     fn genesis(&self, policy: &Policy) -> (String, u128);
+
+    /// Whether a node has rejected the controller's last poll as an unknown message. Silence does
+    /// not count, since a node with a stalled disk is silent too.
+    fn is_outdated(&self, _node: NodeId) -> bool {
+        false
+    }
 }

@@ -46,7 +46,7 @@ const FORGET_INTERVAL_MS: u64 = 1_000;
 
 #[derive(Debug)]
 pub(super) enum Event {
-    Polled(NodeId, Option<Box<Inventory>>),
+    Polled(NodeId, Result<Box<Inventory>, poller::Failure>),
     Failed(Vec<(Action, String)>),
     Confirmed(Box<Confirmation>),
     Call(Call, oneshot::Sender<Reply>),
@@ -83,6 +83,7 @@ struct Driver<'a> {
     pollers: BTreeMap<NodeId, AbortHandle>,
     /// Nodes whose first poll has not ended. Until it has, they would look like nodes that are down.
     awaited: BTreeSet<NodeId>,
+    outdated: BTreeSet<NodeId>,
     forget_ms: u64,
     policies: Policies,
     clocks: tenants::Clocks,
@@ -102,6 +103,7 @@ impl<'a> Driver<'a> {
             events: events.clone(),
             pollers: BTreeMap::new(),
             awaited: BTreeSet::new(),
+            outdated: BTreeSet::new(),
             forget_ms: 0,
             policies: Policies::default(),
             clocks: tenants::Clocks::default(),
@@ -157,7 +159,11 @@ impl<'a> Driver<'a> {
         match event {
             Event::Polled(node, inventory) => {
                 self.awaited.remove(&node);
-                let Some(mut inventory) = inventory else {
+                match inventory {
+                    Err(poller::Failure::Outdated) => self.outdated.insert(node),
+                    _ => self.outdated.remove(&node),
+                };
+                let Ok(mut inventory) = inventory else {
                     self.controller.set_node(node, None);
                     self.clocks.set(node, None);
                     return Ok(());

@@ -18,7 +18,7 @@ use roadstead_spec::{
     },
     tenant::{Policy, TenantId},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
 impl Driver<'_> {
@@ -68,7 +68,12 @@ impl Driver<'_> {
         let (intent, observed, request) = (&self.intent, self.controller.observed(), &call.request);
         let deletes = matches!(request.change, TenantChange::Delete { .. } | TenantChange::Purge);
         let cluster = self.handle.cluster.cluster;
-        let inputs = Inputs { cluster, now: self.clocks.latest(), id: call.new_id };
+        let inputs = Inputs {
+            outdated: &self.outdated,
+            cluster,
+            now: self.clocks.latest(),
+            id: call.new_id,
+        };
         let (id, group) = match decide_tenant::<Production>(intent, observed, request, &inputs) {
             Err(Refusal::Tenant(TenantRefusal::NotFound)) if deletes => return Ok(None),
             decision => decision.map_err(|why| refused_tenant(&request.name, &why))?,
@@ -143,13 +148,18 @@ impl Clocks {
     }
 }
 
-struct Inputs {
+struct Inputs<'a> {
+    outdated: &'a BTreeSet<NodeId>,
     cluster: u128,
     now: u64,
     id: TenantId,
 }
 
-impl TenantInputs for Inputs {
+impl TenantInputs for Inputs<'_> {
+    fn is_outdated(&self, node: NodeId) -> bool {
+        self.outdated.contains(&node)
+    }
+
     fn now(&self) -> u64 {
         self.now
     }
