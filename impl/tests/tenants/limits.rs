@@ -131,11 +131,13 @@ async fn a_server_name_uses_the_allowance_only_with_a_valid_token() {
     ] {
         assert_eq!(root.http(1, "POST", &format!("/v3/auth/{path}"), body).0, 200, "{path}");
     }
+    let before_login = metric(&fixture, "acme", "requests_total", "");
     let (_, response) = guest.http(1, "POST", "/v3/auth/authenticate", login);
     let response: serde_json::Value = serde_json::from_str(&response).unwrap();
     let token = response["token"].as_str().unwrap();
 
     let before = metric(&fixture, "acme", "requests_total", "");
+    assert!(before > before_login, "a successful login counts, even on a new connection");
     for (token, charged) in [("", 0.0), (&token[..token.len() - 2], 0.0), (token, 1.0)] {
         let (mut kv, mut request) = (guest.kv(1), Request::new(get("k")));
         request.metadata_mut().insert("token", token.parse().unwrap());

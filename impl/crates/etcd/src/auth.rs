@@ -57,7 +57,9 @@ impl auth_server::Auth for Etcd {
             _ => self.0.first_group()?,
         };
         let (header, token) = self.login(asked, group, &by, name, password).await?;
-        share.iter().for_each(Share::prove);
+        if let Some(share) = &share {
+            Share::prove_login(share, asked.left()).await?;
+        }
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
 

@@ -18,7 +18,7 @@ const READ_KEYS: u64 = 64;
 /// Writing or deleting a key costs as much as reading this many.
 const READS_PER_WRITE: u64 = 8;
 /// A call that hashes a password.
-const PASSWORD: u64 = 10;
+pub(super) const PASSWORD: u64 = 10;
 /// The most that work of unknown size costs.
 const UNKNOWN_MAX: u64 = 1_000;
 

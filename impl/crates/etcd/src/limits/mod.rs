@@ -100,6 +100,14 @@ impl Share {
         }
     }
 
+    /// Charges a guest's login once it has succeeded. Otherwise a client could evade the rate by
+    /// logging in on new connections.
+    pub(super) async fn prove_login(&self, time_left: Duration) -> Result<(), Status> {
+        let Some(limiter) = self.limiter.as_ref().filter(|it| it.is_guest()) else { return Ok(()) };
+        self.prove();
+        limiter.wait(Some(time_left), limiter.allowance.admit(cost::PASSWORD)).await
+    }
+
     /// Slows down a flood of health probes. They are not charged, since a busy tenant is healthy.
     pub(super) async fn pace_probe(&self) {
         if let Some(limiter) = &self.limiter {
