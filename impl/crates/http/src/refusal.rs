@@ -161,7 +161,7 @@ impl From<Refusal> for ApiError {
                 "present a certificate that `[tls] ca` signed (--cert and --key), the admin token \
                  (--token; in a browser, as the password), or the login of an operator from \
                  `roadstead operator add` (--user); without TLS, you can also use the node's \
-                 loopback address",
+                 loopback address. Root's password counts only together with one of these",
             ),
             Refusal::Busy => Self::new(
                 ErrorCode::Busy,

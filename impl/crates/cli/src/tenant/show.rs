@@ -149,7 +149,12 @@ fn state(tenant: &TenantInfo) -> String {
 
 pub(super) fn placement(tenant: &TenantInfo) -> String {
     let members = Vec::from_iter(tenant.members.iter().map(|it| it.0));
-    format!("{}, members {}", tenant.protocol, output::list(&members))
+    let placement = format!("{}, members {}", tenant.protocol, output::list(&members));
+    if members.len() < tenant.replicas {
+        format!("{placement} (only {} of {} replicas)", members.len(), tenant.replicas)
+    } else {
+        placement
+    }
 }
 
 pub(super) fn validity(certificate: &Certificate) -> String {
