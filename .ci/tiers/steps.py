@@ -369,6 +369,12 @@ PARTS = {
         ),
         light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
         light("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", BUILT),
+        Step(
+            "hosting",
+            "two Kubernetes API servers and Patroni run beside 1,000 idle tenants",
+            "cargo build --release -p roadstead; conformance/kubernetes/hosting",
+            45,
+        ),
         Step("packages", "each way to install gives a program that serves", "packaging/check deb image git crates", 75),
         Step(
             "instructions",
