@@ -9,6 +9,8 @@ use std::{fs, path::PathBuf, process::Output, time::Duration};
 
 /// The end of each batch in fjall's journal.
 const TRAILER: &[u8] = b"FJL\x03";
+/// Where a batch has its sequence number.
+const SEQUENCE: std::ops::Range<usize> = 5..13;
 
 /// The journal of the log database, its bytes, and where its last batch ends.
 fn journal(node: &Node) -> (PathBuf, Vec<u8>, usize) {
@@ -88,7 +90,11 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
             .parse()
             .unwrap()
     };
-    assert!(told <= place, "the batch that begins at byte {told} holds byte {place}");
+    // No checksum covers a sequence number, so one that has grown shows only in the next batch.
+    let starts = || (0..=end).filter(|at| *at == 0 || good[..*at].ends_with(TRAILER));
+    let (own, next) = (starts().rfind(|at| *at <= place), starts().find(|at| *at > place));
+    let has_grown = SEQUENCE.contains(&(place - own.unwrap())) && bad[place] > good[place];
+    assert_eq!(Some(told), if has_grown { next } else { own }, "byte {place} is damaged");
     let repair = on_data("repair", node, &["--yes"]);
     assert_eq!(repair.status.code(), Some(1));
     assert!(said(&repair).contains("nothing was changed"), "{}", said(&repair));
