@@ -177,7 +177,12 @@ async fn walk(demands: Option<Demands>) {
         for (rule, prefix, asked, answer) in answers(&caller, &root).await {
             let lacks_certificate =
                 who == Who::Nobody && demanded(&rule, policy) == Protection::Certificate;
-            let is_welcome = who >= least(&rule, prefix) && !lacks_certificate;
+            // Root's walk has created a catalog, and a password alone does not manage its tenants.
+            let lacks_credentials = who == Who::Root
+                && policy.admin == Protection::Tls
+                && asked.contains("/v1/tenants");
+            let is_welcome =
+                who >= least(&rule, prefix) && !lacks_certificate && !lacks_credentials;
             let shows_secrets =
                 who < Who::Root && secrets.iter().any(|it| answer.text.contains(it));
             let is_unserved =
