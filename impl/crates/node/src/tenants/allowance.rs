@@ -19,7 +19,7 @@ const SCANS_MAX: usize = 4;
 /// Passwords in one [`LoginQueue`].
 const LOGINS_MAX: usize = 64;
 
-/// See the [module](self).
+/// One tenant's usage of this node, and its limits.
 #[derive(Debug)]
 pub struct Allowance {
     name: TenantName,
