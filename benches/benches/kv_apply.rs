@@ -129,6 +129,27 @@ fn queries(c: &mut Criterion) {
     group.finish();
 }
 
+/// Lookups in the index alone: a count reads no item.
+fn lookups(c: &mut Criterion) {
+    let pod = |number: u64| {
+        let (namespace, name) = (number % 499, number % 47);
+        format!(
+            "/registry/pods/namespace-{namespace}/web-{name}-7d9f8c6b5d-{:.6}",
+            scattered(number)
+        )
+    };
+    let mut group = c.benchmark_group("kv_index");
+    for (name, key) in [("random", scattered as fn(u64) -> String), ("kubernetes", pod)] {
+        let (mut member, keys) = (Member::default(), (0..5 * KEYS).map(key));
+        member.apply(keys.clone().map(|key| Request::Put(PutRequest::new(key, "")).encode()));
+        let count = |key| RangeRequest { count_only: true, ..RangeRequest::key(key) };
+        let queries = Vec::from_iter(keys.map(|key| Request::Range(count(key)).encode()));
+        let mut queries = queries.iter().cycle();
+        group.bench_function(name, |b| b.iter(|| queries.next().map(|it| member.query_bytes(it))));
+    }
+    group.finish();
+}
+
 /// What the keys of stored items begin with.
 const ITEMS: &[u8] = &[1];
 
@@ -201,5 +222,5 @@ fn open(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, open, commands, queries);
+criterion_group!(benches, open, commands, queries, lookups);
 criterion_main!(benches);

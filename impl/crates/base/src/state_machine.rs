@@ -85,6 +85,16 @@ pub trait StateWrite: StateRead {
     fn put(&mut self, key: Bytes, value: Bytes);
     /// Removes; a missing key is no error.
     fn delete(&mut self, key: Bytes);
+    /// For the built-in services: a put, or with `None` a delete. The host copies every key behind
+    /// its group's prefix, so the caller need not allocate one.
+    #[doc(hidden)]
+    fn write_borrowed(&mut self, key: &[u8], value: Option<Bytes>) {
+        let key = Bytes::copy_from_slice(key);
+        match value {
+            Some(value) => self.put(key, value),
+            None => self.delete(key),
+        }
+    }
 }
 
 /// A test of the bytes of a command or query. It must be quick: it runs on the event loop.

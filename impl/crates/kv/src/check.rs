@@ -59,8 +59,12 @@ fn delete_range<B: AsRef<[u8]>>(request: &DeleteRangeRequest<B>) -> Result<(), K
 
 fn txn<B: AsRef<[u8]>>(request: &TxnRequest<B>, ops_max: usize) -> Result<(), KvError> {
     operations(request, ops_max)?;
-    Touched::by(&request.success)?;
-    Touched::by(&request.failure)?;
+    for branch in [&request.success, &request.failure] {
+        // A lone put collides with nothing.
+        if !matches!(branch[..], [RequestOp::Put(_)]) {
+            Touched::by(branch)?;
+        }
+    }
     Ok(())
 }
 

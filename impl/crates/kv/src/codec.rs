@@ -1,12 +1,15 @@
 //! The encoding of requests and responses: one format byte, then postcard.
 
 use bytes::Bytes;
-use roadstead_spec::wire::{
-    FEATURE_NUMBERS,
-    body::{FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
+use roadstead_spec::{
+    tenant::Caller,
+    wire::{
+        FEATURE_NUMBERS,
+        body::{FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
+    },
 };
 use serde::{
-    Deserialize, Deserializer, Serialize,
+    Deserialize, Deserializer, Serialize, Serializer,
     de::{Error as _, SeqAccess, Visitor},
 };
 use std::{cell::Cell, fmt, marker::PhantomData};
@@ -44,21 +47,9 @@ pub(super) const FORMAT_REFUSAL: u8 = 4;
 )]
 pub struct Malformed;
 
-/// Largest message that is copied out of its buffer; a larger one takes the buffer along.
-const COPIED_MAX: usize = 4096;
-
-/// Most messages are smaller, so their buffer never grows.
-const USUAL_BYTES: usize = 256;
-
 /// Encodes a request or an answer.
 pub(super) fn encode<T: Serialize>(message: &T) -> Bytes {
-    encode_with(&mut Vec::new(), message)
-}
-
-/// Encodes a message that may be large. A buffer that grew would be copied, and be up to twice as
-/// large as what quotas charge for it.
-pub(super) fn encode_sized<T: Serialize>(message: &T) -> Bytes {
-    encode_with(&mut Vec::with_capacity(USUAL_BYTES.max(1 + size(message))), message)
+    encode_as(FORMAT, message)
 }
 
 /// The length of a value in postcard.
@@ -68,7 +59,7 @@ pub(super) fn size<T: Serialize>(value: &T) -> usize {
 
 /// Encodes a request and who asks.
 pub(super) fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {
-    encode_as(FORMAT_ASKED, &mut Vec::new(), &(asker, request))
+    encode_as(FORMAT_ASKED, &(asker, request))
 }
 
 /// Encodes a command that is counted exactly, and who asks.
@@ -77,29 +68,73 @@ pub(super) fn encode_exact<T: Serialize>(asker: Option<&Asker>, request: &T) -> 
     asker.map_or_else(|| encode(&marked), |asker| encode_asked(asker, &marked))
 }
 
-/// Marks an encoded request as [`RAISED`].
-pub(super) fn raise(request: &[u8]) -> Bytes {
-    [&RAISED, request].concat().into()
+/// The length of a request, without an envelope and without the mark [`RAISED`].
+pub(super) fn request_size(asker: Option<&Asker>, request: &Request) -> usize {
+    1 + size(&(Untagged(asker), request))
 }
 
-/// Encodes by way of a buffer, which a caller with many small messages keeps: growing one for each
-/// costs more than the copy out of it.
-pub(super) fn encode_with<T: Serialize>(buffer: &mut Vec<u8>, message: &T) -> Bytes {
-    encode_as(FORMAT, buffer, message)
+/// Encodes a request with everything that may precede it.
+pub(super) fn encode_request(
+    caller: Option<&Caller>,
+    is_raised: bool,
+    asker: Option<&Asker>,
+    request: &Request,
+) -> Bytes {
+    let envelope = Untagged(caller.map(|caller| (ENVELOPE, caller)));
+    let format = if asker.is_some() { FORMAT_ASKED } else { FORMAT };
+    to_bytes(&(envelope, Untagged(is_raised.then_some(RAISED)), format, Untagged(asker), request))
 }
 
-pub(super) fn encode_as<T: Serialize>(format: u8, buffer: &mut Vec<u8>, message: &T) -> Bytes {
-    buffer.clear();
-    buffer.reserve(USUAL_BYTES);
-    buffer.push(format);
+pub(super) fn encode_as<T: Serialize>(format: u8, message: &T) -> Bytes {
+    to_bytes(&(format, message))
+}
+
+/// Allocates once, and exactly. A buffer that grew would be copied, and be up to twice as large as
+/// what quotas charge for it.
+fn to_bytes<T: Serialize>(value: &T) -> Bytes {
+    let buffer = Append(Vec::with_capacity(size(value)));
     // A vector takes everything, and all our sequences know their length, so there is nothing that
     // could fail; if there were, the empty message is one that every reader refuses.
-    let whole = postcard::to_extend(message, std::mem::take(buffer)).unwrap_or_default();
-    if whole.len() > COPIED_MAX {
-        return whole.into();
+    postcard::serialize_with_flavor(value, buffer).unwrap_or_default()
+}
+
+/// Encodes as the value, or as no bytes at all.
+struct Untagged<T>(Option<T>);
+
+impl<T: Serialize> Serialize for Untagged<T> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match &self.0 {
+            Some(value) => value.serialize(to),
+            None => to.serialize_unit(),
+        }
     }
-    *buffer = whole;
-    Bytes::copy_from_slice(buffer)
+}
+
+/// Appends whole slices, where `postcard::to_extend` iterates over their bytes.
+struct Append(Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Append {
+    type Output = Bytes;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            // Most numbers are one byte, which is not worth a call of `memcpy`.
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Bytes> {
+        Ok(self.0.into())
+    }
 }
 
 /// Decodes a [`super::Request`] or an [`super::Answer`]. With `&[u8]` for their byte strings
@@ -134,6 +169,14 @@ pub(super) fn decode_command(bytes: &[u8]) -> Result<(Asked<'_>, Counting), Malf
         _ => (Counting::AsIn02, body),
     };
     Ok(((asker, whole(body)?), counting))
+}
+
+/// Whether a query reads a single key, judging by its first fields.
+pub(super) fn is_get(bytes: &[u8]) -> bool {
+    /// The number of [`Request::Range`].
+    const RANGE: u8 = 0;
+    let Ok((_, [RANGE, fields @ ..])) = split_asker(bytes) else { return false };
+    matches!(postcard::take_from_bytes::<(&[u8], &[u8])>(fields), Ok(((_key, []), _)))
 }
 
 /// Who asks, and the bytes behind that.
@@ -244,6 +287,21 @@ pub(super) fn operations<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 mod tests {
     use super::required_features;
     use crate::{Asker, ChangesRequest, HashKvRequest, PutRequest, Request};
+
+    #[test]
+    fn a_request_is_the_concatenation_of_its_layers() {
+        use roadstead_spec::tenant::{Caller, TenantId};
+        let (put, caller) =
+            (Request::Put(PutRequest::new("a", "b")), Caller::new(TenantId::new(7), None));
+        for (asker, plain) in
+            [(None, put.encode()), (Some(&Asker::Node), put.encode_for(&Asker::Node))]
+        {
+            assert_eq!(super::request_size(asker, &put), plain.len());
+            assert_eq!(super::encode_request(None, false, asker, &put), plain);
+            let layered = crate::tenant::envelop(&caller, &[&super::RAISED, &plain[..]].concat());
+            assert_eq!(super::encode_request(Some(&caller), true, asker, &put), layered);
+        }
+    }
 
     #[test]
     fn what_came_after_release_0_1_needs_a_feature() {

@@ -3,8 +3,8 @@
 //! A `Compact` command only records the compact revision: reads below it are refused from then on.
 //! The commands that follow delete the obsolete items, a few keys at a time, so that compaction
 //! never stalls the group. Progress is part of the stored data, so members agree on every byte
-//! regardless of when each was restarted. While something is left, the leader proposes
-//! [sweeps](Sweeps), so that it also goes in a group with few commands or none.
+//! regardless of when each was restarted. If these steps are too few, the leader also proposes
+//! [sweeps](Sweeps).
 
 use bytes::Bytes;
 use roadstead_spec::Index as EntryIndex;
@@ -38,25 +38,48 @@ pub const SWEEP_COMMAND_MAX: usize = 10_000;
 /// A sweep that was not applied for so long is proposed again: it may have been dropped.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Proposes one sweep at a time, so that writes never wait behind several. Members differ in this,
-/// and it is not stored.
+/// A step postpones the next sweep by this time, so 160 commands per second need no sweeps.
+const POSTPONEMENT: Duration = Duration::from_millis(100);
+
+/// Sweeps begin at most this long after the last step.
+const POSTPONEMENT_MAX: Duration = Duration::from_secs(1);
+
+/// After this time, sweeps finish a round regardless of steps. Kubernetes compacts every five
+/// minutes, and steps remove the updates of five minutes in about 80 seconds.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// Decides when to propose a sweep. A sweep delays the writes behind it, so there is one at a time,
+/// and none while the steps keep up. Members differ in this, and it is not stored.
 #[derive(Debug, Default)]
 pub(super) struct Sweeps {
     /// For how long the last one has been on its way.
     awaited: Option<Duration>,
+    postponed: Duration,
+    /// The age of the current round.
+    round: Duration,
+    /// The number of revisions in the index after the last step or sweep.
+    revisions: u64,
 }
 
 impl Sweeps {
     /// Time has passed while something is left to remove; the next sweep, if it is due.
-    pub(super) fn time_passed(&mut self, elapsed: Duration) -> Option<Bytes> {
-        let awaited = self.awaited.map(|it| it + elapsed).filter(|it| *it < SWEEP_TIMEOUT);
-        self.awaited = Some(awaited.unwrap_or_default());
-        awaited.is_none().then(|| Request::<Bytes>::Sweep.encode_for(&Asker::Node))
+    pub(super) fn time_passed(&mut self, elapsed: Duration, is_urgent: bool) -> Option<Bytes> {
+        self.round += elapsed;
+        self.postponed = self.postponed.saturating_sub(elapsed);
+        self.awaited = self.awaited.map(|it| it + elapsed).filter(|it| *it < SWEEP_TIMEOUT);
+        let is_due = is_urgent || self.postponed.is_zero() || self.round >= ROUND_TIME_MAX;
+        (is_due && self.awaited.is_none()).then(|| {
+            self.awaited = Some(Duration::ZERO);
+            Request::<Bytes>::Sweep.encode_for(&Asker::Node)
+        })
     }
 
-    /// A sweep was applied, whoever has proposed it.
-    pub(super) fn applied(&mut self) {
-        self.awaited = None;
+    /// A step keeps up if it can remove twice as much as was written since the last one.
+    fn before_step(&mut self, index: &Index) {
+        let written = index.revisions().saturating_sub(self.revisions);
+        if 2 * written <= (STEP / REMOVAL_COST) as u64 {
+            self.postponed = POSTPONEMENT_MAX.min(self.postponed + POSTPONEMENT);
+        }
     }
 }
 
@@ -131,36 +154,46 @@ impl Compaction {
         &mut self,
         at: EntryIndex,
         index: &mut Index,
+        sweeps: &mut Sweeps,
         state: &mut dyn StateWrite,
     ) -> Result<(), StateMachineError> {
-        if at.0.is_multiple_of(STEP_EVERY) { self.sweep(index, state, STEP) } else { Ok(()) }
+        if !at.0.is_multiple_of(STEP_EVERY) {
+            return Ok(());
+        }
+        sweeps.before_step(index);
+        self.sweep(index, sweeps, state, STEP)
     }
 
     /// The large step of [`super::Request::Sweep`].
     pub(super) fn sweep_command(
         &mut self,
         index: &mut Index,
+        sweeps: &mut Sweeps,
         state: &mut dyn StateWrite,
     ) -> Result<(), StateMachineError> {
-        self.sweep(index, state, SWEEP_COMMAND_MAX * REMOVAL_COST)
+        sweeps.awaited = None;
+        self.sweep(index, sweeps, state, SWEEP_COMMAND_MAX * REMOVAL_COST)
     }
 
     fn sweep(
         &mut self,
         index: &mut Index,
+        sweeps: &mut Sweeps,
         state: &mut dyn StateWrite,
         budget: usize,
     ) -> Result<(), StateMachineError> {
-        if !self.is_pending() {
-            return Ok(());
+        if self.is_pending() {
+            let next = index.sweep(&self.cursor, self.revision, budget, |revision| {
+                state.write_borrowed(&revision.key(), None);
+            });
+            if next.is_none() {
+                self.rounds -= 1;
+                sweeps.round = Duration::ZERO;
+            }
+            self.cursor = next.unwrap_or_default();
+            self.store(state)?;
         }
-        let next = index.sweep(&self.cursor, self.revision, budget, |revision| {
-            state.delete(Bytes::copy_from_slice(&revision.key()))
-        });
-        if next.is_none() {
-            self.rounds -= 1;
-        }
-        self.cursor = next.unwrap_or_default();
-        self.store(state)
+        sweeps.revisions = index.revisions();
+        Ok(())
     }
 }

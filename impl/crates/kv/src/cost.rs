@@ -78,6 +78,11 @@ impl Budget {
         if let Request::HashKv(_) = request { Self::HASH } else { Self::QUERY }
     }
 
+    /// Whether it suffices to read one key, however large that is.
+    pub(super) const fn covers_any_key(self) -> bool {
+        self.steps >= Self::QUERY.steps && self.bytes >= Self::QUERY.bytes
+    }
+
     /// The same with a smaller answer.
     pub(super) fn within(self, bytes: u64) -> Self {
         Self { bytes: self.bytes.min(bytes), ..self }
@@ -118,11 +123,13 @@ pub(super) struct Cost<'a> {
     left: Budget,
     /// Keys that operations before have put, with the bytes of their values: later ones find them.
     puts: BTreeMap<&'a [u8], u32>,
+    /// Not yet in `puts`, so that a transaction with one put allocates no map.
+    last_put: Option<(&'a [u8], u32)>,
 }
 
 impl<'a> Cost<'a> {
     pub(super) fn new(view: View<'a>, budget: Budget) -> Self {
-        Self { view, left: budget, puts: BTreeMap::new() }
+        Self { view, left: budget, puts: BTreeMap::new(), last_put: None }
     }
 
     pub(super) fn range(&mut self, request: &RangeRequest<&'a [u8]>) -> Result<(), KvError> {
@@ -154,13 +161,10 @@ impl<'a> Cost<'a> {
 
     pub(super) fn put(&mut self, request: &PutRequest<&'a [u8]>) -> Result<(), KvError> {
         self.left.answer(PAIR_BYTES)?;
-        let before = self
-            .view
-            .index
-            .sizes_at(Span::new(request.key, &[]), self.view.current)
-            .flatten()
-            .next();
-        if let Some(size) = before.filter(|_| request.reads_previous()) {
+        let span = Span::new(request.key, &[]);
+        let look_up = || self.view.index.sizes_at(span, self.view.current).flatten().next();
+        let before = request.reads_previous().then(look_up).flatten();
+        if let Some(size) = before {
             self.left.read(size, request.prev_kv)?;
             self.left.include(TOUCH);
         }
@@ -168,7 +172,7 @@ impl<'a> Cost<'a> {
             Some(size) if request.ignore_value => size.value,
             _ => request.value.len() as u32,
         };
-        self.puts.insert(request.key, value_bytes);
+        self.puts.extend(self.last_put.replace((request.key, value_bytes)));
         self.left.touch(value_bytes)
     }
 
@@ -211,6 +215,7 @@ impl<'a> Cost<'a> {
     /// simple and harms nobody.
     fn find_puts(&mut self, span: Span<'_>, read: Option<bool>) -> Result<(), KvError> {
         let Some(bounds) = span.bounds() else { return Ok(()) };
+        self.puts.extend(self.last_put.take());
         for (key, value_bytes) in self.puts.range::<[u8], _>(bounds) {
             self.left.touch(0)?;
             if let Some(with_value) = read {

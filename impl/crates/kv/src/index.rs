@@ -4,18 +4,20 @@
 //! An ordered map, because ranges are half of the interface, and a B-tree, because it grows node by
 //! node: all members of a group hold the same keys, so a structure that rehashes or moves as a
 //! whole would stop all of them in the same moment. One key's history is contiguous, so that moves
-//! when it grows, at 24 bytes per superseded revision of that key alone.
+//! when it grows, at 16 bytes per superseded revision of that key alone.
 //!
-//! Memory per key: a slot of about 70 bytes in nodes that are between half and fully used, and an
-//! allocation for keys of more than 22 bytes. Each superseded revision that is not yet swept: 24
-//! bytes.
+//! A key takes 48 bytes, plus the bytes that it does not share with its neighbours, in nodes that are
+//! between half and fully used.
 
+mod keys;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 use std::{collections::VecDeque, ops::Bound};
 use tree::{Tally, Tree, Visit};
 
-use super::{item::Revision, key::Key};
+use super::item::Revision;
 
 /// What a removal costs, in keys looked at: it goes to the store and frees memory that no cache
 /// holds.
@@ -23,11 +25,29 @@ pub(super) const REMOVAL_COST: usize = 16;
 
 /// One change of a key, as far as reads must know it before they fetch the item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
-    pub(super) revision: Revision,
-    /// Bytes of the value: what a read costs is known before it is paid.
-    pub(super) value_bytes: u32,
-    pub(super) tombstone: bool,
+struct Stamp {
+    // Not a `Revision`, whose padding would make this half as large again.
+    main: i64,
+    sub: u32,
+    /// Bytes of the value, or [`Self::TOMBSTONE`]: what a read costs is known before it is paid.
+    value: u32,
+}
+
+impl Stamp {
+    /// No value is this large.
+    const TOMBSTONE: u32 = u32::MAX;
+
+    const fn revision(self) -> Revision {
+        Revision { main: self.main, sub: self.sub }
+    }
+
+    const fn is_tombstone(self) -> bool {
+        self.value == Self::TOMBSTONE
+    }
+
+    const fn value_bytes(self) -> u32 {
+        if self.is_tombstone() { 0 } else { self.value }
+    }
 }
 
 /// A key's generation, as in etcd: the revision that created it, and its puts since.
@@ -60,7 +80,8 @@ struct Older(VecDeque<Stamp>);
 
 impl History {
     fn new(revision: Revision, value_bytes: u32, generation: Option<Generation>) -> Self {
-        let last = Stamp { revision, value_bytes, tombstone: generation.is_none() };
+        let value = if generation.is_some() { value_bytes } else { Stamp::TOMBSTONE };
+        let last = Stamp { main: revision.main, sub: revision.sub, value };
         Self { last, generation: generation.unwrap_or_default(), older: None }
     }
 
@@ -72,40 +93,43 @@ impl History {
 
     /// The changes from a main revision on, ascending.
     fn since(&self, main: i64) -> impl Iterator<Item = Revision> {
-        let is_changed = self.last.revision.main >= main;
-        let older = self.older.as_deref().filter(|_| is_changed).into_iter().flat_map(move |it| {
-            it.0.range(it.0.partition_point(|stamp| stamp.revision.main < main)..)
-        });
-        older.chain(is_changed.then_some(&self.last)).map(|stamp| stamp.revision)
+        let is_changed = self.last.main >= main;
+        let older = self
+            .older
+            .as_deref()
+            .filter(|_| is_changed)
+            .into_iter()
+            .flat_map(move |it| it.0.range(it.0.partition_point(|stamp| stamp.main < main)..));
+        older.chain(is_changed.then_some(&self.last)).map(|stamp| stamp.revision())
     }
 
     /// The newest put, unless the key is deleted.
     pub(super) fn live(&self) -> Option<(Revision, Generation)> {
-        (!self.last.tombstone).then_some((self.last.revision, self.generation))
+        (!self.last.is_tombstone()).then_some((self.last.revision(), self.generation))
     }
 
     /// The main revision from which on reads find the key, or do not, as they do now.
     fn settled(&self) -> i64 {
         let first = self.older.as_ref().and_then(|older| older.0.front()).unwrap_or(&self.last);
         match self.live() {
-            Some((_, generation)) => generation.create.max(first.revision.main),
-            None => self.last.revision.main,
+            Some((_, generation)) => generation.create.max(first.main),
+            None => self.last.main,
         }
     }
 
     /// The last change at or before a main revision.
     fn last_at(&self, main: i64) -> Option<Stamp> {
-        if self.last.revision.main <= main {
+        if self.last.main <= main {
             return Some(self.last);
         }
         let older = &self.older.as_ref()?.0;
-        let after = older.partition_point(|stamp| stamp.revision.main <= main);
+        let after = older.partition_point(|stamp| stamp.main <= main);
         older.get(after.checked_sub(1)?).copied()
     }
 
     /// The put that a read at a main revision sees.
     fn put_at(&self, main: i64) -> Option<Stamp> {
-        self.last_at(main).filter(|stamp| !stamp.tombstone)
+        self.last_at(main).filter(|stamp| !stamp.is_tombstone())
     }
 
     /// The one change at or before a compaction that stays: the key's state at that revision. A
@@ -113,14 +137,14 @@ impl History {
     /// itself (as etcd since 3.5.19).
     fn survivor(&self, compacted: i64) -> Option<Revision> {
         let last = self.last_at(compacted)?;
-        (!last.tombstone || last.revision.main == compacted).then_some(last.revision)
+        (!last.is_tombstone() || last.main == compacted).then_some(last.revision())
     }
 
     /// Removes the oldest change that a compaction makes superfluous.
     fn pop_superseded(&mut self, compacted: i64) -> Option<Popped> {
         let survivor = self.survivor(compacted);
         let superseded =
-            |stamp: &Stamp| stamp.revision.main <= compacted && Some(stamp.revision) != survivor;
+            |stamp: &Stamp| stamp.main <= compacted && Some(stamp.revision()) != survivor;
         let Some(older) = &mut self.older else {
             return superseded(&self.last).then_some(Popped::Last(self.last));
         };
@@ -224,9 +248,9 @@ impl Index {
         let mut result = Ok(());
         self.keys.visit(bounds, &mut |key, history| {
             if history.live().is_some() {
-                result = next(key.as_bytes()).map(|revision| {
+                result = next(&key.to_vec()).map(|revision| {
                     history.push(&History::new(revision, 0, None));
-                    self.bytes += key.as_bytes().len() as u64;
+                    self.bytes += key.len() as u64;
                     self.revisions += 1;
                 });
             }
@@ -263,7 +287,7 @@ impl Index {
     pub(super) fn puts_at(&self, span: Span<'_>, main: i64) -> impl Iterator<Item = Revision> {
         self.histories(span)
             .filter_map(move |(_, history)| history.put_at(main))
-            .map(|stamp| stamp.revision)
+            .map(|stamp| stamp.revision())
     }
 
     /// How many keys of a span have a history, and how many a read at a main revision sees.
@@ -274,10 +298,8 @@ impl Index {
     /// For each key of a span that has a history, what a read at a main revision finds there. Keys
     /// without a put at that revision are reported, too: looking at them costs as much.
     pub(super) fn sizes_at(&self, span: Span<'_>, main: i64) -> impl Iterator<Item = Option<Size>> {
-        let size = move |(key, history): (&Key, &History)| {
-            history
-                .put_at(main)
-                .map(|stamp| Size { key: key.as_bytes().len(), value: stamp.value_bytes })
+        let size = move |(key, history): (usize, &History)| {
+            history.put_at(main).map(|stamp| Size { key, value: stamp.value_bytes() })
         };
         self.histories(span).map(size)
     }
@@ -320,9 +342,17 @@ impl Index {
         Some((found, through))
     }
 
-    fn histories(&self, span: Span<'_>) -> impl Iterator<Item = (&Key, &History)> {
-        let items = span.bounds().into_iter().flat_map(|bounds| self.keys.range(bounds));
-        items.map(|(key, history)| (key, history))
+    /// The length and the history of each key of a span.
+    fn histories(&self, span: Span<'_>) -> impl Iterator<Item = (usize, &History)> {
+        let (mut one, mut range) = if span.is_one_key() {
+            (self.keys.get(span.start), None)
+        } else {
+            (None, span.bounds().map(|bounds| self.keys.range(bounds)))
+        };
+        std::iter::from_fn(move || match &mut range {
+            Some(range) => range.next().map(|(key, history)| (key.len(), history)),
+            None => one.take().map(|history| (span.start.len(), history)),
+        })
     }
 
     /// Whether a change is still part of the data after a compaction, whether or not it was swept
@@ -348,15 +378,15 @@ impl Index {
             spent += 1;
             loop {
                 if spent >= budget {
-                    go_on = Some(key.as_bytes().into());
+                    go_on = Some(key.to_vec().into());
                     return Visit::Stop;
                 }
                 let Some(popped) = history.pop_superseded(compacted) else { return Visit::Next };
                 spent += REMOVAL_COST;
                 let (Popped::Older(stamp) | Popped::Last(stamp)) = popped;
-                self.bytes -= key.as_bytes().len() as u64 + u64::from(stamp.value_bytes);
+                self.bytes -= key.len() as u64 + u64::from(stamp.value_bytes());
                 self.revisions -= 1;
-                removed(stamp.revision);
+                removed(stamp.revision());
                 if matches!(popped, Popped::Last(_)) {
                     return Visit::Remove;
                 }

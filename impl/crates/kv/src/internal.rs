@@ -83,7 +83,7 @@ pub struct HeldLease {
 impl NodeRequest {
     #[doc(hidden)]
     pub fn encode(&self) -> Bytes {
-        codec::encode_as(codec::FORMAT_NODE, &mut Vec::new(), self)
+        codec::encode_as(codec::FORMAT_NODE, self)
     }
 }
 

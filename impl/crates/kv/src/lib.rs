@@ -32,11 +32,11 @@ mod cost;
 mod describe;
 #[doc(hidden)]
 pub mod export;
+mod fetch;
 mod index;
 mod internal;
 mod item;
 pub mod jwt;
-mod key;
 mod leases;
 mod limits;
 mod machine;

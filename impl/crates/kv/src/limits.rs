@@ -9,6 +9,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::VALUE_BYTES_MAX;
+use roadstead_spec::tenant::Caller;
 
 // A stored item has its revisions and its lease in addition to what was put.
 const _: () = assert!(RequestLimits::REQUEST_BYTES_MAX + 1024 <= VALUE_BYTES_MAX);
@@ -59,13 +60,23 @@ impl RequestLimits {
     /// # Errors
     /// When the request is malformed, or exceeds these limits.
     pub fn command(self, request: &Request, asker: Option<&Asker>) -> Result<Bytes, KvError> {
+        self.command_for(request, asker, None)
+    }
+
+    /// The same, in the envelope of a tenant's caller. The limits exclude the envelope.
+    pub fn command_for(
+        self,
+        request: &Request,
+        asker: Option<&Asker>,
+        caller: Option<&Caller>,
+    ) -> Result<Bytes, KvError> {
         request.check_within(self.txn_ops)?;
-        let command = encode(request, asker);
-        if command.len() > self.bytes_for(request) {
+        let size = codec::request_size(asker, request);
+        if size > self.bytes_for(request) {
             return Err(KvError::TooLarge);
         }
-        let is_large = command.len() > Self::default().bytes_for(request);
-        Ok(if is_large || self.raises_ops_of(request) { codec::raise(&command) } else { command })
+        let is_raised = size > Self::default().bytes_for(request) || self.raises_ops_of(request);
+        Ok(codec::encode_request(caller, is_raised, asker, request))
     }
 
     /// Encodes a query. As in etcd, its size is not limited here.
@@ -73,11 +84,20 @@ impl RequestLimits {
     /// # Errors
     /// When it is a transaction that is malformed, or has too many operations.
     pub fn query(self, request: &Request, asker: Option<&Asker>) -> Result<Bytes, KvError> {
+        self.query_for(request, asker, None)
+    }
+
+    /// The same, in the envelope of a tenant's caller.
+    pub fn query_for(
+        self,
+        request: &Request,
+        asker: Option<&Asker>,
+        caller: Option<&Caller>,
+    ) -> Result<Bytes, KvError> {
         if matches!(request, Request::Txn(_)) {
             request.check_within(self.txn_ops)?;
         }
-        let query = encode(request, asker);
-        Ok(if self.raises_ops_of(request) { codec::raise(&query) } else { query })
+        Ok(codec::encode_request(caller, self.raises_ops_of(request), asker, request))
     }
 
     /// Whether an encoded request is marked as exceeding the defaults.
@@ -112,8 +132,4 @@ impl RequestLimits {
 
 fn setting(value: u64, current: usize, max: usize) -> Option<usize> {
     if value == 0 { Some(current) } else { usize::try_from(value).ok().filter(|it| *it <= max) }
-}
-
-fn encode(request: &Request, asker: Option<&Asker>) -> Bytes {
-    asker.map_or_else(|| request.encode(), |asker| request.encode_for(asker))
 }

@@ -181,7 +181,7 @@ pub struct KeyChange<B = Bytes> {
 impl Response {
     /// The bytes of an answer: the format byte, then the answer in postcard.
     pub fn encode(answer: &Answer) -> Bytes {
-        codec::encode_sized(answer)
+        codec::encode(answer)
     }
 }
 

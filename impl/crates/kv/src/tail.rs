@@ -38,7 +38,7 @@ impl Tail {
         let (mut tail, mut room) = (Vec::new(), BYTES_MAX);
         for main in (view.compacted.max(view.current - REVISIONS_MAX + 1).max(1)..=revision).rev() {
             let Some(changes) = view.changes_at(main, room)? else { break };
-            let encoded = codec::encode_sized(&changes);
+            let encoded = codec::encode(&changes);
             let Some(left) = room.checked_sub(encoded.len()) else { break };
             room = left;
             tail.push((main, encoded));

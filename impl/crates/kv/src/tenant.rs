@@ -85,6 +85,6 @@ impl Refusal {
     }
 
     pub(crate) fn encode(self) -> Bytes {
-        codec::encode_as(FORMAT_REFUSAL, &mut Vec::new(), &self)
+        codec::encode_as(FORMAT_REFUSAL, &self)
     }
 }

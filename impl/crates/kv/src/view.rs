@@ -111,11 +111,14 @@ impl View<'_> {
         } else {
             // Unless they are compared, values that nobody asked for are dropped as they come.
             let values = !request.keys_only || request.sort_target == SortTarget::Value;
-            let (mut kvs, count) = self.fetch(span, at, request.fetched_max(), values)?;
+            // The key after the limit is needed only if sorting can move it into the answer.
+            let is_in_order = request.sort_target == SortTarget::Key;
+            let max = if is_in_order { limit } else { request.fetched_max() };
+            let (mut kvs, count) = self.fetch(span, at, max, values)?;
             sort_range(&mut kvs, request.sort_order, request.sort_target);
             (kvs, count)
         };
-        let more = kvs.len() > limit;
+        let more = limit < if discards { kvs.len() } else { count };
         kvs.truncate(limit);
         if discards && !request.keys_only && request.sort_target != SortTarget::Value {
             let puts = kvs.iter().flat_map(|kv| self.index.puts_at(Span::new(&kv.key, &[]), at));
@@ -170,32 +173,38 @@ impl View<'_> {
         values: bool,
     ) -> Result<(Vec<KeyValue>, usize), StateMachineError> {
         let kvs = self.load_all(self.index.puts_at(span, at).take(max), values)?;
-        let count = if kvs.len() < max { kvs.len() } else { self.index.count_at(span, at).live };
+        let is_all = kvs.len() < max || span.is_one_key();
+        let count = if is_all { kvs.len() } else { self.index.count_at(span, at).live };
         Ok((kvs, count))
     }
 
     fn load_all(
         &self,
-        puts: impl Iterator<Item = Revision>,
+        mut puts: impl Iterator<Item = Revision>,
         values: bool,
     ) -> Result<Vec<KeyValue>, StateMachineError> {
-        let mut puts = Vec::from_iter(puts.zip(0_usize..));
-        // In the store's order, each of its blocks is read once.
-        puts.sort_unstable();
-        let mut kvs = vec![KeyValue::default(); puts.len()];
-        for (revision, place) in puts {
-            let kv = &mut kvs[place];
-            *kv = self.load(revision)?;
+        let decode = |revision, stored: &Bytes| {
+            let mut kv = decode_put(revision, stored)?;
             if !values {
                 // The key is a part of the stored item: as such it would keep the value in memory.
                 (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), Bytes::new());
             }
-        }
+            Ok::<_, StateMachineError>(kv)
+        };
+        let Some(first) = puts.next() else { return Ok(Vec::new()) };
+        let Some(second) = puts.next() else {
+            return Ok(vec![decode(first, &self.stored(first)?)?]);
+        };
+        let wanted = Vec::from_iter([first, second].into_iter().chain(puts).zip(0..));
+        let mut kvs = Vec::from_iter(wanted.iter().map(|_| KeyValue::default()));
+        self.fetch_items(wanted, |(revision, place), stored| {
+            decode(revision, stored).map(|kv| kvs[place] = kv)
+        })?;
         Ok(kvs)
     }
 
     pub(super) fn load(&self, revision: Revision) -> Result<KeyValue, StateMachineError> {
-        key_value(revision, &self.stored(revision)?)?.ok_or_else(|| gone(revision))
+        decode_put(revision, &self.stored(revision)?)
     }
 
     /// The item of a change that the index has.
@@ -252,6 +261,10 @@ impl View<'_> {
         }
         Ok(!none || if_none)
     }
+}
+
+fn decode_put(revision: Revision, stored: &Bytes) -> Result<KeyValue, StateMachineError> {
+    key_value(revision, stored)?.ok_or_else(|| gone(revision))
 }
 
 fn gone(Revision { main, sub }: Revision) -> StateMachineError {

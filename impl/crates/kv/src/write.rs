@@ -1,7 +1,5 @@
 //! The write path: applies all changes of one command under one main revision.
 
-use bytes::Bytes;
-
 use super::{
     command::{DeleteRangeRequest, PutRequest, RangeRequest},
     index::{Generation, Index, Span},
@@ -122,6 +120,6 @@ fn store(
     revision: Revision,
     item: &Item<'_>,
 ) -> Result<(), StateMachineError> {
-    state.put(Bytes::copy_from_slice(&revision.key()), item.encode()?);
+    state.write_borrowed(&revision.key(), Some(item.encode()?));
     Ok(())
 }

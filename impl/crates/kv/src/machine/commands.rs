@@ -59,8 +59,7 @@ impl Kv {
                 Ok(Response::Alarm(AlarmResponse { revision: self.current, alarms }))
             }
             Request::Sweep => {
-                self.sweeps.applied();
-                self.compaction.sweep_command(&mut self.index, state)?;
+                self.compaction.sweep_command(&mut self.index, &mut self.sweeps, state)?;
                 Ok(Response::Sweep(SweepResponse {
                     revision: self.current,
                     pending: self.compaction.is_pending(),
@@ -137,7 +136,7 @@ impl Kv {
             self.leases.grant(lease, index, state)?;
         }
         for ((revision, item), (key, value)) in items.into_iter().zip(&request.items) {
-            state.put(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+            state.write_borrowed(key, Some(Bytes::copy_from_slice(value)));
             self.load(revision, item);
         }
         Ok(Response::Import(ImportResponse { revision: self.current }))

@@ -55,8 +55,6 @@ pub struct Kv {
     leases: Leases,
     auth: Auth,
     alarms: Alarms,
-    /// Where answers are encoded before each gets an allocation of its size.
-    scratch: Vec<u8>,
     size: SizeGauge,
 }
 
@@ -72,7 +70,6 @@ impl Default for Kv {
             leases: Leases::default(),
             auth: Auth::default(),
             alarms: Alarms::default(),
-            scratch: Vec::new(),
             size: SizeGauge::default(),
         }
     }
@@ -172,7 +169,7 @@ impl StateMachine for Kv {
         for command in commands {
             if let Some(request) = NodeRequest::decode(&command.payload) {
                 let answer = self.node_command(request, state, command.id.index.0);
-                self.compaction.step(command.id.index, &mut self.index, state)?;
+                self.step_compaction(command, state)?;
                 answers.push(node_answer(answer)?);
                 continue;
             }
@@ -180,8 +177,8 @@ impl StateMachine for Kv {
             let answer = answer(
                 permitted.and_then(|(it, budget)| self.command(&it, state, command, budget)),
             )?;
-            self.compaction.step(command.id.index, &mut self.index, state)?;
-            answers.push(batch.admit(self.encode_if_awaited(&answer, command)));
+            self.step_compaction(command, state)?;
+            answers.push(batch.admit(encode_if_awaited(&answer, command)));
         }
         self.publish_size(self.index.bytes());
         Ok(())
@@ -204,11 +201,11 @@ impl StateMachine for Kv {
     }
 
     fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
-        let (asker, request) = codec::decode_request(query).ok()?;
-        // One key: by far the most frequent query, and never much work.
-        if matches!(&request, Request::Range(range) if range.range_end.is_empty()) {
+        // By far the most frequent query, and never much work.
+        if codec::is_get(query) {
             return None;
         }
+        let (asker, request) = codec::decode_request(query).ok()?;
         // The size is not for a caller who may not read the keys.
         self.check(asker, &request, RequestLimits::of(query), Rules::Strict).ok()?;
         self.view(state).oversized(&request, bytes_max)
@@ -225,7 +222,7 @@ impl StateMachine for Kv {
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         let mut commands = self.leases.time_passed(elapsed);
         if self.has_background_work() {
-            commands.extend(self.sweeps.time_passed(elapsed));
+            commands.extend(self.sweeps.time_passed(elapsed, self.alarms.is_out_of_space()));
         }
         commands
     }
@@ -235,9 +232,10 @@ impl StateMachine for Kv {
     }
 
     fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
+        if codec::is_get(query) {
+            return false;
+        }
         match codec::decode_request(query).map(|(_, request)| request) {
-            // One key: by far the most frequent query.
-            Ok(Request::Range(request)) if request.range_end.is_empty() => false,
             Ok(Request::Range(request)) => {
                 is_too_expensive(Cost::new(self.view(state), Budget::SHORT).range(&request))
             }
@@ -284,6 +282,10 @@ fn node_answer(result: Result<Bytes, Failure>) -> Result<Bytes, StateMachineErro
     }
 }
 
+fn encode_if_awaited(answer: &Answer, command: &Command) -> Bytes {
+    if command.awaited { Response::encode(answer) } else { Bytes::new() }
+}
+
 /// The bytes of the answer to a [`NodeRequest`] that was carried out.
 fn done(answer: impl serde::Serialize) -> Bytes {
     codec::encode(&Ok::<_, KvError>(answer))
@@ -326,8 +328,13 @@ impl Kv {
         Ok((request, Budget::of_command(counting)))
     }
 
-    fn encode_if_awaited(&mut self, answer: &Answer, command: &Command) -> Bytes {
-        if command.awaited { codec::encode_with(&mut self.scratch, answer) } else { Bytes::new() }
+    /// Does a command's share of the compaction.
+    fn step_compaction(
+        &mut self,
+        command: &Command,
+        state: &mut dyn StateWrite,
+    ) -> Result<(), StateMachineError> {
+        self.compaction.step(command.id.index, &mut self.index, &mut self.sweeps, state)
     }
 
     fn view<'a>(&'a self, state: &'a dyn StateRead) -> View<'a> {

@@ -31,7 +31,11 @@ impl Kv {
         let view = self.view(state);
         match request {
             Request::Range(request) => {
-                Cost::new(view, budget).range(request)?;
+                if request.range_end.is_empty() && budget.covers_any_key() {
+                    view.read_at(request)?;
+                } else {
+                    Cost::new(view, budget).range(request)?;
+                }
                 Ok(Response::Range(view.range(request)?))
             }
             Request::Txn(request) if request.is_read_only() => {

@@ -1,6 +1,6 @@
 //! A tenant's state machine: a key-value store behind a [`Policy`].
 
-use super::{Kv, answer, done, node_answer, quota};
+use super::{Kv, answer, done, encode_if_awaited, node_answer, quota};
 use crate::{
     Asker, AuthError, AuthRequest, KvError, LeaseRequest, NodeRequest, Request, Response,
     UsersVersion, codec,
@@ -285,7 +285,7 @@ impl Tenant {
             Some(request) => self.kv.node_command(request, state, command.id.index.0),
             None => self.execute_within_limits(request, command, state),
         })?;
-        self.kv.compaction.step(command.id.index, &mut self.kv.index, state)?;
+        self.kv.step_compaction(command, state)?;
         Ok(answer)
     }
 
@@ -317,7 +317,7 @@ impl Tenant {
         }
         self.kv.enforce_quota(limits.quota_bytes, &request, state)?;
         let answer = answer(self.kv.command(&request, state, command, budget))?;
-        Ok(self.kv.encode_if_awaited(&answer, command))
+        Ok(encode_if_awaited(&answer, command))
     }
 
     fn set_policy(&mut self, next: Policy, state: &mut dyn StateWrite) -> Result<Bytes, Failure> {

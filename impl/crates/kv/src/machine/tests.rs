@@ -25,7 +25,12 @@ impl StateRead for Memory {
         visit: &mut dyn FnMut(&[u8], Bytes) -> Result<ControlFlow<()>, StateMachineError>,
     ) -> Result<(), StateMachineError> {
         let range = Bytes::copy_from_slice(range.start)..Bytes::copy_from_slice(range.end);
-        self.items.range(range).try_for_each(|(key, value)| visit(key, value.clone()).map(drop))
+        for (key, value) in self.items.range(range) {
+            if visit(key, value.clone())?.is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -146,5 +151,28 @@ fn only_the_follower_of_a_group_reads_the_tail_of_a_compaction() {
         for request in [watch, ChangesRequest::following(oldest - 1, true)] {
             assert_eq!(read(&machine, &state, &request).compact_revision, 101);
         }
+    }
+}
+
+#[test]
+fn a_range_scans_nearby_revisions_unless_much_lies_between_them() {
+    let put = |key: String, bytes| RequestOp::Put(PutRequest::new(key, vec![7; bytes]));
+    for (other_bytes, point_reads) in [(1, 0), (32 << 10, 39)] {
+        let (mut machine, mut state) = (Kv::default(), Memory::default());
+        let commands = (0..50).rev().map(|key| {
+            let success = vec![put(format!("a{key:02}"), key), put("b".into(), other_bytes)];
+            let payload = Request::Txn(TxnRequest { success, ..TxnRequest::default() }).encode();
+            Command { id: EntryId::default(), payload, awaited: false }
+        });
+        machine.apply(&Vec::from_iter(commands), &mut state, &mut Vec::new()).unwrap();
+        let query = Request::Range(RangeRequest { limit: 40, ..RangeRequest::prefix("a") });
+        let answer = codec::decode::<Answer>(&machine.query(&query.encode(), &state).unwrap());
+        let Ok(Ok(Response::Range(range))) = answer else { panic!("{answer:?}") };
+        assert!(range.kvs.iter().map(|kv| kv.value.len()).eq(0..40));
+        assert_eq!((range.more, range.count, state.reads.get()), (true, 50, point_reads));
+
+        state.items.remove(&Revision { main: 30, sub: 0 }.key()[..]);
+        let error = machine.query(&query.encode(), &state).unwrap_err().to_string();
+        assert!(error.contains("revision 30.0 is indexed"), "{error}");
     }
 }

@@ -203,3 +203,42 @@ fn the_machine_proposes_sweeps_until_nothing_is_left() {
     }
     assert_eq!((sweeps.len(), items(&member)), (0, 1));
 }
+
+#[test]
+fn no_sweep_is_proposed_while_the_steps_keep_up() {
+    let tick = std::time::Duration::from_millis(100);
+    let first_sweep = |commands: usize, request: Request| {
+        let (mut member, revision) = filled();
+        member.propose(&compact(revision)).unwrap();
+        let first = (1..60).find(|_| {
+            member.apply(vec![request.encode(); commands]);
+            !member.time_passed(tick).is_empty()
+        });
+        (first, member)
+    };
+    let (first, member) = first_sweep(STEP_EVERY, put(1, 9));
+    assert_eq!((first, items(&member)), (None, KEYS - KEYS / 10 + 1 + 59 * STEP_EVERY));
+
+    assert_eq!(first_sweep(0, put(1, 9)).0, Some(10), "an idle group");
+    let success = ["a", "b", "c"].map(|key| RequestOp::Put(PutRequest::new(key, ""))).into();
+    let txn = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+    assert_eq!(first_sweep(STEP_EVERY, txn).0, Some(10), "too many changes per step");
+    let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(1)));
+    assert_eq!(first_sweep(STEP_EVERY, alarm).0, Some(1), "out of space");
+}
+
+#[test]
+fn sweeps_finish_a_round_that_has_taken_too_long() {
+    let (mut member, revision) = filled();
+    let busy_tick = |member: &mut Member| {
+        member.apply(vec![put(1, 9).encode(); 3 * STEP_EVERY]);
+        member.time_passed(std::time::Duration::from_millis(500)).len()
+    };
+    member.propose(&compact(revision)).unwrap();
+    assert_eq!(member.time_passed(std::time::Duration::from_secs(120)).len(), 1, "it is lost");
+    member.apply(vec![put(1, 9).encode(); 10 * STEP_EVERY]);
+    assert_eq!([busy_tick(&mut member), busy_tick(&mut member)], [0, 1]);
+    sweep_to_the_end(&mut member);
+    member.propose(&compact(revision + 250)).unwrap();
+    assert_eq!(busy_tick(&mut member), 0, "the next round has its own time");
+}
