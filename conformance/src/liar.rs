@@ -95,7 +95,8 @@ impl Liar {
 
     /// Reads the certificates and proposals in frames of any node.
     pub(crate) fn overhear(&mut self, frames: &[u8]) {
-        let mut rest = frames;
+        let frames = unbatched(frames);
+        let mut rest = &frames[..];
         while let Ok(Some(span)) = next_frame(Version::Extended, rest, &wire::Limits::default()) {
             let body = &rest[span.body.clone()];
             rest = &rest[span.len()..];
@@ -148,9 +149,9 @@ impl Liar {
     }
 
     /// Changes what goes to one member.
-    pub(crate) fn twist(&mut self, to: NodeId, frames: Vec<u8>) -> Vec<u8> {
-        self.overhear(&frames);
-        let (mut out, mut rest) = (Vec::new(), Bytes::from(frames));
+    pub(crate) fn twist(&mut self, to: NodeId, frames: &[u8]) -> Vec<u8> {
+        self.overhear(frames);
+        let (mut out, mut rest) = (Vec::new(), Bytes::from(unbatched(frames)));
         while let Ok(Some(span)) = next_frame(Version::Extended, &rest, &wire::Limits::default()) {
             let (frame, body) = (rest.slice(..span.len()), rest.slice(span.body.clone()));
             rest = rest.slice(span.len()..);
@@ -261,6 +262,10 @@ impl Liar {
         }
         .ok()
     }
+}
+
+fn unbatched(frames: &[u8]) -> Vec<u8> {
+    wire::unbatch(frames).expect("a node sends well-formed frames")
 }
 
 /// Members with keys of the liar's choice, for which it signs in everybody's name.

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod disturb;
+mod log_store;
 mod mutants;
 mod outcomes;
 mod simulate;
@@ -80,6 +81,9 @@ enum Command {
     /// Run deterministic simulation tests with faults, by seed: 0 all is well, 1 something is
     /// violated
     Sim(simulate::Options),
+    /// Crash and damage the log store on a simulated disk, by seed: 0 all is well, 1 something is
+    /// violated
+    LogStore(log_store::Options),
     /// Inject bugs into what lies around simulated nodes: 0 all are noticed, 1 one is not, 2 it
     /// cannot be run
     Mutants(mutants::Options),
@@ -140,6 +144,7 @@ fn group_id(text: &str) -> Result<GroupId, String> {
 fn main() -> ExitCode {
     let done = match Args::parse().command {
         Command::Sim(options) => return simulate::run(&options),
+        Command::LogStore(options) => return log_store::run(&options),
         Command::Mutants(options) => return mutants::run(&options),
         Command::Nemesis(told) => return disturb::run(&told),
         Command::NemesisNode(host) => return disturb::host(&host),

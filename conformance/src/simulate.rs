@@ -59,12 +59,12 @@ fn bug(name: &str) -> Result<Bug, String> {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Seeds {
-    first: u64,
-    last: u64,
+pub(crate) struct Seeds {
+    pub(crate) first: u64,
+    pub(crate) last: u64,
 }
 
-fn seeds(text: &str) -> Result<Seeds, String> {
+pub(crate) fn seeds(text: &str) -> Result<Seeds, String> {
     let wrong = || format!("{text:?}: write one seed as 7, or a range as 1..1000");
     let number = |text: &str| text.parse().map_err(|_| wrong());
     let (first, last) = match text.split_once("..") {

@@ -7,6 +7,7 @@ use roadstead_conformance::sim::{
     bug::Bug,
     hunt::{Hunted, document, hunt, words},
     injected::{CONTROLS, Injected, MUTANTS},
+    log_store::{self, Coverage, Fsync},
     losses::Forgetting,
     mix::Mix,
     plan::{Fault, FaultKind, KINDS_MIN, Plan},
@@ -14,6 +15,37 @@ use roadstead_conformance::sim::{
 };
 use roadstead_spec::NodeId;
 use std::{collections::BTreeSet, mem::discriminant, process::Command};
+
+fn check_log_store(seeds: u64) {
+    let mut coverage = Coverage::default();
+    for seed in 1..=seeds {
+        log_store::run(seed, None, &mut coverage)
+            .unwrap_or_else(|why| panic!("seed {seed}, {why}"));
+    }
+    let Coverage { recycled, io_errors, refused, harmless, left_to_witness, .. } = coverage;
+    assert!(![recycled, io_errors, refused, harmless, left_to_witness].contains(&0), "{coverage}");
+}
+
+#[test]
+fn the_log_store_survives_crashes_and_refuses_damage() {
+    check_log_store(3);
+}
+
+#[test]
+#[ignore = "long tier"]
+fn the_log_store_passes_many_seeds() {
+    check_log_store(300);
+}
+
+#[test]
+#[ignore = "step sim-tests"]
+fn every_omitted_fsync_of_the_log_store_is_noticed() {
+    for &omitted in Fsync::value_variants() {
+        let run = |seed, omitted| log_store::run(seed, omitted, &mut Coverage::default());
+        let seed = (1..=100).find(|seed| run(*seed, Some(omitted)).is_err());
+        run(seed.unwrap_or_else(|| panic!("{omitted:?} is not missed")), None).unwrap();
+    }
+}
 
 #[test]
 #[ignore = "step sim-tests"]

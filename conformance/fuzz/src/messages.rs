@@ -6,13 +6,14 @@ use super::{byte, number};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId, Term,
     wire::{
-        BodyError, ExtendedHeader, Header, Limits, MessageType, Version, WireError,
+        BodyError, ExtendedHeader, Frames, Header, Limits, MessageType, Version, WireError,
+        batched,
         body::{
             Bundle, ClientRequest, ClientResponse, Comparison, Forward, ForwardResponse, Members,
             NoSpace, NotTaken, Numbered, PbftBody, RaftBody, Receipt, Route, SnapshotAnswer,
             SnapshotChunk, encode_raft_with, incarnation_of, pack_entries, unpack_entries,
         },
-        next_frame,
+        next_frame, unbatch,
     },
 };
 
@@ -40,6 +41,24 @@ pub(crate) fn target(mut data: &[u8]) {
     raft(&header, body);
     client(&ExtendedHeader { src: None, ..header }, body);
     between_nodes(&header, body);
+    batch(&ExtendedHeader { term: 0, index: 0, accepted: false, ..header }, body);
+}
+
+/// A batch means the same as one frame for each of its messages.
+fn batch(header: &ExtendedHeader, body: &[u8]) {
+    let Ok(messages) = batched(header, body).collect::<Result<Vec<_>, _>>() else { return };
+    assert_eq!(messages.last().map(|(_, range)| range.end), Some(body.len()), "no byte is ignored");
+    let [packed, plain] = [Frames::batching(), Frames::plain()].map(|mut frames| {
+        for (header, range) in &messages {
+            let put = |out: &mut Vec<u8>| {
+                out.extend_from_slice(&body[range.clone()]);
+                Ok::<(), WireError>(())
+            };
+            header.encode(&mut frames, put).expect("what was read fits");
+        }
+        frames.finish()
+    });
+    assert_eq!(unbatch(&packed), Ok(plain));
 }
 
 /// What is decoded is encoded so that it is decoded again, as the same.

@@ -36,7 +36,7 @@ impl Lies {
                     liar.overhear(&frame);
                     frame
                 }
-                Version::Extended => liar.twist(self.to, frame),
+                Version::Extended => liar.twist(self.to, &frame),
             });
         }
         out

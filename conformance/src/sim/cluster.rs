@@ -76,6 +76,8 @@ pub(super) struct Node {
     pub(super) policy: HeaderPolicy,
     /// A bit of its disk was flipped: it may refuse to start, or stop groups.
     pub(super) damaged: Option<String>,
+    /// The seed of a bit flip that its next process applies before it opens the store.
+    pub(super) pending_flip: Option<u64>,
     /// Faults that keep it down.
     pub(super) kept_down: usize,
     /// It may not take part any more.
@@ -128,6 +130,7 @@ impl Cluster {
             past: Past::default(),
             policy: HeaderPolicy::Auto,
             damaged: None,
+            pending_flip: None,
             kept_down: 0,
             refused: None,
             backup: None,

@@ -94,8 +94,8 @@ impl Cluster {
             FaultKind::BitFlip => {
                 self.node(node).kept_down += 1;
                 self.crash(node, Loss::Process);
-                let place = self.nodes[node.0 as usize - 1].disk.flip_a_bit(&mut self.rng);
-                self.node(node).damaged = Some(place);
+                self.node(node).pending_flip = Some(self.rng.random());
+                self.node(node).damaged = Some(String::new());
             }
             FaultKind::OldRelease => {
                 self.node(node).policy = HeaderPolicy::Legacy;

@@ -28,6 +28,7 @@ pub mod hunt;
 pub mod injected;
 mod life;
 pub mod liveness;
+pub mod log_store;
 pub mod losses;
 mod members;
 pub mod mix;

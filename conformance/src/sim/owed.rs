@@ -161,8 +161,10 @@ impl Owed {
                 _ => {}
             }
         }
-        for ((to, _), frames) in &outputs.peers {
-            self.sent(node, *to, frames);
+        if self.waiters.values().any(|it| it.node == node) {
+            for ((to, _), frames) in &outputs.peers {
+                self.sent(node, *to, &wire::unbatch(frames).map_err(|it| it.to_string())?);
+            }
         }
         for (token, response) in &outputs.local {
             self.answered((node, *token), response)?;

@@ -4,7 +4,7 @@ use super::{
     bounds,
     bug::Bug,
     cluster::Event,
-    disk::{DATA, TRACE},
+    disk::{self, DATA, TRACE},
     losses::Origin,
     plan::Plan,
     probe::{Taps, observe},
@@ -12,6 +12,7 @@ use super::{
     workload::{admin, etcd, library},
     world::{self, RESERVE_BYTES, network::name_of},
 };
+use rand::{SeedableRng, rngs::StdRng};
 use roadstead::{
     GroupOptions, Launcher, NodeOptions,
     config::{Extras, HeaderPolicy, Limits, Timers},
@@ -71,6 +72,7 @@ pub(super) fn main(
     let store = u128::from(origin.wipes) << 96 | u128::from(plan.seed) << 32 | u128::from(node.0);
     let plan = plan.clone();
     let run = async move {
+        flip_pending_bit();
         if let Some(salvage) = &plan.salvage {
             salvage.restore(&options, store).await;
         }
@@ -97,6 +99,13 @@ pub(super) fn main(
             let life = cluster.running(node).number;
             cluster.at(0, Event::Exit { node, life, exit });
         });
+    }
+}
+
+fn flip_pending_bit() {
+    if let Some(seed) = observe(|cluster, id| cluster.node(id).pending_flip.take()).flatten() {
+        let place = disk::flip_a_bit(&mut StdRng::seed_from_u64(seed));
+        observe(|cluster, id| cluster.node(id).damaged = place);
     }
 }
 
@@ -137,6 +146,7 @@ fn options(plan: &Plan, machine: NodeId, node: NodeId) -> NodeOptions {
         limits,
         reserve_bytes: Some(RESERVE_BYTES),
         keys: (plan.has_pbft() || plan.has_pbft_tenants()).then(|| keys(plan, node)),
+        engines: disk::engines_with(plan.bug),
         trace: Some(TRACE.into()),
         ..NodeOptions::new(node, world::network(|it| it.address_of(machine)), DATA)
     }

@@ -7,7 +7,10 @@ use super::{
     world::{Pid, network::EndId},
 };
 use roadstead::shard::Outputs;
-use roadstead_spec::{NodeId, wire::Lane};
+use roadstead_spec::{
+    NodeId,
+    wire::{Lane, unbatch},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Who knows better than a copy that is not restored yet.
@@ -43,7 +46,9 @@ impl Cluster {
     pub(super) fn note_frames(&mut self, life: Pid, outputs: &Outputs) {
         for copy in self.copies_of(life).filter(|it| it.is_outdated) {
             let control = outputs.peers.iter().filter(|((_, lane), _)| *lane == Lane::Control);
-            copy.frames = control.map(|(_, it)| it.clone()).filter(|it| !it.is_empty()).collect();
+            // The port unpacks batches for a peer that cannot read them.
+            let forms = control.flat_map(|(_, it)| unbatch(it).into_iter().chain([it.clone()]));
+            copy.frames = forms.filter(|it| !it.is_empty()).collect();
         }
     }
 

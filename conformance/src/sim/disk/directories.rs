@@ -1,10 +1,6 @@
-//! The names on a disk. Changes become durable in order, as in a journaling file system.
+//! The calls that take a path.
 
-use super::{
-    Contents, Disk, Names,
-    file::{Inode, SimFile},
-    lock,
-};
+use super::{Contents, Disk, Operation, file::SimFile, lock, names::Edit};
 use crate::sim::world;
 use roadstead_base::env::fs::{File, FileSystem, Kind, Mode};
 use std::{
@@ -16,16 +12,23 @@ const TOTAL_BYTES: u64 = 1 << 36;
 
 impl Disk {
     fn find(&self, path: &Path) -> io::Result<Option<usize>> {
-        lock(&self.contents).names.get(path).copied().ok_or(ErrorKind::NotFound.into())
+        lock(&self.contents).names.current.get(path).copied().ok_or(ErrorKind::NotFound.into())
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Names, &mut Vec<Inode>) -> T) -> T {
-        self.power.spend();
-        let Contents { names, unsynced, inodes, databases, .. } = &mut *lock(&self.contents);
-        unsynced.push(names.clone());
-        let result = change(names, inodes);
-        databases.retain(|path, _| names.contains_key(path));
-        result
+    fn edit(&self, operation: Operation<'_>, edit: Edit) -> io::Result<()> {
+        self.perform(operation, || {
+            let Contents { names, databases, .. } = &mut *lock(&self.contents);
+            names.edit(edit);
+            databases.retain(|path, _| names.current.contains_key(path));
+        })
+    }
+
+    fn create_file(&self, path: &Path) -> io::Result<usize> {
+        let mut contents = lock(&self.contents);
+        let inode = contents.inodes.keys().next_back().map_or(0, |last| last + 1);
+        contents.inodes.entry(inode).or_default();
+        drop(contents);
+        self.edit(Operation::Create, Edit::Create(path.into(), Some(inode))).map(|()| inode)
     }
 }
 
@@ -36,11 +39,7 @@ impl FileSystem for Disk {
             (Ok(_), Mode::CreateNew(_)) => return Err(ErrorKind::AlreadyExists.into()),
             (Ok(inode), _) => inode.ok_or(ErrorKind::IsADirectory)?,
             (Err(error), Mode::Read | Mode::Write | Mode::Update) => return Err(error),
-            (Err(_), _) => self.change(|names, inodes| {
-                names.insert(path.to_owned(), Some(inodes.len()));
-                inodes.push(Inode::default());
-                inodes.len() - 1
-            }),
+            (Err(_), _) => self.create_file(path)?,
         };
         let file: File = Box::new(SimFile::new(self.clone(), path, inode));
         if mode == Mode::Truncate {
@@ -50,7 +49,8 @@ impl FileSystem for Disk {
     }
 
     fn kind(&self, path: &Path) -> io::Result<Kind> {
-        let file = |inode: usize| Kind::File(lock(&self.contents).inodes[inode].bytes.len() as u64);
+        let file =
+            |inode: usize| Kind::File(lock(&self.contents).inodes[&inode].cached.len() as u64);
         Ok(self.find(path)?.map_or(Kind::Directory, file))
     }
 
@@ -62,6 +62,7 @@ impl FileSystem for Disk {
         self.find(dir)?;
         Ok(lock(&self.contents)
             .names
+            .current
             .keys()
             .filter(|it| it.parent() == Some(dir))
             .cloned()
@@ -69,14 +70,12 @@ impl FileSystem for Disk {
     }
 
     fn create_dir_all(&self, dir: &Path, _: u32) -> io::Result<()> {
-        self.change(|names, _| names.extend(dir.ancestors().map(|it| (it.to_owned(), None))));
-        Ok(())
+        self.edit(Operation::Create, Edit::Create(dir.into(), None))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let inode = self.find(from)?;
-        self.change(|names, _| (names.remove(from), names.insert(to.to_owned(), inode)));
-        Ok(())
+        self.edit(Operation::Rename(from), Edit::Rename(from.into(), to.into(), inode))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -86,15 +85,12 @@ impl FileSystem for Disk {
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
         self.find(dir)?;
-        self.change(|names, _| names.retain(|path, _| !path.starts_with(dir)));
-        Ok(())
+        self.edit(Operation::Remove, Edit::Remove(dir.into()))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.find(dir)?;
-        self.power.spend_on_sync();
-        lock(&self.contents).unsynced.clear();
-        Ok(())
+        self.perform(Operation::Sync, || lock(&self.contents).names.sync(dir))
     }
 
     fn space(&self, _: &Path) -> io::Result<(u64, u64)> {

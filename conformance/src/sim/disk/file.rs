@@ -1,59 +1,16 @@
-//! The contents of files.
+//! Open files.
 
-use super::{Disk, Loss, TRACE, lock};
+use super::{
+    Disk, LOG, Operation, TRACE, Verdict,
+    inode::{Change, Inode},
+    lock,
+};
 use crate::sim::bug::Bug;
-use rand::{RngExt, rngs::StdRng};
 use roadstead_base::env::fs::OpenFile;
 use std::{
     io::{self, Cursor, Read, Seek, SeekFrom, Write},
     path::Path,
 };
-
-#[derive(Debug, Default)]
-pub(super) struct Inode {
-    pub(super) bytes: Vec<u8>,
-    durable: Vec<u8>,
-    unsynced: Vec<Change>,
-}
-
-#[derive(Debug)]
-enum Change {
-    Write(usize, Vec<u8>),
-    Resize(usize),
-}
-
-impl Change {
-    fn apply(&self, file: &mut Vec<u8>) {
-        match self {
-            Self::Write(at, bytes) => {
-                file.resize(file.len().max(at + bytes.len()), 0);
-                file[*at..at + bytes.len()].copy_from_slice(bytes);
-            }
-            Self::Resize(length) => file.resize(*length, 0),
-        }
-    }
-
-    /// The part that survives a power cut.
-    fn torn(&self, rng: &mut StdRng) -> Option<Self> {
-        match self {
-            Self::Write(at, bytes) => {
-                Some(Self::Write(*at, bytes[..rng.random_range(0..=bytes.len())].to_vec()))
-            }
-            Self::Resize(length) => rng.random_bool(0.5).then_some(Self::Resize(*length)),
-        }
-    }
-}
-
-impl Inode {
-    pub(super) fn after(&self, loss: Loss, rng: &mut StdRng) -> Self {
-        let mut bytes = self.bytes.clone();
-        if loss == Loss::Power {
-            bytes.clone_from(&self.durable);
-            self.unsynced.iter().filter_map(|it| it.torn(rng)).for_each(|it| it.apply(&mut bytes));
-        }
-        Self { durable: bytes.clone(), bytes, unsynced: Vec::new() }
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct SimFile {
@@ -61,6 +18,7 @@ pub(super) struct SimFile {
     inode: usize,
     position: u64,
     is_witness: bool,
+    is_log: bool,
     is_trace: bool,
 }
 
@@ -71,26 +29,30 @@ impl SimFile {
             inode,
             position: 0,
             is_witness: path.ends_with("witness"),
+            is_log: path.starts_with(LOG),
             is_trace: path.starts_with(TRACE),
         }
     }
 
-    fn bug(&self) -> Option<Bug> {
-        self.disk.bug.filter(|_| self.is_witness)
+    const fn ignores_syncs(&self) -> bool {
+        match self.disk.bug {
+            Some(Bug::LogSyncLies) => self.is_log,
+            Some(Bug::WitnessSyncLies) => self.is_witness,
+            Some(Bug::AllSyncsLie) => self.is_log || self.is_witness,
+            _ => false,
+        }
     }
 
-    fn change(&self, change: Change) {
-        self.disk.power.spend();
-        let inode = &mut lock(&self.disk.contents).inodes[self.inode];
-        change.apply(&mut inode.bytes);
-        inode.unsynced.push(change);
+    fn inode<T>(&self, access: impl FnOnce(&mut Inode) -> T) -> T {
+        access(lock(&self.disk.contents).inodes.entry(self.inode).or_default())
     }
 
-    fn at<T>(&self, offset: u64, read: impl FnOnce(&mut Cursor<&Vec<u8>>) -> T) -> T {
-        let contents = lock(&self.disk.contents);
-        let mut cursor = Cursor::new(&contents.inodes[self.inode].bytes);
-        cursor.set_position(offset);
-        read(&mut cursor)
+    fn at<T>(&self, offset: u64, read: impl FnOnce(&mut Cursor<&[u8]>) -> T) -> T {
+        self.inode(|inode| {
+            let mut cursor = Cursor::new(&inode.cached[..]);
+            cursor.set_position(offset);
+            read(&mut cursor)
+        })
     }
 }
 
@@ -103,10 +65,19 @@ impl OpenFile for SimFile {
         if self.is_trace {
             // The first write is the header.
             lock(&self.disk.contents).trace.extend((offset > 0).then(|| bytes.to_vec()));
-        } else if self.bug() != Some(Bug::WitnessUnwritten) || self.size()? == 0 {
-            self.change(Change::Write(offset as usize, bytes.to_vec()));
+            return Ok(());
         }
-        Ok(())
+        if self.is_witness && self.disk.bug == Some(Bug::WitnessUnwritten) && self.size()? > 0 {
+            return Ok(());
+        }
+        let verdict = self.disk.begin(Operation::Write(offset, bytes));
+        let written = match verdict {
+            Verdict::Proceed => bytes,
+            Verdict::Skip => &[],
+            Verdict::Fail => &bytes[..bytes.len() / 2],
+        };
+        self.inode(|it| it.change(Change::Write(offset as usize, written.to_vec())));
+        verdict.result()
     }
 
     fn size(&self) -> io::Result<u64> {
@@ -114,8 +85,8 @@ impl OpenFile for SimFile {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        self.change(Change::Resize(length as usize));
-        Ok(())
+        let resize = || self.inode(|it| it.change(Change::Resize(length as usize)));
+        self.disk.perform(Operation::Resize, resize)
     }
 
     fn sync_all(&self) -> io::Result<()> {
@@ -123,16 +94,18 @@ impl OpenFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.power.spend_on_sync();
-        let mut contents = lock(&self.disk.contents);
-        contents.witness_syncs += u64::from(self.is_witness);
-        let Inode { durable, unsynced, .. } = &mut contents.inodes[self.inode];
-        if !matches!(self.bug(), Some(Bug::AllSyncsLie | Bug::WitnessSyncLies))
-            || durable.is_empty()
-        {
-            unsynced.drain(..).for_each(|it| it.apply(durable));
-        }
-        Ok(())
+        let verdict = self.disk.begin(Operation::Sync);
+        lock(&self.disk.contents).witness_syncs += u64::from(self.is_witness);
+        self.inode(|inode| match verdict {
+            Verdict::Proceed if !(self.ignores_syncs() && inode.was_synced()) => inode.sync(),
+            Verdict::Proceed | Verdict::Skip => {}
+            Verdict::Fail => inode.fail_sync(),
+        });
+        verdict.result()
+    }
+
+    fn evict(&self) {
+        self.inode(Inode::evict);
     }
 
     /// A machine has one process at a time.

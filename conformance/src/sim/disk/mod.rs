@@ -1,24 +1,35 @@
-//! A machine's disk: files, and databases in the place of fjall. A power cut loses some of what was
-//! not synced, and the death of a process loses nothing.
+//! A machine's disk: files, and databases in the place of fjall.
 //!
-//! The [power](Power) can fail between any two operations, also between a commit and its sync. What
-//! survives is drawn: a prefix of each database's unsynced batches, a prefix of the unsynced changes
-//! to directories, and a prefix of each unsynced write to a file.
+//! The [power](Power) can fail between any two operations, and some of what was not synced is then
+//! lost. The death of a process loses no writes to files, but they remain unsynced.
 
+mod bit_flips;
 mod directories;
 mod engine;
 mod file;
+mod inode;
+mod mistakes;
+mod names;
+
+pub(super) use bit_flips::flip_a_bit;
+pub(super) use inode::SECTOR_BYTES;
+pub(super) use mistakes::engines_with;
 
 use super::{bug::Bug, world};
-use bytes::Bytes;
-use engine::{Mistake, SimEngine};
-use file::Inode;
+use engine::SimEngine;
+use inode::{Inode, Tear};
+use names::{Edit, Names};
 use rand::{RngExt, rngs::StdRng};
-use roadstead::store::engine::{Batch, Change, Durability, Engine, Read, Space};
+use roadstead::store::{
+    engine::{Batch, Change, Durability, Engine, Read, Space},
+    memory::MemoryEngine,
+};
 use roadstead_base::env::worker::sleep;
 use std::{
     collections::BTreeMap,
+    fmt, io,
     ops::ControlFlow,
+    panic::RefUnwindSafe,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -26,6 +37,8 @@ use std::{
 
 /// A node's data directory.
 pub(super) const DATA: &str = "/data";
+/// Its log segments.
+pub(super) const LOG: &str = "/data/log";
 /// Where it writes its trace. Files there are pipes to the checker, and need no power.
 pub(super) const TRACE: &str = "/trace";
 
@@ -72,23 +85,50 @@ impl Power {
     }
 }
 
+/// A call that changes a file or a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Operation<'a> {
+    Create,
+    /// At an offset.
+    Write(u64, &'a [u8]),
+    Resize,
+    Sync,
+    /// From this name.
+    Rename(&'a Path),
+    Remove,
+}
+
+/// What becomes of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Proceed,
+    /// It reports success, but has no effect.
+    Skip,
+    /// It reports an error. A write is partly done.
+    Fail,
+}
+
+impl Verdict {
+    fn result(self) -> io::Result<()> {
+        if self == Self::Fail { Err(io::Error::other("injected I/O error")) } else { Ok(()) }
+    }
+}
+
+type Hook = dyn Fn(&Disk, Operation<'_>) -> Verdict + Send + Sync + RefUnwindSafe;
+
 /// Everything that outlives a process. Clones share it.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Disk {
     contents: Arc<Mutex<Contents>>,
     pub(super) power: Power,
     bug: Option<Bug>,
+    hook: Option<Arc<Hook>>,
 }
-
-/// The inode of each file, and `None` for a directory.
-type Names = BTreeMap<PathBuf, Option<usize>>;
 
 #[derive(Debug, Default)]
 struct Contents {
     names: Names,
-    /// Their earlier versions since a directory was last synced.
-    unsynced: Vec<Names>,
-    inodes: Vec<Inode>,
+    inodes: BTreeMap<usize, Inode>,
     databases: BTreeMap<PathBuf, SimEngine>,
     witness_syncs: u64,
     /// Writes to the trace that the checker has not taken.
@@ -98,18 +138,44 @@ struct Contents {
 impl Disk {
     /// An empty disk. `bug` is what it does wrong, in runs that show that it would be noticed.
     pub(super) fn new(bug: Option<Bug>) -> Self {
-        let contents = Contents { names: [("/".into(), None)].into(), ..Contents::default() };
-        Self { contents: Arc::new(contents.into()), power: Power::default(), bug }
+        let mut contents = Contents::default();
+        contents.names.edit(Edit::Create("/".into(), None));
+        contents.names.sync(Path::new("/"));
+        Self { contents: Arc::new(contents.into()), power: Power::default(), bug, hook: None }
+    }
+
+    /// The same disk, with a function that decides on each operation just before it takes effect.
+    pub(super) fn with_hook(
+        &self,
+        hook: impl Fn(&Self, Operation<'_>) -> Verdict + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self { hook: Some(Arc::new(hook)), ..self.clone() }
+    }
+
+    fn begin(&self, operation: Operation<'_>) -> Verdict {
+        match operation {
+            Operation::Sync => self.power.spend_on_sync(),
+            _ => self.power.spend(),
+        }
+        self.hook.as_ref().map_or(Verdict::Proceed, |hook| hook(self, operation))
+    }
+
+    fn perform(&self, operation: Operation<'_>, effect: impl FnOnce()) -> io::Result<()> {
+        let verdict = self.begin(operation);
+        if verdict == Verdict::Proceed {
+            effect();
+        }
+        verdict.result()
     }
 
     /// Opens or creates a database. Like fjall, it syncs its own directory.
     pub(super) fn open_database(&self, path: &Path) -> impl Engine + use<> {
-        let mistake = if path.ends_with("log") { Mistake::of_log } else { Mistake::of_state };
         let mut contents = lock(&self.contents);
-        if contents.names.insert(path.to_owned(), None).is_none() {
-            contents.unsynced.clear();
+        if !contents.names.current.contains_key(path) {
+            contents.names.edit(Edit::Create(path.into(), None));
+            contents.names.sync(path);
         }
-        let new = || SimEngine::new(self.power.clone(), self.bug.and_then(mistake));
+        let new = || SimEngine { memory: MemoryEngine::new(), power: self.power.clone() };
         contents.databases.entry(path.to_owned()).or_insert_with(new).clone()
     }
 
@@ -126,16 +192,26 @@ impl Disk {
     /// A copy with what the next process finds.
     pub(super) fn after(&self, loss: Loss, rng: &mut StdRng) -> Self {
         let (power, old) = (Power::default(), lock(&self.contents));
-        let version = old.unsynced.get(rng.random_range(0..=old.unsynced.len()));
-        let mut names = version.filter(|_| loss == Loss::Power).unwrap_or(&old.names).clone();
-        names.retain(|path, _| !path.starts_with(TRACE));
-        let inodes = old.inodes.iter().map(|it| it.after(loss, rng)).collect();
+        let mut names = old.names.clone();
+        names.forget(Path::new(TRACE));
+        let mut inodes =
+            BTreeMap::from_iter(names.inodes().map(|it| (it, old.inodes[&it].clone())));
+        if loss == Loss::Power {
+            let tear = match (self.bug, rng.random_range(0..4)) {
+                // The store notices holes by itself, but these bugs are there to test the oracles.
+                (Some(Bug::LogSyncLies | Bug::AllSyncsLie), _) | (_, 0) => Tear::Ordered,
+                (_, 1) => Tear::Prefixes,
+                _ => Tear::Sectors,
+            };
+            names.lose_power(rng);
+            inodes.values_mut().for_each(|it| it.lose_power(tear, rng));
+        }
         let databases = old.databases.iter();
         let databases = databases
             .map(|(path, it)| (path.clone(), it.after(loss, power.clone(), rng)))
             .collect();
         let contents = Contents { names, inodes, databases, ..Contents::default() };
-        Self { contents: Arc::new(contents.into()), power, bug: self.bug }
+        Self { contents: Arc::new(contents.into()), power, bug: self.bug, hook: None }
     }
 
     /// Changes these bytes wherever the state database holds them.
@@ -153,43 +229,15 @@ impl Disk {
         });
         let _ = state.commit(Batch { changes }, Durability::Synced);
     }
+}
 
-    /// Flips one bit of the log database, anywhere; says where.
-    ///
-    /// The state database has no checksums of ours: below it lie fjall's, which are not simulated.
-    pub(super) fn flip_a_bit(&self, rng: &mut StdRng) -> String {
-        let Some(log) = lock(&self.contents).databases.get(&Path::new(DATA).join("log")).cloned()
-        else {
-            return "an empty disk has no bits".into();
-        };
-        let mut items = Vec::new();
-        for space in [Space::Meta, Space::Log] {
-            let mut take = |key: &[u8], value: Bytes| {
-                items.push((space, Bytes::copy_from_slice(key), value));
-                ControlFlow::Continue(())
-            };
-            // Memory has no errors.
-            let _ = log.memory.scan(space, &[][..]..&[u8::MAX; 32][..], &mut take);
-        }
-        items.retain(|(.., value)| !value.is_empty());
-        if items.is_empty() {
-            return "an empty database has no bits".into();
-        }
-        let (space, key, value) = items.swap_remove(rng.random_range(0..items.len()));
-        let (byte, bit) = (rng.random_range(0..value.len()), rng.random_range(0..8));
-        let mut flipped = value.to_vec();
-        flipped[byte] ^= 1 << bit;
-        let place =
-            format!("bit {bit} of byte {byte} of {} under {space:?} {key:02x?}", value.len());
-        let _ = log.memory.commit(
-            Batch { changes: vec![Change::Put(space, key, flipped.into())] },
-            Durability::Synced,
-        );
-        place
+impl fmt::Debug for Disk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Disk").field("power", &self.power).finish_non_exhaustive()
     }
 }
 
 /// One simulation runs on one thread: nobody else holds it, and nobody panicked with it.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -25,7 +25,7 @@ impl Cluster {
         }
         for ((to, _), frames) in &mut outputs.peers {
             match &mut self.liar {
-                Some(liar) if liar.node == id => *frames = liar.twist(*to, std::mem::take(frames)),
+                Some(liar) if liar.node == id => *frames = liar.twist(*to, frames),
                 Some(liar) if liar.node == *to => liar.overhear(frames),
                 _ => {}
             }
