@@ -1,6 +1,7 @@
 //! An in-memory storage engine, for nodes without a disk, tests and simulation. It can simulate a
 //! crash, which loses what was not synced, and inject failures.
 
+use crate::prefix::Purpose;
 use bytes::Bytes;
 use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
 use std::{
@@ -137,13 +138,35 @@ impl Items {
         }
     }
 
-    /// Sets or removes, and returns what was there.
-    fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) -> Option<Bytes> {
-        let map = match space {
+    fn space_mut(&mut self, space: Space) -> &mut BTreeMap<Bytes, Bytes> {
+        match space {
             Space::Meta => &mut self.meta,
             Space::Log => &mut self.log,
             Space::State => &mut self.state,
+        }
+    }
+
+    /// Sets or removes. Log items and the applier's records are copied, because they share a buffer
+    /// with short-lived ones, which an idle group would keep alive.
+    fn overwrite(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        let is_shared = space == Space::Log || key.starts_with(&[Purpose::StateApplied as u8]);
+        let Some(value) = value.as_ref().filter(|_| is_shared) else {
+            return drop(self.set(space, key, value));
         };
+        let map = self.space_mut(space);
+        if let Some(stored) = map.get_mut(&key) {
+            let mut buffer = std::mem::take(stored).try_into_mut().unwrap_or_default();
+            buffer.clear();
+            buffer.extend_from_slice(value);
+            *stored = buffer.freeze();
+        } else {
+            map.insert(Bytes::copy_from_slice(&key), Bytes::copy_from_slice(value));
+        }
+    }
+
+    /// Sets or removes, and returns what was there.
+    fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) -> Option<Bytes> {
+        let map = self.space_mut(space);
         match value {
             Some(value) => map.insert(key, value),
             None => map.remove(&key),
@@ -168,7 +191,7 @@ impl Engine for MemoryEngine {
                 Change::Delete(space, key) => (space, key, None),
             };
             match durability {
-                Durability::Synced => drop(items.set(space, key, value)),
+                Durability::Synced => items.overwrite(space, key, value),
                 Durability::Buffered => {
                     let old = items.set(space, key.clone(), value);
                     undo.push((space, key, old));

@@ -8,6 +8,7 @@ use roadstead_base::{
     env::{
         Worker,
         channel::{self, Receiver, RecvTimeoutError, Sender},
+        worker::lower_priority,
     },
 };
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
@@ -83,6 +84,7 @@ fn reclaim(
     databases @ [log, state]: &[Arc<dyn Engine>; 2],
     state_shrank: impl Fn(u64),
 ) {
+    lower_priority();
     let (mut room, mut pause, mut look_after) = (Room::Enough, PAUSE_MIN, LOOK_EVERY);
     loop {
         match told.recv_timeout(if room == Room::Enough { look_after } else { pause }) {

@@ -7,6 +7,8 @@ use super::advice::REPLACE;
 use bytes::Bytes;
 use serde::{Deserializer, Serialize, de::DeserializeOwned};
 
+/// The checksum and the version.
+const HEAD_BYTES: usize = 5;
 /// Version byte of every record; a change of any record's shape raises it.
 const VERSION: u8 = 1;
 /// That of a record with configurations. A program that would overlook them refuses it.
@@ -41,14 +43,33 @@ pub(crate) fn encode_as(
     record: &impl Serialize,
 ) -> Result<Bytes, RecordError> {
     // Counting first costs less than a buffer that grows, and a memtable keeps no spare room.
-    let head = [0, 0, 0, 0, version];
     let bytes = postcard::serialize_with_flavor(record, postcard::ser_flavors::Size::default());
-    let mut value = Vec::with_capacity(head.len() + bytes.map_err(|_| RecordError::Content)?);
-    value.extend(head);
+    let buffer = Vec::with_capacity(HEAD_BYTES + bytes.map_err(|_| RecordError::Content)?);
+    fill(buffer, version, key, record).map(Bytes::from)
+}
+
+/// Like [`encode`], but reuses a buffer.
+#[doc(hidden)]
+pub fn encode_in(
+    buffer: Vec<u8>,
+    key: &[u8],
+    record: &impl Serialize,
+) -> Result<Vec<u8>, RecordError> {
+    fill(buffer, VERSION, key, record)
+}
+
+fn fill(
+    mut value: Vec<u8>,
+    version: u8,
+    key: &[u8],
+    record: &impl Serialize,
+) -> Result<Vec<u8>, RecordError> {
+    value.clear();
+    value.extend([0, 0, 0, 0, version]);
     let mut value = postcard::to_extend(record, value).map_err(|_| RecordError::Content)?;
     let crc = checksum(key, value.get(4..).unwrap_or_default());
     value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
-    Ok(Bytes::from(value))
+    Ok(value)
 }
 
 /// The record that was stored under `key`.
