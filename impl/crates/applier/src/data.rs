@@ -1,27 +1,59 @@
 //! One group's keys in the state database: its data and the record of the last applied entry, both
 //! under a state epoch.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use roadstead_spec::{EntryId, Index, Term};
-use std::ops::ControlFlow;
+use serde::Serialize;
+use std::{mem::take, ops::ControlFlow};
 
-use super::{failure::Failure, job::StateEpoch};
+use super::{arena::Arena, failure::Failure, job::StateEpoch};
 use roadstead_base::engine::{Batch, EngineError, Read, Space};
 use roadstead_store::{
     prefix,
     prefix::{Local, Prefix},
+    record,
 };
 
 /// Term u64, index u64, CRC-32 of both u32; big-endian.
 const APPLIED_BYTES: usize = 20;
 
-/// Writes the record of the applied entry.
-pub(super) fn put_applied(batch: &mut Batch, local: Local, epoch: StateEpoch, applied: EntryId) {
-    let mut record = BytesMut::with_capacity(APPLIED_BYTES);
-    record.put_u64(applied.term.0);
-    record.put_u64(applied.index.0);
-    record.put_u32(crc32fast::hash(&record));
-    batch.put(Space::State, prefix::state_applied(local, epoch.0).key(&[]), record);
+/// Encodes the records that accompany a group's data, without an allocation for each.
+#[derive(Default)]
+pub(super) struct Encoder {
+    arena: Arena,
+    buffer: Vec<u8>,
+}
+
+impl Encoder {
+    /// Writes the record of the applied entry.
+    pub(super) fn put_applied(
+        &mut self,
+        batch: &mut Batch,
+        local: Local,
+        epoch: StateEpoch,
+        applied: EntryId,
+    ) {
+        let id = [applied.term.0, applied.index.0].map(u64::to_be_bytes);
+        let crc = crc32fast::hash(id.as_flattened()).to_be_bytes();
+        let key = self.key(prefix::state_applied(local, epoch.0), &[]);
+        batch.put(Space::State, key, self.arena.concat(id.as_flattened(), &crc));
+    }
+
+    pub(super) fn key(&mut self, prefix: Prefix, name: &[u8]) -> Bytes {
+        self.arena.concat(prefix.as_slice(), name)
+    }
+
+    // Here and below: numbers and bytes always encode.
+    pub(super) fn encoded_key(&mut self, prefix: Prefix, name: &impl Serialize) -> Bytes {
+        self.buffer.clear();
+        self.buffer = postcard::to_extend(name, take(&mut self.buffer)).unwrap_or_default();
+        self.arena.concat(prefix.as_slice(), &self.buffer)
+    }
+
+    pub(super) fn value(&mut self, key: &[u8], record: &impl Serialize) -> Bytes {
+        self.buffer = record::encode_in(take(&mut self.buffer), key, record).unwrap_or_default();
+        self.arena.concat(&self.buffer, &[])
+    }
 }
 
 /// The applied entry that the data of this epoch includes; the default (0) if none was ever
@@ -116,7 +148,7 @@ mod tests {
     fn a_flipped_bit_or_a_cut_in_the_applied_record_is_an_error() {
         let applied = EntryId { term: Term(3), index: Index(700) };
         let mut batch = Batch::default();
-        put_applied(&mut batch, Local(5), StateEpoch(1), applied);
+        Encoder::default().put_applied(&mut batch, Local(5), StateEpoch(1), applied);
         let [roadstead_base::engine::Change::Put(_, _, record)] = &batch.changes[..] else {
             panic!("one put, not {batch:?}")
         };

@@ -5,7 +5,9 @@
 //! A node's bundles are executed in the order of their numbers. One that is ordered after a later
 //! one is skipped: its node sees that, and submits the commands again under a new number.
 
-use super::{failure::Failure, job::StateEpoch, replacement::Replacement, restore::Restore};
+use super::{
+    data::Encoder, failure::Failure, job::StateEpoch, replacement::Replacement, restore::Restore,
+};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
@@ -209,32 +211,36 @@ impl Executed {
     }
 
     /// Puts what changed into the batch that has the commands' changes.
-    pub(super) fn put(&mut self, batch: &mut Batch, local: Local, epoch: StateEpoch) {
+    pub(super) fn put(
+        &mut self,
+        encoder: &mut Encoder,
+        batch: &mut Batch,
+        local: Local,
+        epoch: StateEpoch,
+    ) {
         let prefix = prefix::state_applied(local, epoch.0);
-        // Numbers and bytes always encode.
         while let Some(changed) = self.changed.pop_first() {
             let key = match changed {
-                Record::Bundles => prefix.key(BUNDLES),
-                Record::Horizon => prefix.key(HORIZON),
-                Record::Restore => prefix.key(RESTORE),
-                Record::Replacement => prefix.key(REPLACEMENT),
-                Record::Session(of) => {
-                    prefix.key(&postcard::to_stdvec(&(SESSION, of)).unwrap_or_default())
-                }
+                Record::Bundles => encoder.key(prefix, BUNDLES),
+                Record::Horizon => encoder.key(prefix, HORIZON),
+                Record::Restore => encoder.key(prefix, RESTORE),
+                Record::Replacement => encoder.key(prefix, REPLACEMENT),
+                Record::Session(of) => encoder.encoded_key(prefix, &(SESSION, of)),
             };
             let value = match changed {
-                Record::Bundles => Some(record::encode(&key, &self.bundles)),
-                Record::Horizon => Some(record::encode(&key, &self.clients.horizon())),
-                Record::Restore => (self.restore != Restore::default())
-                    .then(|| record::encode(&key, &self.restore)),
+                Record::Bundles => Some(encoder.value(&key, &self.bundles)),
+                Record::Horizon => Some(encoder.value(&key, &self.clients.horizon())),
+                Record::Restore => {
+                    (self.restore != Restore::default()).then(|| encoder.value(&key, &self.restore))
+                }
                 Record::Replacement => (self.restore.replacement != Replacement::default())
-                    .then(|| record::encode(&key, &self.restore.replacement)),
+                    .then(|| encoder.value(&key, &self.restore.replacement)),
                 Record::Session(of) => {
-                    self.clients.sessions().get(&of).map(|it| record::encode(&key, it))
+                    self.clients.sessions().get(&of).map(|it| encoder.value(&key, it))
                 }
             };
             match value {
-                Some(value) => batch.put(Space::State, key, value.unwrap_or_default()),
+                Some(value) => batch.put(Space::State, key, value),
                 None => batch.delete(Space::State, key),
             }
         }

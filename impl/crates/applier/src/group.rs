@@ -24,7 +24,7 @@ use roadstead_base::{
     outcome, restore,
     state_machine::StateMachine,
 };
-use roadstead_store::{entry::Entry, prefix};
+use roadstead_store::{entry::Entry, pool::Pool, prefix};
 
 /// A group that was opened.
 pub(super) struct Group {
@@ -73,6 +73,8 @@ struct Queued {
     entries: Vec<Entry>,
     answers_from: Option<Index>,
     cost: usize,
+    /// What it brings, if the run is recorded.
+    content: Content,
 }
 
 /// What applying takes, in bytes: a small command costs about as much as writing this many.
@@ -89,6 +91,18 @@ pub(super) struct Buffers {
     /// Whether the run is recorded: then each apply says what it applied.
     pub(super) traced: bool,
     scratch: Scratch,
+    encoder: data::Encoder,
+    taken: Taken,
+    entries: Pool<Entry>,
+    answers: Pool<(Index, Bytes)>,
+}
+
+/// Jobs that are committed together.
+#[derive(Default)]
+struct Taken {
+    jobs: Vec<Queued>,
+    /// The last entry of each job that the machine is done with.
+    ends: Vec<EntryId>,
 }
 
 impl Group {
@@ -241,7 +255,13 @@ impl Group {
     ) -> bool {
         let cost = cost(&entries);
         self.queued_cost += cost;
-        self.queued.push_back(Queued { first, entries, answers_from, cost });
+        self.queued.push_back(Queued {
+            first,
+            entries,
+            answers_from,
+            cost,
+            content: Content::default(),
+        });
         self.queued.len() == 1
     }
 
@@ -257,24 +277,25 @@ impl Group {
 
     /// The last entry that is applied or queued.
     pub(super) fn queued_through(&self) -> Index {
-        let last = self.queued.back().or_else(|| self.begun.as_ref()?.jobs.last());
+        let last = self.queued.back().or_else(|| self.begun.as_ref()?.taken.jobs.last());
         last.map_or(self.applied.index, |job| {
             Index((job.first.0 + job.entries.len() as u64).saturating_sub(1))
         })
     }
 
     /// Takes jobs of this cost together, and at least one.
-    fn take_queued(&mut self, cost_max: usize) -> Vec<Queued> {
-        let mut taken = Vec::new();
+    fn take_queued(&mut self, cost_max: usize, traced: bool, taken: &mut Taken) {
         let mut cost = 0;
-        while let Some(job) =
+        while let Some(mut job) =
             self.queued.pop_front_if(|job| cost == 0 || cost + job.cost <= cost_max)
         {
             cost += job.cost;
-            taken.push(job);
+            if traced {
+                job.content = roadstead_store::entry::content(job.first, &job.entries);
+            }
+            taken.jobs.push(job);
         }
         self.queued_cost -= cost;
-        taken
     }
 
     /// Applies what is queued, up to about this cost, and puts data and applied entry into the
@@ -287,11 +308,12 @@ impl Group {
         batch: &mut Batch,
         done: &mut Vec<Done>,
     ) {
-        let mut queued = self.take_queued(cost_max);
-        let contents = contents(&queued, buffers.traced);
-        let ends = self.try_apply(&mut queued, read, buffers);
-        let ends = ends.and_then(|ends| self.commit(&ends, read, buffers, batch).map(|()| ends));
-        self.finish((queued, contents), ends, buffers, done);
+        let mut taken = std::mem::take(&mut buffers.taken);
+        self.take_queued(cost_max, buffers.traced, &mut taken);
+        let result = self.try_apply(&mut taken, read, buffers);
+        let result = result.and_then(|()| self.commit(&taken.ends, read, buffers, batch));
+        self.finish(&mut taken, result, buffers, done);
+        buffers.taken = taken;
     }
 
     /// Puts what these jobs wrote into the batch, or commits it in the group's database.
@@ -311,34 +333,35 @@ impl Group {
                 self.executed.change_all();
             }
             buffers.overlay.drain_into(&mut batch.changes);
-            self.executed.put(batch, self.key.local, self.epoch);
+            self.executed.put(&mut buffers.encoder, batch, self.key.local, self.epoch);
             if through != self.applied {
-                data::put_applied(batch, self.key.local, self.epoch, through);
+                buffers.encoder.put_applied(batch, self.key.local, self.epoch, through);
             }
         }
         self.applied = through;
         Ok(())
     }
 
-    /// Answers jobs that the machine is done with.
+    /// Answers jobs that the machine is done with, and leaves `taken` empty.
     fn finish(
         &mut self,
-        (mut queued, contents): (Vec<Queued>, Vec<Content>),
-        ends: Result<Vec<EntryId>, Failure>,
+        taken: &mut Taken,
+        result: Result<(), Failure>,
         buffers: &mut Buffers,
         done: &mut Vec<Done>,
     ) {
-        let mut contents = contents.into_iter();
-        match ends {
-            Ok(ends) => {
+        match result {
+            Ok(()) => {
                 buffers.scratch.batch = AnswerBatch::default();
-                let mut answers = buffers.scratch.awaited.drain(..).peekable();
-                for through in ends {
-                    let of_job = std::iter::from_fn(|| {
-                        answers.next_if(|(index, _)| *index <= through.index)
-                    });
-                    let answers = of_job.collect();
-                    let content = contents.next().unwrap_or_default();
+                let mut awaited = buffers.scratch.awaited.drain(..).peekable();
+                for (job, through) in taken.jobs.drain(..).zip(taken.ends.drain(..)) {
+                    let Queued { entries, content, answers_from, .. } = job;
+                    buffers.entries.put(entries);
+                    let mut answers =
+                        answers_from.map_or_else(Vec::new, |_| buffers.answers.take());
+                    answers.extend(std::iter::from_fn(|| {
+                        awaited.next_if(|(index, _)| *index <= through.index)
+                    }));
                     done.push(Done::Group(
                         self.key,
                         Outcome::Applied { through, answers, content },
@@ -349,8 +372,9 @@ impl Group {
                 buffers.overlay.clear();
                 buffers.scratch = Scratch::default();
                 self.fail(failure.clone());
-                queued.extend(self.take_queued(usize::MAX));
-                done.extend(queued.iter().map(|_| self.failed(failure.clone(), JobName::Apply)));
+                self.take_queued(usize::MAX, false, taken);
+                let jobs = std::mem::take(taken).jobs;
+                done.extend(jobs.iter().map(|_| self.failed(failure.clone(), JobName::Apply)));
             }
         }
     }
@@ -379,22 +403,20 @@ impl Group {
         })
     }
 
-    /// The last entry of each queued job. Nothing is in the batch when it fails.
+    /// Nothing is in the batch when it fails.
     fn try_apply(
         &mut self,
-        queued: &mut [Queued],
+        taken: &mut Taken,
         read: &dyn Read,
         buffers: &mut Buffers,
-    ) -> Result<Vec<EntryId>, Failure> {
+    ) -> Result<(), Failure> {
         let mut run = self.run(read, buffers)?;
-        let mut ends = Vec::with_capacity(queued.len());
-        for job in queued {
+        for job in &mut taken.jobs {
             run.begin(job.first)?;
-            run.take(std::mem::take(&mut job.entries), job.answers_from)?;
-            ends.push(run.last);
+            run.take(job.entries.drain(..), job.answers_from)?;
+            taken.ends.push(run.last);
         }
-        run.flush()?;
-        Ok(ends)
+        run.flush()
     }
 
     /// The machine, unless the group has failed or is being restored.
@@ -460,14 +482,5 @@ impl Group {
             }
             Machine::Failed(failure) => Err(failure.clone()),
         }
-    }
-}
-
-/// What each job brings, for the record of the run.
-fn contents(queued: &[Queued], traced: bool) -> Vec<Content> {
-    if traced {
-        queued.iter().map(|job| roadstead_store::entry::content(job.first, &job.entries)).collect()
-    } else {
-        Vec::new()
     }
 }

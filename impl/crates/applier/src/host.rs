@@ -225,7 +225,11 @@ impl Applier {
     fn apply_in_turn(&mut self) {
         let little_cost = batch_size(2048, LITTLE_COST);
         let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
-        for local in std::mem::take(&mut self.busy) {
+        let mut busy = std::mem::take(&mut self.busy);
+        // Each group has an answer, and typically a value, a session and its applied entry.
+        self.done.reserve(busy.len());
+        self.batch.changes.reserve(3 * busy.len());
+        for local in busy.drain(..) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
             if self.background.takes(group) {
                 self.background.wake(group);
@@ -253,8 +257,8 @@ impl Applier {
             }
             self.after_call(local);
         }
-        left_out.append(&mut go_on);
-        self.busy = left_out;
+        busy.extend(left_out.into_iter().chain(go_on));
+        self.busy = busy;
     }
 
     /// Applies everything that is queued for a group, and commits.

@@ -6,7 +6,7 @@
 //!
 //! * *Atomic*: a group's data and the id of its last applied entry change in one batch. The batches
 //!   of all groups of a turn are one commit.
-//! * *Not synced*: the log recovers what a power cut takes from the state database. The log may be
+//! * *Not synced*: the log recovers what a crash takes from the state database. The log may be
 //!   compacted only through what a [`Job::Checkpoint`] has reported; a snapshot may be named in the
 //!   log database only after it was [`Outcome::Staged`].
 //! * *Isolated*: an error or a panic of a machine stops its group ([`Failure`]) and no other. Only
@@ -28,6 +28,7 @@
     )
 )]
 
+mod arena;
 mod background;
 mod chunk;
 mod clock;

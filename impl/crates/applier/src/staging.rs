@@ -5,7 +5,7 @@ use roadstead_spec::EntryId;
 
 use super::{
     chunk::Chunk,
-    data,
+    data::Encoder,
     executed::Executed,
     job::{GroupKey, Refusal, StateEpoch, TransferId},
     kept::is_page,
@@ -70,7 +70,7 @@ impl Staging {
         if let Some(table) = chunk.executed() {
             let mut executed =
                 Executed::from_bytes(table).ok_or(Refusal::Malformed(chunk.sequence))?;
-            executed.put(batch, group.local, self.epoch);
+            executed.put(&mut Encoder::default(), batch, group.local, self.epoch);
         }
         let prefix = prefix::state_data(group.local, self.epoch.0);
         for item in chunk.decode() {
@@ -83,7 +83,7 @@ impl Staging {
         }
         overlay.drain_into(&mut batch.changes);
         if chunk.done {
-            data::put_applied(batch, group.local, self.epoch, self.at);
+            Encoder::default().put_applied(batch, group.local, self.epoch, self.at);
             self.stage = Stage::Syncing;
             return Ok(Step::AwaitSync);
         }

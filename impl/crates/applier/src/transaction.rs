@@ -4,14 +4,14 @@
 //! Costs per written key: one copy into the arena (a full key, prefix included), one B-tree insert,
 //! one move into the engine's batch. Values are moved, never copied.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use std::{
-    cell::Cell,
     collections::{BTreeMap, btree_map},
     iter::Peekable,
     ops::{Bound, ControlFlow, Range},
 };
 
+use super::arena::Arena;
 use roadstead_base::{
     engine::{Change, EngineError, Read, Space},
     state_machine::{
@@ -20,9 +20,8 @@ use roadstead_base::{
 };
 use roadstead_store::prefix::Prefix;
 
-/// Keys are cut out of pieces of this size: one allocation per some two hundred keys. Small,
-/// because one living key keeps its piece alive.
-const ARENA_BYTES: usize = 8 << 10;
+/// A point read builds a full key of up to this size on the stack.
+const SHORT_KEY_BYTES: usize = 96;
 
 /// A group's data of one epoch: the bounds that no key leaves.
 #[derive(Clone, Debug)]
@@ -71,19 +70,20 @@ pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Overlay {
     changes: BTreeMap<Bytes, Option<Bytes>>,
-    arena: BytesMut,
+    arena: Arena,
 }
 
 impl Overlay {
     pub(super) fn put(&mut self, prefix: &[u8], key: &[u8], value: Option<Bytes>) {
-        let key = self.full_key(prefix, key);
+        let key = self.arena.concat(prefix, key);
         self.changes.insert(key, value);
     }
 
     /// Moves everything into a batch.
     pub(super) fn drain_into(&mut self, changes: &mut Vec<Change>) {
-        let drained = std::mem::take(&mut self.changes);
-        changes.extend(drained.into_iter().map(|(key, value)| match value {
+        // Unlike taking the map, this keeps its root node for the next group.
+        let drained = std::iter::from_fn(|| self.changes.pop_first());
+        changes.extend(drained.map(|(key, value)| match value {
             Some(value) => Change::Put(Space::State, key, value),
             None => Change::Delete(Space::State, key),
         }));
@@ -91,16 +91,6 @@ impl Overlay {
 
     pub(super) fn clear(&mut self) {
         self.changes.clear();
-    }
-
-    fn full_key(&mut self, prefix: &[u8], key: &[u8]) -> Bytes {
-        let length = prefix.len() + key.len();
-        if self.arena.capacity() < length {
-            self.arena = BytesMut::with_capacity(ARENA_BYTES.max(length));
-        }
-        self.arena.extend_from_slice(prefix);
-        self.arena.extend_from_slice(key);
-        self.arena.split().freeze()
     }
 
     fn range(&self, start: &Bytes, end: &Bytes) -> Overlaid<'_> {
@@ -125,24 +115,22 @@ pub fn read_state<T>(
 pub(super) struct View<'a> {
     read: &'a dyn Read,
     keys: &'a Keys,
-    /// Full keys of point reads are built here, so that a read allocates nothing.
-    scratch: Cell<Vec<u8>>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn new(read: &'a dyn Read, keys: &'a Keys) -> Self {
-        Self { read, keys, scratch: Cell::new(Vec::new()) }
+        Self { read, keys }
     }
 
     /// Calls `f` with the full key.
     fn with_full_key<T>(&self, key: &[u8], f: impl FnOnce(&[u8]) -> T) -> T {
-        let mut full = self.scratch.take();
-        full.clear();
-        full.extend_from_slice(self.keys.prefix());
-        full.extend_from_slice(key);
-        let result = f(&full);
-        self.scratch.set(full);
-        result
+        let (prefix, mut buffer) = (self.keys.prefix(), [0; SHORT_KEY_BYTES]);
+        let Some(full) = buffer.get_mut(..prefix.len() + key.len()) else {
+            return f(&[prefix, key].concat());
+        };
+        full[..prefix.len()].copy_from_slice(prefix);
+        full[prefix.len()..].copy_from_slice(key);
+        f(full)
     }
 }
 
@@ -280,19 +268,20 @@ fn emit_merged(
 
 impl StateWrite for Transaction<'_> {
     fn put(&mut self, key: Bytes, value: Bytes) {
-        if fits(&key, &value) {
-            self.overlay.put(self.view.keys.prefix(), &key, Some(value));
-        } else {
-            self.too_large.get_or_insert((key.len(), value.len()));
-        }
+        self.write_borrowed(&key, Some(value));
     }
 
     fn delete(&mut self, key: Bytes) {
-        if !fits(&key, &[]) {
-            // No such key can exist.
-            return;
+        self.write_borrowed(&key, None);
+    }
+
+    // A key that is too long cannot exist, so deleting it is not an error.
+    fn write_borrowed(&mut self, key: &[u8], value: Option<Bytes>) {
+        if fits(key, value.as_deref().unwrap_or_default()) {
+            self.set_unchecked(key, value);
+        } else if let Some(value) = value {
+            self.too_large.get_or_insert((key.len(), value.len()));
         }
-        self.overlay.put(self.view.keys.prefix(), &key, None);
     }
 }
 
@@ -465,14 +454,5 @@ mod tests {
         assert_eq!(view.get(&longest).unwrap(), Some(Bytes::new()));
         assert_eq!(scan(&view, b"", &beyond, 9).len(), 1, "the longest key lies before the bound");
         assert_eq!(scan(&view, &beyond, b"", 9), vec![(b"z".to_vec(), vec![])]);
-    }
-
-    #[test]
-    fn keys_fill_one_arena_before_the_next_is_allocated() {
-        let mut overlay = Overlay::default();
-        for left in [ARENA_BYTES / 2, 0, ARENA_BYTES / 2] {
-            overlay.full_key(b"ab", &[0; ARENA_BYTES / 2 - 2]);
-            assert_eq!(overlay.arena.capacity(), left);
-        }
     }
 }

@@ -66,9 +66,9 @@ fn unreadable(error: EngineError) -> Failure {
 }
 
 fn changed_records(executed: &mut Executed, applied: EntryId) -> Batch {
-    let mut records = Batch::default();
-    executed.put(&mut records, LOCAL, EPOCH);
-    data::put_applied(&mut records, LOCAL, EPOCH, applied);
+    let (mut records, mut encoder) = (Batch::default(), data::Encoder::default());
+    executed.put(&mut encoder, &mut records, LOCAL, EPOCH);
+    encoder.put_applied(&mut records, LOCAL, EPOCH, applied);
     records
 }
 

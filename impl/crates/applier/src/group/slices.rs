@@ -3,25 +3,22 @@
 //! A slice may end within a job, but nothing is committed there: after a restart nobody would know
 //! the bundle that the next command belongs to. So the changes stay with the group meanwhile.
 
-use super::{Buffers, Group, Queued, contents};
+use super::{Buffers, Group, Taken};
 use crate::{Done, Failure, TURN_COST_MAX, queries::Query, run::Run};
 use roadstead_base::{
     engine::{Batch, Read},
     env::{Instant, batch_size},
 };
-use roadstead_spec::{EntryId, trace::Content};
+use roadstead_spec::EntryId;
 
 /// Of jobs that are committed together: about a hundred small commands. One job may exceed it.
 const COST_MAX: usize = TURN_COST_MAX / 8;
 
 #[derive(Default)]
 pub(super) struct Begun {
-    pub(super) jobs: Vec<Queued>,
-    contents: Vec<Content>,
-    /// The last entry of each job that the machine is done with.
-    ends: Vec<EntryId>,
-    /// How many entries of the next job it is done with.
-    taken: usize,
+    pub(super) taken: Taken,
+    /// How many entries of the next job the machine is done with.
+    entries: usize,
     /// The last entry that it is done with.
     last: EntryId,
     buffers: Buffers,
@@ -38,32 +35,32 @@ impl Group {
         done: &mut Vec<Done>,
     ) {
         let mut begun = self.begun.take().unwrap_or_else(|| {
-            let jobs = self.take_queued(batch_size(1024, COST_MAX));
-            let contents = contents(&jobs, traced);
-            Box::new(Begun { jobs, contents, last: self.applied, ..Begun::default() })
+            let mut begun = Box::new(Begun { last: self.applied, ..Begun::default() });
+            self.take_queued(batch_size(1024, COST_MAX), traced, &mut begun.taken);
+            begun
         });
         let result = self.go_on(&mut begun, until, read);
-        if result.is_ok() && begun.ends.len() < begun.jobs.len() {
+        if result.is_ok() && begun.taken.ends.len() < begun.taken.jobs.len() {
             self.begun = Some(begun);
         } else {
-            let Begun { jobs, contents, ends, mut buffers, .. } = *begun;
-            let result = result.and_then(|()| self.commit(&ends, read, &mut buffers, batch));
-            self.finish((jobs, contents), result.map(|()| ends), &mut buffers, done);
+            let Begun { mut taken, mut buffers, .. } = *begun;
+            let result = result.and_then(|()| self.commit(&taken.ends, read, &mut buffers, batch));
+            self.finish(&mut taken, result, &mut buffers, done);
         }
     }
 
     fn go_on(&mut self, begun: &mut Begun, until: Instant, read: &dyn Read) -> Result<(), Failure> {
         let mut run = Run { last: begun.last, ..self.run(read, &mut begun.buffers)? };
-        while let Some(job) = begun.jobs.get(begun.ends.len()) {
-            if begun.taken == 0 {
+        while let Some(job) = begun.taken.jobs.get(begun.taken.ends.len()) {
+            if begun.entries == 0 {
                 run.begin(job.first)?;
             }
-            run.take(job.entries.get(begun.taken).cloned(), job.answers_from)?;
+            run.take(job.entries.get(begun.entries).cloned(), job.answers_from)?;
             run.flush()?;
-            (begun.taken, begun.last) = (begun.taken + 1, run.last);
-            if begun.taken >= job.entries.len() {
-                begun.taken = 0;
-                begun.ends.push(run.last);
+            (begun.entries, begun.last) = (begun.entries + 1, run.last);
+            if begun.entries >= job.entries.len() {
+                begun.entries = 0;
+                begun.taken.ends.push(run.last);
             }
             if Instant::now() >= until {
                 break;
