@@ -7,7 +7,6 @@ use roadstead_base::{
     outcome::Outcome,
     response::{Rejection, Response},
 };
-use std::sync::{Arc, OnceLock};
 
 /// A waiting call is charged more than this in any case.
 const UNCHARGED_BYTES: usize = 4 << 10;
@@ -16,44 +15,22 @@ const UNCHARGED_BYTES: usize = 4 << 10;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Allowance {
     pub(crate) bytes_max: Option<usize>,
-    account: Option<Account>,
+    pub(crate) account: Option<Account>,
 }
 
-/// The charge for one answer. It lasts until the caller has taken the answer, and drops its clone.
-#[derive(Clone, Debug)]
-pub(crate) struct Charge(Option<Arc<(Account, OnceLock<Permit>)>>);
-
-impl Allowance {
-    pub(crate) fn charge(&self) -> Charge {
-        Charge(self.account.clone().map(|account| Arc::new((account, OnceLock::new()))))
-    }
-}
-
-impl Charge {
-    /// The response, or a refusal if there is no memory for it.
-    pub(crate) fn admit(self, outcome: Outcome) -> Outcome {
-        match outcome {
-            Outcome::Plain(response) => self.admit_response(response).into(),
-            Outcome::Unavailable(_) => outcome,
-        }
-    }
-
-    fn admit_response(self, response: Response) -> Response {
-        let bytes = response.answer_bytes();
-        let Some((account, held)) = self.0.as_deref().filter(|_| bytes > UNCHARGED_BYTES) else {
-            return response;
-        };
-        match (account.acquire(bytes), response) {
-            (Ok(permit), response) => {
-                let _ = held.set(permit);
-                response
-            }
-            (Err(_), Response::Committed { .. }) => Response::Unknown {
-                why: "the write is committed, but there is no memory for its answer".to_owned(),
-            },
-            (Err(_), _) => Response::Rejected(Rejection::Busy("there is no memory for the answer")),
-        }
-    }
+/// The outcome with the permit for its answer, or a refusal if there is no memory for it.
+pub(crate) fn admit(account: Option<&Account>, outcome: Outcome) -> (Outcome, Option<Permit>) {
+    let Outcome::Plain(response) = &outcome else { return (outcome, None) };
+    let bytes = response.answer_bytes();
+    let Some(account) = account.filter(|_| bytes > UNCHARGED_BYTES) else { return (outcome, None) };
+    let refusal = match (account.acquire(bytes), response) {
+        (Ok(permit), _) => return (outcome, Some(permit)),
+        (Err(_), Response::Committed { .. }) => Response::Unknown {
+            why: "the write is committed, but there is no memory for its answer".to_owned(),
+        },
+        (Err(_), _) => Response::Rejected(Rejection::Busy("there is no memory for the answer")),
+    };
+    (refusal.into(), None)
 }
 
 impl Handle {

@@ -1,13 +1,20 @@
-//! A thread that serves many clients hands their requests to the event loop in batches. Otherwise
-//! the first one would wake the loop, which would spend a turn and its system calls on each.
+//! A thread that serves many clients exchanges requests and outcomes with the event loop in batches.
+//! Otherwise the first of each would wake the other side, which would spend a turn and its system
+//! calls on that one alone.
 
-use super::handle::{COMMANDS_MAX, Command, Handle};
+use super::{
+    handle::{COMMANDS_MAX, Command, Handle},
+    reply::Prepared,
+};
 use roadstead_base::env::batch_size;
 use std::cell::RefCell;
 use tokio::sync::mpsc::{self, Sender};
 
 /// Requests of one batch.
 const BATCH_MAX: usize = 256;
+
+/// Takes outcomes to a thread that batches. It holds at most one for each request in flight.
+pub(crate) type Outcomes = mpsc::UnboundedSender<Vec<Prepared>>;
 
 thread_local! {
     /// The channel of an event loop, and that of the task which batches for it on this thread.
@@ -20,11 +27,19 @@ impl Handle {
     #[doc(hidden)]
     pub async fn batch_requests(self) {
         let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
+        let (outcomes, mut received): (Outcomes, _) = mpsc::unbounded_channel();
         BATCHING.set(Some([self.commands.clone(), sender]));
+        roadstead_rt::spawn_local(async move {
+            while let Some(batch) = received.recv().await {
+                batch.into_iter().for_each(|outcome| _ = outcome.send());
+            }
+        });
         let mut batch = Vec::new();
-        while requests.recv_many(&mut batch, batch_size(1, BATCH_MAX)).await > 0
-            && self.commands.send(Command::Batch(std::mem::take(&mut batch))).await.is_ok()
-        {
+        while requests.recv_many(&mut batch, batch_size(1, BATCH_MAX)).await > 0 {
+            let command = Command::Batch(std::mem::take(&mut batch), outcomes.clone());
+            if self.commands.send(command).await.is_err() {
+                return;
+            }
         }
     }
 

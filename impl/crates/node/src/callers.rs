@@ -1,32 +1,60 @@
 //! Tracks the callers in this process that wait for a response or follow a group.
 
-use super::{allowance::Charge, watch::Listeners};
+use super::{
+    batches::Outcomes,
+    reply::{Prepared, Reply},
+    watch::Listeners,
+};
 use roadstead_base::outcome::Outcome;
 use roadstead_spec::{GroupId, Index};
 use std::collections::BTreeMap;
 use tokio::sync::{oneshot, watch};
 
+/// A thread that [batches](super::batches) its requests.
+#[derive(Clone, Copy)]
+pub(crate) struct Thread(usize);
+
 #[derive(Default)]
 pub(crate) struct Callers {
     /// Pending requests, by token.
-    local: BTreeMap<u64, (oneshot::Sender<Outcome>, Charge)>,
+    local: BTreeMap<u64, (Reply, Option<Thread>)>,
     last_token: u64,
+    /// The threads that batch, with their outcomes of this turn. They live as long as the node.
+    threads: Vec<(Outcomes, Vec<Prepared>)>,
     /// Who wants to know what groups have applied.
     pub(crate) followed: BTreeMap<GroupId, watch::Sender<Index>>,
     pub(crate) listeners: Listeners,
 }
 
 impl Callers {
+    pub(super) fn thread(&mut self, outcomes: Outcomes) -> Thread {
+        let known = self.threads.iter().position(|(it, _)| it.same_channel(&outcomes));
+        Thread(known.unwrap_or_else(|| {
+            self.threads.push((outcomes, Vec::new()));
+            self.threads.len() - 1
+        }))
+    }
+
     /// Returns the token under which the shard responds.
-    pub(super) fn register(&mut self, reply: (oneshot::Sender<Outcome>, Charge)) -> u64 {
+    pub(super) fn register(&mut self, reply: Reply, thread: Option<Thread>) -> u64 {
         self.last_token += 1;
-        self.local.insert(self.last_token, reply);
+        self.local.insert(self.last_token, (reply, thread));
         self.last_token
     }
 
-    pub(super) fn respond(&mut self, token: u64, response: Outcome) {
-        if let Some((reply, charge)) = self.local.remove(&token) {
-            let _ = reply.send(charge.admit(response));
+    /// Must be followed by [`Self::flush`].
+    pub(super) fn respond(&mut self, token: u64, outcome: Outcome) {
+        match self.local.remove(&token) {
+            Some((reply, Some(Thread(at)))) => self.threads[at].1.push(reply.prepare(outcome)),
+            Some((reply, None)) => _ = reply.send(outcome),
+            None => {}
+        }
+    }
+
+    /// Wakes each thread once for all its outcomes.
+    pub(super) fn flush(&mut self) {
+        for (thread, batch) in self.threads.iter_mut().filter(|(_, it)| !it.is_empty()) {
+            let _ = thread.send(std::mem::take(batch));
         }
     }
 

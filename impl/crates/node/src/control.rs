@@ -1,10 +1,10 @@
 //! Executes, in the event loop, the commands of the launcher, the API and the command line.
 
 use super::{
+    callers::Thread,
     event_loop::{Ending, EventLoop},
     handle::Command,
 };
-use roadstead_base::outcome::Outcome;
 use roadstead_shard::{Input, Operation, ReplyTo, Request};
 use roadstead_spec::GroupId;
 use std::time::Duration;
@@ -12,11 +12,20 @@ use tokio::sync::oneshot;
 
 impl EventLoop {
     pub(super) fn command(&mut self, command: Command) {
+        self.command_of(None, command);
+    }
+
+    /// `thread` has sent the command in a batch.
+    fn command_of(&mut self, thread: Option<Thread>, command: Command) {
         match command {
-            Command::Request { group, operation, timeout, answer_bytes_max, charge, reply } => {
-                self.request(group, operation, timeout, answer_bytes_max, (reply, charge))
+            Command::Request { group, operation, timeout, answer_bytes_max, reply } => {
+                let token = self.callers.register(reply, thread);
+                self.request(group, operation, timeout, answer_bytes_max, token)
             }
-            Command::Batch(all) => all.into_iter().for_each(|command| self.command(command)),
+            Command::Batch(all, outcomes) => {
+                let thread = Some(self.callers.thread(outcomes));
+                all.into_iter().for_each(|command| self.command_of(thread, command))
+            }
             Command::NuRaft(command) => {
                 if let Some(link) = &self.nuraft {
                     link.command(&self.port, command);
@@ -104,9 +113,8 @@ impl EventLoop {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
-        reply: (oneshot::Sender<Outcome>, super::allowance::Charge),
+        token: u64,
     ) {
-        let token = self.callers.register(reply);
         if let Some(bytes_max) = answer_bytes_max {
             self.shard.limit_answer(token, bytes_max as u64);
         }

@@ -37,7 +37,7 @@ use roadstead_shard::{
 };
 use roadstead_spec::{GroupId, clock::Reading};
 use roadstead_store::{Backlog, Completion, Entry, OpenedGroup, Reclaimer, Registry, space::Room};
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, pin::pin, rc::Rc, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot};
 
 /// What the node's own threads say. The channel is unbounded, but what is in it is not: each
@@ -178,9 +178,14 @@ impl EventLoop {
             (Vec::with_capacity(BATCH_MAX), Vec::with_capacity(BATCH_MAX));
         let (probe, shared) = (self.probe.clone(), Rc::new(RefCell::new(self)));
         probe.inspect(|it| it.running(Inspector(Rc::downgrade(&shared))));
+        // Most turns leave the deadline as it is, and then need not register a timer.
+        let (mut timer, mut deadline) = (pin!(sleep_until(Instant::now())), None);
         while !shared.borrow().is_over() {
             let (wake, backlog) =
                 (shared.borrow().next_wake(), shared.borrow().workers.durability.backlog());
+            if deadline.replace(wake) != Some(wake) {
+                timer.set(sleep_until(wake));
+            }
             let mut command = None;
             tokio::select! {
                 biased;
@@ -191,7 +196,7 @@ impl EventLoop {
                 Some(event) = inboxes.port.bulk.recv(),
                     if backlog == Backlog::Light => port.push(event),
                 Some(asked) = inboxes.commands.recv() => command = Some(asked),
-                () = sleep_until(wake) => {}
+                () = &mut timer => deadline = None,
             }
             shared
                 .borrow_mut()

@@ -1,17 +1,20 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
 use super::{
-    allowance::{Allowance, Charge},
+    allowance::Allowance,
     backup::{Backups, View},
+    batches::Outcomes,
     calls::Calls,
     conditions::Published,
     options::{GroupError, GroupOptions},
+    reply::{self, Reply},
     router::{Directory, Retry},
 };
 use roadstead_applier::database::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
+    flow::Account,
     outcome::Outcome,
     response::{Rejection, Response},
     state_machine::StateMachine,
@@ -36,10 +39,9 @@ pub(crate) enum Command {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
-        charge: Charge,
-        reply: oneshot::Sender<Outcome>,
+        reply: Reply,
     },
-    Batch(Vec<Self>),
+    Batch(Vec<Self>, Outcomes),
     Add {
         options: GroupOptions,
         machine: Option<Box<dyn StateMachine>>,
@@ -254,25 +256,28 @@ impl Handle {
     /// The same with the reason of a rejection.
     #[doc(hidden)]
     pub async fn submit(&self, group: GroupId, operation: Operation, timeout: Duration) -> Outcome {
-        let write = !matches!(operation, Operation::Query { .. });
-        let (reply, answer) = oneshot::channel();
-        let answer_bytes_max = self.allowance.bytes_max.filter(|_| !write);
-        let charge = self.allowance.charge();
-        let _held = charge.clone();
-        let request =
-            Command::Request { group, operation, timeout, answer_bytes_max, charge, reply };
+        let Allowance { bytes_max, account } = &self.allowance;
+        self.submit_charged(group, operation, timeout, account.as_ref(), *bytes_max).await
+    }
+
+    pub(crate) async fn submit_charged(
+        &self,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+        account: Option<&Account>,
+        answer_bytes_max: Option<usize>,
+    ) -> Outcome {
         let batching = self.batching();
-        if batching.as_ref().unwrap_or(&self.commands).send(request).await.is_err() {
+        // Reserving first keeps the command, which is large, out of this future.
+        let Ok(place) = batching.as_ref().unwrap_or(&self.commands).reserve().await else {
             return Rejection::ShuttingDown.into();
-        }
-        match answer.await {
-            Ok(response) => response,
-            Err(_) if write => {
-                Response::Unknown { why: "the node ended before the outcome was known".into() }
-                    .into()
-            }
-            Err(_) => Rejection::ShuttingDown.into(),
-        }
+        };
+        let answer_bytes_max =
+            answer_bytes_max.filter(|_| matches!(operation, Operation::Query { .. }));
+        let (reply, in_flight) = reply::channel(&operation, account);
+        place.send(Command::Request { group, operation, timeout, answer_bytes_max, reply });
+        in_flight.outcome().await
     }
 
     /// See [`roadstead_shard::Shard::led_groups`].

@@ -20,12 +20,11 @@ use roadstead_store::{Met, space::Room};
 impl EventLoop {
     pub(super) fn take_internal(&mut self, message: Internal) {
         match message {
-            Internal::Durable(Ok(completions)) => {
-                let (registry, groups): (Vec<_>, Vec<_>) = completions
-                    .into_iter()
-                    .partition(|completion| completion.ticket & REGISTRY_TICKETS != 0);
-                registry.into_iter().for_each(|completion| self.change_durable(completion.ticket));
-                self.inbox.push(Input::Durable(groups));
+            Internal::Durable(Ok(mut completions)) => {
+                for change in completions.extract_if(.., |it| it.ticket & REGISTRY_TICKETS != 0) {
+                    self.change_durable(change.ticket);
+                }
+                self.inbox.push(Input::Durable(completions));
             }
             Internal::Done(done) => {
                 // Taken with this very turn: their frames are made, and go or wait within the bound

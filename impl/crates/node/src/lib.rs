@@ -53,6 +53,7 @@ mod plan;
 pub mod probe;
 mod readers;
 mod relay;
+mod reply;
 #[doc(hidden)]
 pub mod router;
 mod routes;

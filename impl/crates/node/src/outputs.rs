@@ -43,6 +43,7 @@ impl EventLoop {
             let reason = routed.reasons.get(&token).copied();
             self.callers.respond(token, reason.map_or_else(|| response.into(), Into::into));
         }
+        self.callers.flush();
         routed.calls.into_iter().for_each(|call| self.router.serve(call));
         self.send_gate_tickets();
         for (group, index) in outputs.applied {

@@ -1,14 +1,11 @@
 //! The router's access to [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
 
 use super::{
-    allowance::Charge,
     event_loop::EventLoop,
     handle::{Command, Handle},
+    reply::{self, InFlight, Reply},
 };
-use roadstead_base::{
-    outcome::Outcome,
-    response::{Rejection, Response},
-};
+use roadstead_base::response::Response;
 use roadstead_shard::{GateTicket, Hop, Operation, PeerCall, ReplyTo, Request};
 use roadstead_spec::{GroupId, NodeId};
 use std::{collections::BTreeMap, time::Duration};
@@ -21,8 +18,7 @@ pub(crate) enum RelayCommand {
         group: GroupId,
         operation: Operation,
         timeout: Duration,
-        charge: Charge,
-        reply: oneshot::Sender<Outcome>,
+        reply: Reply,
     },
     Respond(PeerCall, Response),
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
@@ -33,24 +29,6 @@ pub(crate) enum RelayCommand {
     OpenGate(GroupId, u64, oneshot::Sender<()>),
     ReleaseGate(GateTicket, bool),
     WasDeleted(GroupId, oneshot::Sender<bool>),
-}
-
-/// A request that the event loop has been given.
-#[derive(Debug)]
-pub(crate) struct InFlight {
-    outcome: oneshot::Receiver<Outcome>,
-    is_query: bool,
-    _charge: Charge,
-}
-
-impl InFlight {
-    pub(crate) async fn outcome(self) -> Outcome {
-        match self.outcome.await {
-            Ok(outcome) => outcome,
-            Err(_) if self.is_query => Rejection::ShuttingDown.into(),
-            Err(_) => Response::Unknown { why: "the node has ended".into() }.into(),
-        }
-    }
 }
 
 impl Handle {
@@ -74,10 +52,8 @@ impl Handle {
         operation: Operation,
         timeout: Duration,
     ) -> InFlight {
-        let is_query = matches!(operation, Operation::Query { .. });
-        let ((reply, outcome), charge) = (oneshot::channel(), self.allowance.charge());
-        let in_flight = InFlight { outcome, is_query, _charge: charge.clone() };
-        let request = RelayCommand::Request { via, group, operation, timeout, charge, reply };
+        let (reply, in_flight) = reply::channel(&operation, self.allowance.account.as_ref());
+        let request = RelayCommand::Request { via, group, operation, timeout, reply };
         // A failure drops `reply`, which the receiver notices.
         let _ = self.commands.send(Command::Relay(request)).await;
         in_flight
@@ -130,8 +106,8 @@ impl EventLoop {
 
     pub(super) fn relay(&mut self, command: RelayCommand) {
         match command {
-            RelayCommand::Request { via, group, operation, timeout, charge, reply } => {
-                let token = self.callers.register((reply, charge));
+            RelayCommand::Request { via, group, operation, timeout, reply } => {
+                let token = self.callers.register(reply, None);
                 let (now, reply) = (self.now(), ReplyTo::Local(token));
                 let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
                 let request = Request { operation, deadline, reply };

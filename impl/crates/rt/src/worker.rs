@@ -1,6 +1,6 @@
 //! [Workers](Worker) whose results can be awaited.
 
-use super::simulator;
+use super::{schedule, simulator};
 use futures_util::future::LocalBoxFuture;
 use roadstead_base::env::{Worker, channel};
 use std::{
@@ -109,7 +109,7 @@ enum Runtime {
 fn block_on(runtime: Runtime, main: LocalBoxFuture<'static, ()>) {
     match runtime {
         Runtime::Tokio(runtime, span) => {
-            span.in_scope(move || LocalSet::new().block_on(&runtime, main));
+            span.in_scope(move || runtime.block_on(schedule::run(&LocalSet::new(), main)));
         }
         Runtime::Simulated(simulator) => simulator.block_on(main),
     }

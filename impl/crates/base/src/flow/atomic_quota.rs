@@ -16,11 +16,14 @@ pub struct AtomicQuota {
 
 /// One user of a quota, whose permits count together. Clones are the same account.
 #[derive(Clone, Debug)]
-pub struct Account {
+pub struct Account(Arc<Balance>);
+
+#[derive(Debug)]
+struct Balance {
     quota: AtomicQuota,
-    held: Arc<AtomicUsize>,
-    /// What the account holds that this one is a part of.
-    parent: Option<Arc<AtomicUsize>>,
+    held: AtomicUsize,
+    /// The account that this one is a part of.
+    parent: Option<Account>,
 }
 
 /// Bytes that are charged to an account until this is dropped.
@@ -42,7 +45,11 @@ impl AtomicQuota {
 
     /// A new account.
     pub fn account(&self) -> Account {
-        Account { quota: self.clone(), held: Arc::new(AtomicUsize::new(0)), parent: None }
+        self.account_within(None)
+    }
+
+    fn account_within(&self, parent: Option<Account>) -> Account {
+        Account(Arc::new(Balance { quota: self.clone(), held: AtomicUsize::new(0), parent }))
     }
 
     /// Bytes that are not charged.
@@ -67,13 +74,12 @@ impl Account {
     /// so opening more of them gains nothing. They nest only one level deep.
     #[must_use]
     pub fn subaccount(&self) -> Self {
-        let parent = Arc::clone(self.parent.as_ref().unwrap_or(&self.held));
-        Self { parent: Some(parent), ..self.quota.account() }
+        self.0.quota.account_within(Some(self.0.parent.as_ref().unwrap_or(self).clone()))
     }
 
     /// The bytes of its permits, and those of its subaccounts.
     pub fn held(&self) -> usize {
-        self.held.load(Relaxed)
+        self.0.held.load(Relaxed)
     }
 
     /// A permit for no bytes yet.
@@ -94,8 +100,8 @@ impl Account {
 
     /// What is left for this account and its siblings.
     fn unused(&self) -> usize {
-        let available = self.quota.available();
-        self.parent.as_ref().map_or(available, |it| available.saturating_sub(it.load(Relaxed)) / 2)
+        let available = self.0.quota.available();
+        self.0.parent.as_ref().map_or(available, |it| available.saturating_sub(it.held()) / 2)
     }
 }
 
@@ -108,11 +114,11 @@ impl Permit {
     /// Adds bytes that exist already. They count even if they exceed the quota.
     pub fn add(&mut self, bytes: usize) -> Result<(), Exceeded> {
         self.bytes += bytes;
-        self.account.held.fetch_add(bytes, Relaxed);
-        if let Some(parent) = &self.account.parent {
-            parent.fetch_add(bytes, Relaxed);
+        self.account.0.held.fetch_add(bytes, Relaxed);
+        if let Some(parent) = &self.account.0.parent {
+            parent.0.held.fetch_add(bytes, Relaxed);
         }
-        self.account.quota.charge(bytes)
+        self.account.0.quota.charge(bytes)
     }
 
     /// Adds bytes unless the account would then hold more than stays available. So one account
@@ -128,11 +134,11 @@ impl Permit {
     pub fn release(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
-        self.account.held.fetch_sub(bytes, Relaxed);
-        if let Some(parent) = &self.account.parent {
-            parent.fetch_sub(bytes, Relaxed);
+        self.account.0.held.fetch_sub(bytes, Relaxed);
+        if let Some(parent) = &self.account.0.parent {
+            parent.0.held.fetch_sub(bytes, Relaxed);
         }
-        self.account.quota.release(bytes);
+        self.account.0.quota.release(bytes);
     }
 
     /// Keeps the permit for as long as `bytes` live: a response counts until it has left the node.
@@ -194,7 +200,7 @@ mod tests {
         assert_eq!(parts.len(), 5);
         quota.account().permit().add_fairly(200).unwrap();
         drop(parts);
-        assert_eq!((greedy.held.load(Relaxed), quota.used.load(Relaxed)), (0, 0));
+        assert_eq!((greedy.held(), quota.used.load(Relaxed)), (0, 0));
     }
 
     #[test]

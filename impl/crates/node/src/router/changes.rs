@@ -5,7 +5,7 @@
 //! cursor, and nothing is queued. Any failure ends the stream, and the receiver opens another.
 
 use super::directory::ROUTING;
-use crate::{Handle, relay::InFlight};
+use crate::{Handle, reply::InFlight};
 use bytes::Bytes;
 use roadstead_base::{
     outcome::Outcome,

@@ -23,6 +23,7 @@ pub(crate) use server::Server;
 
 use crate::Handle;
 use roadstead_base::{
+    flow::Account,
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
 };
@@ -95,21 +96,36 @@ impl Handle {
     /// Routes a request; see the [module](self).
     #[doc(hidden)]
     pub async fn send(&self, target: Target, operation: Operation) -> Outcome {
+        let (account, bytes_max) = (self.allowance.account.as_ref(), self.allowance.bytes_max);
+        self.send_charged(target, operation, account, bytes_max).await
+    }
+
+    /// [`Self::send`] as if after [`Self::charging`] and [`Self::with_answer_limit`]. It saves a
+    /// clone of the handle if the local replica serves the request.
+    #[doc(hidden)]
+    pub async fn send_charged(
+        &self,
+        target: Target,
+        operation: Operation,
+        account: Option<&Account>,
+        bytes_max: Option<usize>,
+    ) -> Outcome {
         let (mut retry, mut left) = (Retry::within(target.timeout), target.timeout);
+        let charged = || self.charging(account).with_answer_limit(bytes_max);
         // A future is as large as its largest branch, so the rare ones are boxed.
         loop {
             let local = if target.as_node {
-                Box::pin(self.relay(None, target.group, operation.clone(), left))
-                    .await
-                    .outcome()
-                    .await
+                let relay =
+                    async { charged().relay(None, target.group, operation.clone(), left).await };
+                Box::pin(relay).await.outcome().await
             } else {
-                self.submit(target.group, operation.clone(), left).await
+                self.submit_charged(target.group, operation.clone(), left, account, bytes_max).await
             };
             if local.is_done() {
                 return local;
             }
-            match Box::pin(self.reroute(&target, &operation, local, &mut retry)).await {
+            let reroute = async { charged().reroute(&target, &operation, local, &mut retry).await };
+            match Box::pin(reroute).await {
                 Some(outcome) => return outcome,
                 None => left = retry.left(),
             }

@@ -1,6 +1,7 @@
 //! Fixtures: nodes that run, event loops that a test steps, and handles with scripted responses.
 
 mod cluster;
+mod executor;
 mod groups;
 mod logs;
 mod machines;

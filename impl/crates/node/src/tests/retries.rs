@@ -78,14 +78,17 @@ fn a_dropped_write_is_unknown_and_a_dropped_query_is_rejected() {
 #[test]
 fn requests_that_arrive_together_are_one_batch() {
     run(async {
-        let node = scripted(|command| {
-            let Command::Batch(all) = command else { return };
-            let size = all.len().to_string();
+        let mut callers = crate::callers::Callers::default();
+        let node = scripted(move |command| {
+            let Command::Batch(all, outcomes) = command else { return };
+            let (size, thread) = (all.len().to_string(), callers.thread(outcomes));
             for command in all {
                 if let Command::Request { reply, .. } = command {
-                    reply.send(committed(size.clone()).into()).unwrap();
+                    let token = callers.register(reply, Some(thread));
+                    callers.respond(token, committed(size.clone()).into());
                 }
             }
+            callers.flush();
         });
         spawn_local(node.clone().batch_requests());
         until(async || node.batching().is_some()).await;
