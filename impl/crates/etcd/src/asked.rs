@@ -1,16 +1,15 @@
 //! Parses a request's gRPC metadata: the target group, the timeout, whether a leader is required,
-//! and the caller's identity.
+//! and the caller's token. The user of a certificate comes from the connection's [`Share`] instead,
+//! because a client can write any metadata.
 
 use super::memory::Share;
-use axum::http::{HeaderValue, Request};
-use roadstead_base::hex;
+use axum::http::{HeaderMap, HeaderValue};
 use roadstead_kv::{Asker, jwt, jwt::Jwt};
-use roadstead_net::tls::ClientName;
 use roadstead_node::router::{Scope, Target};
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
-use tonic::{Status, metadata::MetadataMap};
+use tonic::Status;
 
 /// Names the group that is to serve a request, whatever its keys are.
 pub(super) const GROUP_KEY: &str = "roadstead-group";
@@ -19,13 +18,38 @@ const TIMEOUT_KEY: &str = "grpc-timeout";
 /// etcd's `WithRequireLeader`: with `true` a request fails at once while there is no leader.
 const REQUIRE_LEADER_KEY: &str = "hasleader";
 
-/// The user of the certificate that the client has shown, in hexadecimal digits. Only this node
-/// sets it; see [`name_client`].
-const CLIENT_KEY: &str = "roadstead-client";
+/// The first value of each key that counts, found in one pass.
+#[derive(Default)]
+struct Values<'a> {
+    group: Option<&'a HeaderValue>,
+    timeout: Option<&'a HeaderValue>,
+    require_leader: Option<&'a HeaderValue>,
+    /// What a user got for its password, in gRPC and in JSON. Source: etcd's
+    /// `rpctypes/metadatafields.go`.
+    tokens: [Option<&'a HeaderValue>; 2],
+    /// A grpc-gateway in front of the node shows its own certificate for all its callers. Source:
+    /// etcd's `AuthInfoFromTLS`.
+    gateway: Option<&'a HeaderValue>,
+}
 
-/// What a user got for its password, in gRPC and in JSON. Source: etcd's
-/// `rpctypes/metadatafields.go`.
-const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
+impl<'a> Values<'a> {
+    fn of(headers: &'a HeaderMap) -> Self {
+        let mut values = Self::default();
+        for (name, value) in headers {
+            let first = match name.as_str() {
+                GROUP_KEY => &mut values.group,
+                TIMEOUT_KEY => &mut values.timeout,
+                REQUIRE_LEADER_KEY => &mut values.require_leader,
+                "token" => &mut values.tokens[0],
+                "authorization" => &mut values.tokens[1],
+                "grpcgateway-accept" => &mut values.gateway,
+                _ => continue,
+            };
+            first.get_or_insert(value);
+        }
+        values
+    }
+}
 
 /// What a node allows requests, whatever their metadata says.
 #[derive(Debug)]
@@ -61,24 +85,39 @@ impl Asked {
     /// Reads the metadata of a client's request, which its connection answers for.
     pub(super) fn of<T>(request: &tonic::Request<T>, policy: &Policy) -> Result<Self, Status> {
         let share = request.extensions().get().cloned();
-        Ok(Self { share, ..Self::read(request.metadata(), policy)? })
+        Self::of_headers(request.metadata().as_ref(), share, policy, Instant::now())
     }
 
-    /// Reads metadata. A deadline that is malformed counts as none, as gRPC demands no more; a
-    /// group that is malformed is refused.
-    pub(super) fn read(metadata: &MetadataMap, policy: &Policy) -> Result<Self, Status> {
-        let token = TOKEN_KEYS.iter().find_map(|key| metadata.get(*key)?.to_str().ok());
-        let client = || {
-            // A grpc-gateway in front of the node shows its own certificate for all its callers.
-            // Source: etcd's `AuthInfoFromTLS`.
-            if metadata.contains_key("grpcgateway-accept") {
-                return None;
-            }
-            let name = hex::decode(metadata.get(CLIENT_KEY)?.to_str().ok()?)?;
-            String::from_utf8(name.to_vec()).ok()
-        };
+    /// The same for a request that tonic has not decoded. The deadline counts from `arrived`.
+    pub(super) fn of_headers(
+        headers: &HeaderMap,
+        share: Option<Share>,
+        policy: &Policy,
+        arrived: Instant,
+    ) -> Result<Self, Status> {
+        let client = share.as_ref().and_then(|it| it.client.as_ref()).map(|it| &*it.0);
+        let asked = Self::parse(headers, client, policy, arrived)?;
+        Ok(Self { share, ..asked })
+    }
+
+    /// The same, with each answer charged to a new account instead of the connection's.
+    pub(super) fn unshared(self) -> Self {
+        Self { share: None, ..self }
+    }
+
+    /// A deadline that is malformed counts as none, as gRPC demands no more; a group that is
+    /// malformed is refused.
+    fn parse(
+        headers: &HeaderMap,
+        client: Option<&str>,
+        policy: &Policy,
+        arrived: Instant,
+    ) -> Result<Self, Status> {
+        let Values { group, timeout, require_leader, tokens, gateway } = Values::of(headers);
+        let token = tokens.into_iter().find_map(|token| token?.to_str().ok());
+        let client = || client.filter(|_| gateway.is_none()).map(str::to_owned);
         let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
-        let group = metadata.get(GROUP_KEY).map(|value| {
+        let group = group.map(|value| {
             if !policy.may_name_group {
                 return Err(Status::permission_denied(format!(
                     "roadstead: a tenant cannot name a group; leave {GROUP_KEY} out"
@@ -93,12 +132,12 @@ impl Asked {
                 ))
             })
         });
-        let timeout = metadata.get(TIMEOUT_KEY).and_then(|value| duration(value.as_bytes()));
+        let timeout = timeout.and_then(|value| duration(value.as_bytes()));
         Ok(Self {
             group: group.transpose()?,
             timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
-            require_leader: metadata.get(REQUIRE_LEADER_KEY).is_some_and(|value| value == "true"),
-            deadline: timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
+            require_leader: require_leader.is_some_and(|value| value == "true"),
+            deadline: timeout.and_then(|timeout| arrived.checked_add(timeout)),
             scope: Scope::Proxy,
             asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
             share: None,
@@ -150,24 +189,14 @@ impl Asked {
     }
 }
 
-/// Puts the user of the client's certificate where [`Asked::read`] looks for it, and nobody else's
-/// word for it: services get metadata with each request, and nothing else of the connection.
-pub(super) fn name_client<B>(request: &mut Request<B>) {
-    request.headers_mut().remove(CLIENT_KEY);
-    let name = request.extensions().get::<ClientName>().map(|name| hex::encode(name.0.as_bytes()));
-    if let Some(name) = name.and_then(|name| HeaderValue::try_from(name).ok()) {
-        request.headers_mut().insert(CLIENT_KEY, name);
-    }
-}
-
 /// The time until a deadline.
 pub(super) fn left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
 }
 
 /// How long the client waits for a call, if it says so.
-pub(super) fn client_timeout<B>(request: &Request<B>) -> Option<Duration> {
-    duration(request.headers().get(TIMEOUT_KEY)?.as_bytes())
+pub(super) fn client_timeout(headers: &HeaderMap) -> Option<Duration> {
+    duration(headers.get(TIMEOUT_KEY)?.as_bytes())
 }
 
 /// One to eight digits and a unit. Source: gRPC over HTTP/2, "Timeout".
@@ -196,17 +225,15 @@ mod tests {
     #[test]
     fn only_the_certificate_names_the_client() {
         let asker = |client: Option<&str>, token: Option<&str>| {
-            let mut request = Request::new(());
-            request.headers_mut().insert(CLIENT_KEY, hex::encode(b"root").try_into().unwrap());
+            let mut headers = HeaderMap::new();
+            headers.insert("roadstead-client", "726f6f74".parse().unwrap());
             if let Some(token) = token {
-                request.headers_mut().insert("token", token.parse().unwrap());
+                headers.insert("token", token.parse().unwrap());
             }
-            if let Some(client) = client {
-                request.extensions_mut().insert(ClientName(client.into()));
-            }
-            name_client(&mut request);
-            let metadata = MetadataMap::from_headers(request.into_parts().0.headers);
-            Asked::read(&metadata, &POLICY).unwrap().asker.map(|asker| Asker::clone(&asker))
+            Asked::parse(&headers, client, &POLICY, Instant::now())
+                .unwrap()
+                .asker
+                .map(|asker| Asker::clone(&asker))
         };
         assert_eq!(asker(None, None), None);
         assert_eq!(asker(Some("ann"), None), Some(Asker::Certificate("ann".to_owned())));
@@ -217,9 +244,9 @@ mod tests {
     const POLICY: Policy = Policy { timeout: MAX, jwt: None, may_name_group: true };
 
     fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {
-        let mut metadata = MetadataMap::new();
+        let mut metadata = HeaderMap::new();
         pairs.iter().for_each(|(key, value)| drop(metadata.insert(*key, value.parse().unwrap())));
-        Asked::read(&metadata, &POLICY)
+        Asked::parse(&metadata, None, &POLICY, Instant::now())
     }
 
     #[test]

@@ -10,6 +10,12 @@ use tonic::{Request, Response, Status, async_trait};
 
 type Answer<T> = Result<Response<T>, Status>;
 
+impl Etcd {
+    fn asked<T>(&self, request: &Request<T>) -> Result<Asked, Status> {
+        Asked::of(request, &self.0.policy).map(Asked::unshared)
+    }
+}
+
 #[async_trait]
 impl auth_server::Auth for Etcd {
     async fn auth_enable(
@@ -17,7 +23,7 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthEnableRequest>,
     ) -> Answer<pb::AuthEnableResponse> {
         let enable = AuthRequest::Enable { secret: copies::new_secret()? };
-        let (header, _) = self.users(request.metadata(), enable).await?;
+        let (header, _) = self.users(&self.asked(&request)?, enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
 
@@ -28,7 +34,7 @@ impl auth_server::Auth for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let header = match asked.group {
             Some(group) => self.give_up_users(asked, group).await?,
-            None => self.users(request.metadata(), AuthRequest::Disable).await?.0,
+            None => self.users(&self.asked(&request)?, AuthRequest::Disable).await?.0,
         };
         Ok(Response::new(pb::AuthDisableResponse { header }))
     }
@@ -37,7 +43,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthStatusRequest>,
     ) -> Answer<pb::AuthStatusResponse> {
-        let (header, answer) = self.users(request.metadata(), AuthRequest::Status).await?;
+        let (header, answer) = self.users(&self.asked(&request)?, AuthRequest::Status).await?;
         let (enabled, auth_revision) = (answer.enabled, answer.users_revision);
         Ok(Response::new(pb::AuthStatusResponse { header, enabled, auth_revision }))
     }
@@ -68,14 +74,14 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthUserAddRequest>,
     ) -> Answer<pb::AuthUserAddResponse> {
         let by = self.0.password_account(&request);
-        let (metadata, _, request) = request.into_parts();
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
         let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
         let password = match options {
             Some(authpb::UserAddOptions { no_password: true }) => None,
             _ => Some(self.0.passwords.stored(&by, password, &hashed_password).await?),
         };
         let add = AuthRequest::AddUser { name, password };
-        let (header, _) = self.users(&metadata, add).await?;
+        let (header, _) = self.users(&asked, add).await?;
         Ok(Response::new(pb::AuthUserAddResponse { header }))
     }
 
@@ -83,8 +89,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserGetRequest>,
     ) -> Answer<pb::AuthUserGetResponse> {
-        let (metadata, _, request) = request.into_parts();
-        let (header, answer) = self.users(&metadata, AuthRequest::GetUser(request.name)).await?;
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
+        let (header, answer) = self.users(&asked, AuthRequest::GetUser(request.name)).await?;
         Ok(Response::new(pb::AuthUserGetResponse { header, roles: answer.names }))
     }
 
@@ -92,7 +98,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserListRequest>,
     ) -> Answer<pb::AuthUserListResponse> {
-        let (header, answer) = self.users(request.metadata(), AuthRequest::ListUsers).await?;
+        let (header, answer) = self.users(&self.asked(&request)?, AuthRequest::ListUsers).await?;
         Ok(Response::new(pb::AuthUserListResponse { header, users: answer.names }))
     }
 
@@ -100,8 +106,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserDeleteRequest>,
     ) -> Answer<pb::AuthUserDeleteResponse> {
-        let (metadata, _, request) = request.into_parts();
-        let (header, _) = self.users(&metadata, AuthRequest::DeleteUser(request.name)).await?;
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
+        let (header, _) = self.users(&asked, AuthRequest::DeleteUser(request.name)).await?;
         Ok(Response::new(pb::AuthUserDeleteResponse { header }))
     }
 
@@ -110,11 +116,11 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Answer<pb::AuthUserChangePasswordResponse> {
         let by = self.0.password_account(&request);
-        let (metadata, _, request) = request.into_parts();
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
         let password =
             self.0.passwords.stored(&by, request.password, &request.hashed_password).await?;
         let set = AuthRequest::SetPassword { name: request.name, password };
-        let (header, _) = self.users(&metadata, set).await?;
+        let (header, _) = self.users(&asked, set).await?;
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
     }
 
@@ -122,8 +128,9 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserGrantRoleRequest>,
     ) -> Answer<pb::AuthUserGrantRoleResponse> {
-        let (metadata, _, pb::AuthUserGrantRoleRequest { user, role }) = request.into_parts();
-        let (header, _) = self.users(&metadata, AuthRequest::GrantRole { user, role }).await?;
+        let (asked, pb::AuthUserGrantRoleRequest { user, role }) =
+            (self.asked(&request)?, request.into_inner());
+        let (header, _) = self.users(&asked, AuthRequest::GrantRole { user, role }).await?;
         Ok(Response::new(pb::AuthUserGrantRoleResponse { header }))
     }
 
@@ -131,9 +138,9 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserRevokeRoleRequest>,
     ) -> Answer<pb::AuthUserRevokeRoleResponse> {
-        let (metadata, _, request) = request.into_parts();
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
         let revoke = AuthRequest::RevokeRole { user: request.name, role: request.role };
-        let (header, _) = self.users(&metadata, revoke).await?;
+        let (header, _) = self.users(&asked, revoke).await?;
         Ok(Response::new(pb::AuthUserRevokeRoleResponse { header }))
     }
 
@@ -141,8 +148,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleAddRequest>,
     ) -> Answer<pb::AuthRoleAddResponse> {
-        let (metadata, _, request) = request.into_parts();
-        let (header, _) = self.users(&metadata, AuthRequest::AddRole(request.name)).await?;
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
+        let (header, _) = self.users(&asked, AuthRequest::AddRole(request.name)).await?;
         Ok(Response::new(pb::AuthRoleAddResponse { header }))
     }
 
@@ -150,8 +157,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleGetRequest>,
     ) -> Answer<pb::AuthRoleGetResponse> {
-        let (metadata, _, request) = request.into_parts();
-        let (header, answer) = self.users(&metadata, AuthRequest::GetRole(request.role)).await?;
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
+        let (header, answer) = self.users(&asked, AuthRequest::GetRole(request.role)).await?;
         let perm = answer.permissions.into_iter().map(told).collect();
         Ok(Response::new(pb::AuthRoleGetResponse { header, perm }))
     }
@@ -160,7 +167,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleListRequest>,
     ) -> Answer<pb::AuthRoleListResponse> {
-        let (header, answer) = self.users(request.metadata(), AuthRequest::ListRoles).await?;
+        let (header, answer) = self.users(&self.asked(&request)?, AuthRequest::ListRoles).await?;
         Ok(Response::new(pb::AuthRoleListResponse { header, roles: answer.names }))
     }
 
@@ -168,8 +175,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleDeleteRequest>,
     ) -> Answer<pb::AuthRoleDeleteResponse> {
-        let (metadata, _, request) = request.into_parts();
-        let (header, _) = self.users(&metadata, AuthRequest::DeleteRole(request.role)).await?;
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
+        let (header, _) = self.users(&asked, AuthRequest::DeleteRole(request.role)).await?;
         Ok(Response::new(pb::AuthRoleDeleteResponse { header }))
     }
 
@@ -177,15 +184,15 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleGrantPermissionRequest>,
     ) -> Answer<pb::AuthRoleGrantPermissionResponse> {
-        let (metadata, _, request) = request.into_parts();
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
         let permission = request.perm.ok_or_else(error::no_permission)?;
         let permission = asked_for(permission)?;
         if !is_range(&permission) {
-            self.is_root(&Asked::read(&metadata, &self.0.policy)?).await?;
+            self.is_root(&asked).await?;
             return Err(error::of_users(AuthError::InvalidManagement));
         }
         let grant = AuthRequest::GrantPermission { role: request.name, permission };
-        let (header, _) = self.users(&metadata, grant).await?;
+        let (header, _) = self.users(&asked, grant).await?;
         Ok(Response::new(pb::AuthRoleGrantPermissionResponse { header }))
     }
 
@@ -193,10 +200,10 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthRoleRevokePermissionRequest>,
     ) -> Answer<pb::AuthRoleRevokePermissionResponse> {
-        let (metadata, _, request) = request.into_parts();
+        let (asked, request) = (self.asked(&request)?, request.into_inner());
         let pb::AuthRoleRevokePermissionRequest { role, key, range_end } = request;
         let revoke = AuthRequest::RevokePermission { role, key, range_end };
-        let (header, _) = self.users(&metadata, revoke).await?;
+        let (header, _) = self.users(&asked, revoke).await?;
         Ok(Response::new(pb::AuthRoleRevokePermissionResponse { header }))
     }
 }

@@ -36,7 +36,6 @@ impl Etcd {
             Request::Txn(txn) => leases_of(txn, &mut ids),
             _ => {}
         }
-        ids.remove(&0);
         if asked.asker.is_some() && !ids.is_empty() {
             Box::pin(self.may_attach(asked, group, &Vec::from_iter(ids.iter().copied()))).await?;
         }
@@ -230,9 +229,9 @@ fn batches(ended: &[&HeldLease]) -> Vec<Vec<(i64, u64)>> {
 fn leases_of(txn: &TxnRequest, ids: &mut BTreeSet<i64>) {
     for op in txn.success.iter().chain(&txn.failure) {
         match op {
-            RequestOp::Put(put) => ids.extend([put.lease]),
+            RequestOp::Put(put) if put.lease != 0 => ids.extend([put.lease]),
             RequestOp::Txn(txn) => leases_of(txn, ids),
-            RequestOp::Range(_) | RequestOp::DeleteRange(_) => {}
+            RequestOp::Put(_) | RequestOp::Range(_) | RequestOp::DeleteRange(_) => {}
         }
     }
 }

@@ -29,7 +29,6 @@ use prost_reflect::{
 };
 use roadstead_base::flow::{Account, Permit};
 use roadstead_kv::{KvError, RequestLimits};
-use roadstead_net::tls::ClientName;
 use serde_json::{Value, json};
 use std::{
     convert::Infallible,
@@ -120,8 +119,7 @@ pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
 /// The paths below `/v3/`.
 pub(super) fn router(etcd: &Etcd) -> Router {
     let (services, converter, limits) = (Services::new(etcd), Converter::new(), etcd.0.limits);
-    let call = move |Extension(share): Extension<Share>,
-                     client: Option<Extension<ClientName>>,
+    let call = move |Extension(mut share): Extension<Share>,
                      Path(path): Path<String>,
                      headers: HeaderMap,
                      body: Body| {
@@ -130,8 +128,7 @@ pub(super) fn router(etcd: &Etcd) -> Router {
             let Some(method) = method(&path) else {
                 return json_error(&Status::not_found("Not Found"));
             };
-            let share = share.for_method(method.name());
-            let client = client.map(|Extension(name)| name);
+            share.select_accounts(method.name());
             let body = match receive(body, &share.calls, limits).await {
                 Ok(Some(body)) => body,
                 Ok(None) => {
@@ -142,8 +139,7 @@ pub(super) fn router(etcd: &Etcd) -> Router {
             };
             let share = Share { answer_bytes_max: ANSWER_BYTES_MAX, ..share };
             let answer =
-                call((services, share), (converter, limits), &method, (client, &headers), body)
-                    .await;
+                call((services, share), (converter, limits), &method, &headers, body).await;
             answer.unwrap_or_else(|status| json_error(&status))
         }
     };
@@ -175,7 +171,7 @@ async fn call(
     (services, share): (Services, Share),
     (converter, limits): (Converter, RequestLimits),
     method: &MethodDescriptor,
-    (client, headers): (Option<ClientName>, &HeaderMap),
+    headers: &HeaderMap,
     body: Bytes,
 ) -> Result<Response, Status> {
     let mut request =
@@ -197,12 +193,10 @@ async fn call(
     let request = request.body(Body::from(converter.run(body.len(), parse).await?));
     // Only unary calls charge their messages.
     let text = method.is_client_streaming().then_some(body);
-    let mut request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
-    if let Some(client) = client {
-        request.extensions_mut().insert(client);
-    }
+    let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let account = share.calls.clone();
-    let (head, body) = services.call(share, request).await.into_parts();
+    let Ok(response) = services.call(share, request).await;
+    let (head, body) = response.into_parts();
     if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {
         return Err(status);
     }

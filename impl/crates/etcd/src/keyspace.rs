@@ -140,6 +140,11 @@ impl Keyspace {
         &self,
         ranges: impl IntoIterator<Item = (&'a Bytes, &'a Bytes)>,
     ) -> Result<GroupId, NoGroup> {
+        if self.segments.len() == 1
+            && let Ok(group) = self.default_group()
+        {
+            return Ok(group);
+        }
         let mut found: Option<(KeyPosition, GroupId)> = None;
         for (key, range_end) in ranges {
             for (start, group) in self.segments_of(key, range_end) {

@@ -1,91 +1,68 @@
-//! etcd's gRPC service `KV`.
+//! etcd's gRPC service `KV`. Range, Put, DeleteRange and Txn arrive at [`Etcd::keys`], and the other
+//! methods through the generated service.
 
 mod pages;
 
-use super::{Etcd, answer, asked::Asked, limits::Work, shared::Answered, translate};
+use super::{Etcd, answer, asked::Asked, limits::Work, shared::Answered};
+use bytes::Bytes;
+use prost_reflect::prost::Message;
+use roadstead_base::flow::Permit;
 use roadstead_kv as kv;
 use roadstead_kv::{CompactRequest, Request};
-use roadstead_proto::etcdserverpb::{self as pb, kv_server};
+use roadstead_proto::etcdserverpb::{self as pb, kv_server, response_op};
 use roadstead_spec::GroupId;
+use std::sync::Arc;
 use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 
-#[async_trait]
-impl kv_server::Kv for Etcd {
-    async fn range(&self, request: tonic::Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let request = request.into_inner();
-        let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
-        let group = self.0.group_of_read(asked, &ranges, serializable).await?;
-        let request = Request::Range(translate::range(request)?);
-        let work = Work::begin(asked, &request).await?;
-        let answered = self.0.query(asked, group, &request, serializable).await;
-        work.respond(answered, |it, response| match response {
-            kv::Response::Range(range) => Some(answer::range(it.from, range, &it.bytes)),
-            _ => None,
-        })
-        .await
+/// The response to a Range, Put, DeleteRange or Txn.
+pub(super) struct KeyResponse {
+    pub(super) message: response_op::Response,
+    /// Its encoded size.
+    pub(super) bytes: usize,
+}
+
+impl KeyResponse {
+    fn new<T: Message>(variant: fn(T) -> response_op::Response, message: T) -> Self {
+        Self { bytes: message.encoded_len(), message: variant(message) }
     }
 
+    fn of(answered: &Answered, response: kv::Response<&[u8]>) -> Option<Self> {
+        use response_op::Response::{ResponseDeleteRange, ResponsePut, ResponseRange, ResponseTxn};
+        let (by, from) = (answered.from, &answered.bytes);
+        Some(match response {
+            kv::Response::Range(it) => Self::new(ResponseRange, answer::range(by, it, from)),
+            kv::Response::Put(it) => Self::new(ResponsePut, answer::put(by, it, from)),
+            kv::Response::DeleteRange(it) => {
+                Self::new(ResponseDeleteRange, answer::delete_range(by, it, from))
+            }
+            kv::Response::Txn(it) => Self::new(ResponseTxn, answer::txn(by, it, from)),
+            _ => return None,
+        })
+    }
+
+    /// The header, unless this responds to another kind of request.
+    pub(super) const fn header(&self, request: &Request) -> Option<pb::ResponseHeader> {
+        use response_op::Response::{ResponseDeleteRange, ResponsePut, ResponseRange, ResponseTxn};
+        match (request, &self.message) {
+            (Request::Range(_), ResponseRange(it)) => it.header,
+            (Request::Put(_), ResponsePut(it)) => it.header,
+            (Request::DeleteRange(_), ResponseDeleteRange(it)) => it.header,
+            (Request::Txn(_), ResponseTxn(it)) => it.header,
+            _ => None,
+        }
+    }
+}
+
+#[async_trait]
+impl kv_server::Kv for Etcd {
     async fn range_stream(
         &self,
         request: tonic::Request<pb::RangeRequest>,
     ) -> Answer<BoxStream<pb::RangeStreamResponse>> {
         let asked = Asked::of(&request, &self.0.policy)?;
         pages::stream(self.clone(), asked, request.into_inner()).await.map(Response::new)
-    }
-
-    async fn put(&self, request: tonic::Request<pb::PutRequest>) -> Answer<pb::PutResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let request = request.into_inner();
-        let group = self.0.group_of(asked, &[(&request.key, &bytes::Bytes::new())]).await?;
-        let answered =
-            self.write_keys(asked, group, &Request::Put(translate::put(request))).await?;
-        match answered.response()? {
-            kv::Response::Put(put) => {
-                Ok(answered.respond(answer::put(answered.from, put, &answered.bytes)))
-            }
-            _ => Err(answered.foreign()),
-        }
-    }
-
-    async fn delete_range(
-        &self,
-        request: tonic::Request<pb::DeleteRangeRequest>,
-    ) -> Answer<pb::DeleteRangeResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let request = request.into_inner();
-        let group = self.0.group_of(asked, &[(&request.key, &request.range_end)]).await?;
-        let request = Request::DeleteRange(translate::delete_range(request));
-        let work = Work::begin(asked, &request).await?;
-        let answered = self.0.write(asked, group, &request).await;
-        work.respond(answered, |it, response| match response {
-            kv::Response::DeleteRange(deleted) => {
-                Some(answer::delete_range(it.from, deleted, &it.bytes))
-            }
-            _ => None,
-        })
-        .await
-    }
-
-    /// A transaction that only reads leaves no entry in the log.
-    async fn txn(&self, request: tonic::Request<pb::TxnRequest>) -> Answer<pb::TxnResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let (txn, serializable) = translate::txn(request.into_inner())?;
-        let group = self.0.group_of_read(asked, &txn.ranges(), serializable).await?;
-        let request = Request::Txn(txn);
-        let work = Work::begin(asked, &request).await?;
-        let answered = if request.is_read_only() {
-            self.0.query(asked, group, &request, serializable).await
-        } else {
-            self.write_keys(asked, group, &request).await
-        };
-        work.respond(answered, |it, response| match response {
-            kv::Response::Txn(txn) => Some(answer::txn(it.from, txn, &it.bytes)),
-            _ => None,
-        })
-        .await
     }
 
     /// With `physical` the answer waits until the superseded data is gone, or the client is.
@@ -113,6 +90,35 @@ impl kv_server::Kv for Etcd {
 }
 
 impl Etcd {
+    /// Serves a Range, Put, DeleteRange or Txn, and returns the permit for a large response too. A
+    /// transaction that only reads leaves no entry in the log.
+    pub(super) async fn keys(
+        &self,
+        asked: &Asked,
+        request: &Request,
+        serializable: bool,
+    ) -> Result<(KeyResponse, Option<Arc<Permit>>), Status> {
+        let group = {
+            let ranges: &[_] = match request {
+                Request::Range(it) => &[(&it.key, &it.range_end)],
+                Request::Put(it) => &[(&it.key, &Bytes::new())],
+                Request::DeleteRange(it) => &[(&it.key, &it.range_end)],
+                Request::Txn(txn) => &txn.ranges(),
+                _ => &[],
+            };
+            self.0.group_of_read(asked, ranges, serializable).await?
+        };
+        let work = Work::begin(asked, request).await?;
+        let answered = if request.is_read_only() {
+            self.0.query(asked, group, request, serializable).await
+        } else {
+            self.write_keys(asked, group, request).await
+        };
+        let (answered, response) = work.finish(answered, KeyResponse::of).await?;
+        response.header(request).ok_or_else(|| answered.foreign())?;
+        Ok((response, answered.held))
+    }
+
     /// Returns when the data that compactions have superseded is gone.
     pub(super) async fn sweep(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
         while pending(&self.0.write(asked, group, &Request::Sweep).await?)? {}

@@ -2,7 +2,8 @@
 
 use super::{Etcd, asked::Asked, queue::Queue};
 use bytes::Bytes;
-use roadstead_proto::{etcdserverpb as pb, v3lockpb as lock};
+use roadstead_kv::{self as kv, DeleteRangeRequest};
+use roadstead_proto::v3lockpb as lock;
 use tonic::{Request, Response, Status, async_trait};
 
 #[async_trait]
@@ -23,10 +24,10 @@ impl lock::lock_server::Lock for Etcd {
         &self,
         request: Request<lock::UnlockRequest>,
     ) -> Result<Response<lock::UnlockResponse>, Status> {
-        let (metadata, extensions, lock::UnlockRequest { key }) = request.into_parts();
-        let delete = pb::DeleteRangeRequest { key, ..pb::DeleteRangeRequest::default() };
-        let request = Request::from_parts(metadata, extensions, delete);
-        let deleted = pb::kv_server::Kv::delete_range(self, request).await?.into_inner();
-        Ok(Response::new(lock::UnlockResponse { header: deleted.header }))
+        let asked = &Asked::of(&request, &self.0.policy)?;
+        let lock::UnlockRequest { key } = request.into_inner();
+        let delete = kv::Request::DeleteRange(DeleteRangeRequest { key, ..Default::default() });
+        let (deleted, _) = self.keys(asked, &delete, false).await?;
+        Ok(Response::new(lock::UnlockResponse { header: deleted.header(&delete) }))
     }
 }

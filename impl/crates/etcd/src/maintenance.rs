@@ -76,7 +76,7 @@ impl maintenance_server::Maintenance for Etcd {
         if self.0.is_tenant() {
             return Err(error::not_for_tenants());
         }
-        let asked = &Asked::read(request.metadata(), &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.0.policy)?.unshared();
         self.is_root(asked).await?;
         let group = self.0.group_without_keys(asked)?;
         // No member has an id that is too large for a node's.

@@ -18,6 +18,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
+use roadstead_net::tls::ClientName;
 
 /// What a call takes beside its headers and messages: tonic's two buffers, its tasks, its stream.
 const CALL_BYTES: usize = 32 << 10;
@@ -26,14 +27,22 @@ const HEADER_BYTES: usize = 32;
 /// Answers up to this size are not counted: a call takes about as much in any case.
 const SMALL_ANSWER_BYTES: usize = 4 << 10;
 
-/// A connection's accounts with the node's quotas. Each of its requests carries them.
+/// A connection's accounts with the node's quotas.
 #[derive(Clone, Debug)]
-pub struct Share {
+pub struct Accounts {
     pub(super) calls: Account,
     /// For calls that wait for others. However many they are, they leave room for those.
     pub(super) waiting: Account,
     pub(super) watches: Account,
     pub(super) passwords: Requester,
+}
+
+/// What each request carries of its connection. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Share {
+    pub(super) accounts: Arc<Accounts>,
+    /// The user that the connection's certificate names.
+    pub(super) client: Option<ClientName>,
     /// The largest answer that this request can deliver.
     pub(super) answer_bytes_max: usize,
     /// Whether this request may do what the admin API's may.
@@ -42,6 +51,14 @@ pub struct Share {
     /// The connection's tenant, and its part of that tenant's limits. It has both or neither.
     pub(super) tenant: Option<Tenant>,
     pub(super) limiter: Option<Arc<Limiter>>,
+}
+
+impl std::ops::Deref for Share {
+    type Target = Accounts;
+
+    fn deref(&self) -> &Accounts {
+        &self.accounts
+    }
 }
 
 impl Share {
@@ -61,15 +78,21 @@ impl Share {
     /// # Errors
     /// When the connection has used up its share.
     pub fn wait<B>(&self, request: &Request<B>) -> Result<Permit, Exceeded> {
-        admit(&self.waiting, request)
+        self.waiting.acquire(call_bytes(request))
     }
 }
 
-fn admit<B>(account: &Account, request: &Request<B>) -> Result<Permit, Exceeded> {
+/// The memory of a call without its messages.
+pub(super) fn call_bytes<B>(request: &Request<B>) -> usize {
     let headers = request.headers().iter();
     let head = headers.map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
     let query = request.uri().path_and_query().map_or(0, |it| it.as_str().len());
-    account.acquire(CALL_BYTES + query + head.sum::<usize>())
+    CALL_BYTES + query + head.sum::<usize>()
+}
+
+/// The allocator rounds the buffer of a large message up by as much as a quarter.
+pub(super) const fn allocated(bytes: usize) -> usize {
+    bytes + bytes / 1024 * 256
 }
 
 /// The memory of an open call. It counts until the last clone is dropped.
@@ -78,7 +101,8 @@ pub(super) struct Call(Arc<Mutex<Permit>>);
 
 impl Call {
     pub(super) fn open<B>(account: &Account, request: &Request<B>) -> Result<Self, Status> {
-        Ok(Self(Arc::new(Mutex::new(admit(account, request).map_err(error::exceeded)?))))
+        let permit = account.acquire(call_bytes(request)).map_err(error::exceeded)?;
+        Ok(Self(Arc::new(Mutex::new(permit))))
     }
 
     /// For the bytes of a request alone.
@@ -119,8 +143,7 @@ pub(super) fn counted(
             if filled == HEAD_BYTES && length > bytes_max {
                 return Err(error::message_too_large(length, bytes_max).into());
             }
-            // The allocator rounds the buffer of a large message up by as much as a quarter.
-            call.add(data.len() + data.len() / 1024 * 256)?;
+            call.add(allocated(data.len()))?;
         }
         Ok(frame)
     }))

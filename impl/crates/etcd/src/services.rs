@@ -2,27 +2,28 @@
 
 mod audit;
 mod counted;
-mod gzip;
+mod keys;
+mod messages;
 mod tenant;
 mod txn;
 
-use self::counted::Counted;
+use self::{counted::Counted, messages::Messages};
 use super::{
     ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, SERVED,
-    asked::{client_timeout, name_client},
+    asked::client_timeout,
     error,
     memory::{self, Call, Share},
     watch,
 };
 use axum::http::{Request, Response, header};
 use bytes::Bytes;
-use futures_util::future::Either;
+use futures_util::future::{self, BoxFuture, Either};
 use http_body_util::BodyExt;
-use roadstead_base::flow::Permit;
 use roadstead_http::{
     audit::Auditor,
     metrics::{EtcdMeter, Method},
 };
+use roadstead_net::tls::ClientName;
 use roadstead_proto::{
     etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -32,7 +33,8 @@ use roadstead_proto::{
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
 };
-use std::sync::Arc;
+use roadstead_rt::time::Instant;
+use std::{convert::Infallible, sync::Arc};
 use tonic::{
     Status,
     body::Body,
@@ -66,7 +68,9 @@ pub(super) fn meter(quota_bytes: Option<u64>) -> EtcdMeter {
 }
 
 /// A response, and the memory that it takes until it has left.
-type Admitted = (Response<Body>, (Call, Option<Arc<Permit>>));
+type Admitted = (Response<Body>, Call);
+
+type Responding = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 
 /// The services of one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -106,9 +110,9 @@ impl Services {
         &self.0.etcd
     }
 
-    /// For a new connection.
-    pub fn share(&self, audit: Arc<Auditor>) -> Share {
-        Share { audit: Some(audit), ..self.0.etcd.0.share() }
+    /// For a new connection, whose certificate names `client`.
+    pub fn share(&self, audit: Arc<Auditor>, client: Option<ClientName>) -> Share {
+        Share { audit: Some(audit), client, ..self.0.etcd.0.share() }
     }
 
     /// Whether a request is gRPC's.
@@ -120,21 +124,37 @@ impl Services {
     }
 
     /// Carries a call out, for a connection.
-    pub async fn call<B>(self, share: Share, request: Request<B>) -> Response<Body>
+    pub fn call<B>(&self, share: Share, request: Request<B>) -> Responding
     where
-        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
-        B::Error: Into<StdError> + Send,
+        B: HttpBody<Data = Bytes> + Send + 'static,
+        B::Error: Into<StdError>,
     {
         let path = request.uri().path();
         let Some((number, names)) = served(path) else {
-            return error::not_served(path).into_http();
+            return Box::pin(future::ok(error::not_served(path).into_http()));
         };
-        let mut counted = Counted::begin(&self.0.etcd.0.meter, number);
-        // Calls of the KV service wait only in the router, so they need no timer of their own.
-        let limit = if names.0 == "etcdserverpb.KV" { None } else { client_timeout(&request) };
         let request = request.map(Body::new);
-        let mut call = std::pin::pin!(match share.tenant.clone() {
-            Some(tenant) => Either::Left(Box::pin(tenant::call(tenant, share, names, request))),
+        if let Some(method) = keys::Method::of(names) {
+            return self.call_keys((number, method), share, request);
+        }
+        let (services, accepted) = (self.clone(), self.0.etcd.0.handle.begin_call());
+        Box::pin(async move {
+            let _accepted = accepted;
+            Ok(services.call_service((number, names), share, request).await)
+        })
+    }
+
+    async fn call_service(
+        self,
+        (number, names): (usize, (&'static str, &'static str)),
+        share: Share,
+        request: Request<Body>,
+    ) -> Response<Body> {
+        let mut counted = Counted::begin(&self.0.etcd.0.meter, number, Instant::now());
+        // Calls of the KV service wait only in the router, so they need no timer of their own.
+        let limit = client_timeout(request.headers()).filter(|_| names.0 != "etcdserverpb.KV");
+        let mut call = std::pin::pin!(match share.tenant {
+            Some(_) => Either::Left(Box::pin(tenant::call(share, names, request))),
             None => Either::Right(self.admitted(share, names, request)),
         });
         let result = match limit {
@@ -149,10 +169,7 @@ impl Services {
                 let look = move |frame: &_| counted.frame(frame);
                 response.map(|body| memory::keeping_and_showing(body, kept, look))
             }
-            Err(status) => {
-                counted.end(status.code());
-                status.into_http()
-            }
+            Err(status) => counted.fail(status),
         }
     }
 
@@ -162,18 +179,15 @@ impl Services {
         (service, method): (&str, &str),
         mut request: Request<Body>,
     ) -> Result<Admitted, Status> {
-        name_client(&mut request);
         let call = Call::open(share.account_of(method), &request)?;
         let answers = share.calls.clone();
         // Messages of a stream are small, and come for as long as it lives.
         let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
         let bytes_max =
             if is_stream { STREAMED_BYTES_MAX } else { self.0.etcd.0.message_bytes_max() };
-        let mut request = gzip::inflated(request, &share.calls, bytes_max, method == "Txn")?;
-        if method == "Txn" {
-            let ops_max = self.0.etcd.0.limits.txn_ops();
-            request = request.map(|body| txn::admitted(body, call.clone(), ops_max));
-        }
+        let body = std::mem::take(request.body_mut());
+        *request.body_mut() =
+            Messages::new(request.headers_mut(), body, &share.calls, bytes_max)?.into_body();
         if let Some(limiter) = share.charged() {
             let throttled = Self::throttled(limiter, (method, &share.calls), request, bytes_max);
             request = Box::pin(throttled).await?;
@@ -200,13 +214,12 @@ impl Services {
                 }
             }
         };
-        let answer = response.extensions_mut().remove::<Arc<Permit>>();
-        // These two services charge their own answers, apart from streams of ranges.
+        // Watches charge their own answers, and that of a compaction is small.
         let is_charged = matches!(service, "etcdserverpb.KV" | "etcdserverpb.Watch");
-        if STREAMING.contains(&method) || !(is_charged || answer.is_some()) {
+        if STREAMING.contains(&method) || !is_charged {
             response = response.map(|body| memory::streamed(body, answers));
         }
-        Ok((response, (call, answer)))
+        Ok((response, call))
     }
 
     /// Carries out a call whose request is one message.
@@ -235,7 +248,13 @@ impl Services {
 /// Service and method of a path `/SERVICE/METHOD`, if both are served, with their position among
 /// all.
 fn served(path: &str) -> Option<(usize, (&'static str, &'static str))> {
-    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    let all = SERVED.iter().flat_map(|(service, methods)| methods.iter().map(|it| (*service, *it)));
-    all.enumerate().find(|(_, names)| *names == (service, method))
+    let (path, mut before) = (path.strip_prefix('/')?, 0);
+    for (service, methods) in &SERVED {
+        if let Some(method) = path.strip_prefix(service).and_then(|it| it.strip_prefix('/')) {
+            let at = methods.iter().position(|it| *it == method)?;
+            return Some((before + at, (service, methods[at])));
+        }
+        before += methods.len();
+    }
+    None
 }

@@ -8,7 +8,7 @@ use super::{
     error,
     initial_cluster::InitialCluster,
     keyspace::Keyspace,
-    memory::{self, Share},
+    memory::{self, Accounts, Share},
     passwords::{Passwords, Requester},
     replicas::Gates,
     snapshot::TenantSnapshots,
@@ -85,7 +85,7 @@ pub(super) struct Answered {
     is_tenant: bool,
     pub(super) from: Answerer,
     pub(super) bytes: Bytes,
-    held: Option<Arc<Permit>>,
+    pub(super) held: Option<Arc<Permit>>,
 }
 
 impl Answered {
@@ -105,15 +105,6 @@ impl Answered {
         kv::decode::<Result<(), KvError>>(&self.bytes).ok()?.err()
     }
 
-    /// The answer to the client.
-    pub(super) fn respond<T>(&self, message: T) -> tonic::Response<T> {
-        let mut response = tonic::Response::new(message);
-        if let Some(held) = &self.held {
-            response.extensions_mut().insert(held.clone());
-        }
-        response
-    }
-
     /// The answer is one to another request.
     pub(super) fn foreign(&self) -> Status {
         let status = error::foreign_answer(self.group);
@@ -124,11 +115,15 @@ impl Answered {
 impl Shared {
     /// For a new connection.
     pub(super) fn share(&self) -> Share {
-        Share {
+        let accounts = Accounts {
             calls: self.calls.account(),
             waiting: self.calls.account(),
             watches: self.watches.account(),
             passwords: self.passwords.account(),
+        };
+        Share {
+            accounts: Arc::new(accounts),
+            client: None,
             answer_bytes_max: kv::ANSWER_BYTES_MAX,
             is_admin: false,
             audit: None,
@@ -239,16 +234,30 @@ impl Shared {
         group: GroupId,
         request: &Request,
     ) -> Result<Answered, Status> {
-        let command =
-            self.limits.command(request, asked.asker.as_deref()).map_err(error::of_service)?;
-        let is_exact = RequestLimits::is_raised(&command);
-        let answered = self.ask(asked, group, Operation::Write(command)).await?;
-        if is_exact || answered.refusal() != Some(KvError::TooManyKeys) {
+        let command = self.limits.command_for(request, asked.asker.as_deref(), self.caller());
+        let command = Operation::Write(command.map_err(error::of_service)?);
+        let answered = self.send(asked, group, command).await?;
+        if answered.refusal() != Some(KvError::TooManyKeys) {
+            return Ok(answered);
+        }
+        Box::pin(self.write_exact(asked, group, request, answered)).await
+    }
+
+    /// Retries a command that had too many keys by the count of release 0.2.
+    async fn write_exact(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+        answered: Answered,
+    ) -> Result<Answered, Status> {
+        let command = self.limits.command(request, asked.asker.as_deref());
+        if command.is_ok_and(|it| RequestLimits::is_raised(&it)) {
             return Ok(answered);
         }
         let exact =
             Operation::Write(self.with_caller(request.encode_exact(asked.asker.as_deref())));
-        match Box::pin(self.handle_for(asked).send(asked.target(group), exact)).await {
+        match self.handle_for(asked).send(asked.target(group), exact).await {
             // A member may run an earlier release, whose limit holds for all.
             Outcome::Plain(Response::Rejected(Rejection::Malformed(_))) => Ok(answered),
             response => self.answered(asked, group, response).map_err(|why| self.redact(why)),
@@ -263,7 +272,8 @@ impl Shared {
         request: &Request,
         serializable: bool,
     ) -> Result<Answered, Status> {
-        self.ask(asked, group, query(self.encode_query(asked, request)?, serializable)).await
+        let bytes = self.limits.query_for(request, asked.asker.as_deref(), self.caller());
+        self.send(asked, group, query(bytes.map_err(error::of_service)?, serializable)).await
     }
 
     /// The bytes of a query, if it is within this node's limits.
@@ -296,19 +306,40 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        if self.is_tenant() {
-            return Box::pin(self.ask_tenant(asked, group, operation)).await;
-        }
+        self.send(asked, group, self.enveloped(operation)?).await
+    }
+
+    /// The same for a request that already names its [caller](Self::caller).
+    async fn send(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        operation: Operation,
+    ) -> Result<Answered, Status> {
         if self.named_group(asked)?.is_some() && self.is_catalog(group) {
             return Err(Status::invalid_argument(format!(
                 "roadstead: group {group} is the catalog, and has no keys"
             )));
         }
-        self.send(asked, group, operation).await
+        let stale = match &operation {
+            Operation::Query { bytes, consistency: Consistency::Stale } if self.is_tenant() => {
+                Some(bytes.clone())
+            }
+            _ => None,
+        };
+        let why = match self.route(asked, group, operation).await {
+            Ok(answered) => return Ok(answered),
+            Err(why) => why,
+        };
+        // A replica that lags may not know a tenant's new certificate yet.
+        let answered = match stale.filter(|_| error::is_denial(&why)) {
+            Some(bytes) => self.route(asked, group, query(bytes, false)).await,
+            None => Err(why),
+        };
+        answered.map_err(|why| self.redact(why))
     }
 
-    /// The part of [`Self::ask`] that is the same with and without a tenant.
-    pub(super) async fn send(
+    async fn route(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -318,12 +349,12 @@ impl Shared {
         let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
         let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
         let limit = asked.share.as_ref().and_then(Share::answer_limit);
-        let (handle, target) =
-            (self.handle_for(asked).with_answer_limit(limit), asked.target(group));
+        let (handle, target) = (&self.handle, asked.target(group));
         if target.timeout.is_zero() {
             return Err(error::unknown());
         }
-        let outcome = handle.send(target, operation).await;
+        let account = asked.share.as_ref().map(|share| &share.calls);
+        let outcome = handle.send_charged(target, operation, account, limit).await;
         if let Some(&Rejection::AnswerTooLarge { size }) = outcome.rejection()
             && let Some(share) = &asked.share
             && limit.is_some_and(|limit| size > limit as u64)
@@ -379,9 +410,11 @@ impl Shared {
         if let Some(refusal) = Refusal::of(&bytes) {
             return Err(error::of_tenant(refusal));
         }
-        let alone = || self.calls.account();
-        let account = asked.share.as_ref().map_or_else(alone, |share| share.calls.clone());
-        let held = memory::admit_answer(&account, bytes.len()).map_err(|_| refused())?;
+        let held = match &asked.share {
+            Some(share) => memory::admit_answer(&share.calls, bytes.len()),
+            None => memory::admit_answer(&self.calls.account(), bytes.len()),
+        };
+        let held = held.map_err(|_| refused())?;
         let (from, is_tenant) = (self.answerer(group, term.0), self.is_tenant());
         Ok(Answered { group, is_tenant, from, bytes, held })
     }

@@ -20,16 +20,15 @@ use roadstead_proto::etcdserverpb as pb;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::sync::PoisonError;
-use tonic::{Status, metadata::MetadataMap};
+use tonic::Status;
 
 impl Etcd {
     /// Asks or changes users and roles.
     pub(super) async fn users(
         &self,
-        metadata: &MetadataMap,
+        asked: &Asked,
         request: AuthRequest,
     ) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
-        let asked = &Asked::read(metadata, &self.0.policy)?;
         if asked.group.is_some() {
             return Err(Status::invalid_argument(
                 "roadstead: users and roles are the same in all groups that keys are routed to; \

@@ -2,6 +2,7 @@
 //! also carries gRPC.
 
 mod audit;
+mod cork;
 mod glue;
 mod pool;
 #[cfg(feature = "etcd")]
@@ -12,13 +13,14 @@ mod turns;
 use super::access::{Access, Remote, Users, share_with};
 use axum::{
     Router,
-    http::{Method, Request, Response, StatusCode},
+    http::{Method, Request, Response, StatusCode, Version, header},
     response::IntoResponse,
 };
+use cork::Corked;
 use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
-use roadstead_base::{flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
+use roadstead_base::{env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
@@ -37,10 +39,12 @@ use roadstead_net::{
 };
 use roadstead_node::{Handle, NodeOptions};
 use std::{
+    cell::Cell,
     convert::Infallible,
     pin::{Pin, pin},
+    rc::Rc,
     sync::Arc,
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 /// Bytes of a request's head at most; a longer one is answered 431.
@@ -99,8 +103,8 @@ fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     // A client that stalls keeps its answers in memory; one that does not even answer a ping is
     // gone.
     builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
-    // hyper reads the system clock for it.
-    builder.http2().auto_date_header(roadstead_base::env::simulator().is_none());
+    // As in etcd, gRPC responses have no date. `with_date` adds it to the others.
+    builder.http2().auto_date_header(false);
     let builder = Arc::new(builder);
     pool::handler(threads, front.node.clone(), move |connection| {
         serve_connection(Arc::clone(&builder), front.clone(), connection)
@@ -116,46 +120,49 @@ async fn serve_connection(
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
     let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
-    let share = front.grpc.share(Arc::clone(&auditor));
-    let dismissal = Arc::new(tokio::sync::Notify::new());
-    let visited = Visited {
+    let share = front.grpc.share(Arc::clone(&auditor), proof.client.clone());
+    let visited = Rc::new(Visited {
         visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
         front,
-        remote: Arc::new(Remote { address: remote, proof, selectors, terms }),
+        remote: Remote { address: remote, proof, selectors, terms },
         auditor,
+        is_http2: Cell::new(false),
         #[cfg(feature = "etcd")]
         share,
         #[cfg(feature = "etcd")]
-        turns: Arc::new(turns::Turns::new(REQUESTS_MAX)),
+        turns: turns::Turns::new(REQUESTS_MAX),
         #[cfg(feature = "etcd")]
-        tenant: Arc::default(),
-        #[cfg(feature = "etcd")]
-        dismissal: Arc::clone(&dismissal),
-    };
+        tenant: Default::default(),
+        dismissal: Default::default(),
+    });
+    let service = Connection(Rc::clone(&visited));
     if is_probe {
         let mut once = http1::Builder::new();
         once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
-        let serving = once.serve_connection(TokioIo::new(stream), visited);
+        let serving = once.serve_connection(TokioIo::new(stream), service);
         // However it ends, the place is free for the next one.
         let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
-    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), visited));
+    let (stream, is_http2) = (Corked::new(stream), || visited.is_http2.get());
+    let io = TokioIo::new(stream.clone());
+    let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
     let ended = tokio::select! {
         biased;
-        ended = serving.as_mut() => ended,
+        ended = stream.drive(serving.as_mut(), is_http2) => Some(ended),
         // The client finds another node before this one refuses its requests.
         // The result holds the channel's lock, so it must not live while the connection drains.
-        true = async { leaving.wait_for(|leaving| *leaving).await.is_ok() } => {
+        true = async { leaving.wait_for(|leaving| *leaving).await.is_ok() } => None,
+        () = visited.dismissal.notified() => None,
+    };
+    let ended = match ended {
+        Some(ended) => ended,
+        None => {
             serving.as_mut().graceful_shutdown();
-            serving.await
-        }
-        () = dismissal.notified() => {
-            serving.as_mut().graceful_shutdown();
-            serving.await
+            stream.drive(serving, is_http2).await
         }
     };
-    if let Err(error) = ended {
+    if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }
 }
@@ -174,23 +181,26 @@ struct Front {
 }
 
 /// The front as one connection sees it.
-#[derive(Clone)]
 struct Visited {
     front: Front,
-    remote: Arc<Remote>,
+    remote: Remote,
+    /// Known from its first request on.
+    is_http2: Cell<bool>,
     auditor: Arc<Auditor>,
     visitor: Visitor,
     /// Its accounts with the quotas of etcd's API.
     #[cfg(feature = "etcd")]
     share: etcd::Share,
     #[cfg(feature = "etcd")]
-    turns: Arc<turns::Turns>,
+    turns: turns::Turns,
     #[cfg(feature = "etcd")]
-    tenant: Arc<tokio::sync::OnceCell<tenant::Binding>>,
+    tenant: tokio::sync::OnceCell<tenant::Binding>,
     /// Closes a connection beyond its tenant's limit, once its calls have ended.
-    #[cfg(feature = "etcd")]
-    dismissal: Arc<tokio::sync::Notify>,
+    dismissal: tokio::sync::Notify,
 }
+
+/// hyper's service for one connection.
+struct Connection(Rc<Visited>);
 
 #[cfg(feature = "etcd")]
 type Body = tonic::body::Body;
@@ -300,7 +310,17 @@ fn at_once(response: Response<Body>) -> Answering {
     Box::pin(std::future::ready(Ok(response)))
 }
 
-impl Service<Request<Incoming>> for Visited {
+fn with_date(answering: Answering) -> Answering {
+    Box::pin(async move {
+        let mut response = answering.await?;
+        if let Ok(date) = httpdate::fmt_http_date(UNIX_EPOCH + clock::unix_time()).try_into() {
+            response.headers_mut().insert(header::DATE, date);
+        }
+        Ok(response)
+    })
+}
+
+impl Service<Request<Incoming>> for Connection {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = Answering;
@@ -309,6 +329,15 @@ impl Service<Request<Incoming>> for Visited {
         #[cfg(feature = "etcd")]
         let request = etcd::resolve_alias(request);
         let interface = Interface::of(&request);
+        let is_http2 = request.version() == Version::HTTP_2;
+        self.0.is_http2.set(is_http2);
+        let answering = self.0.serve(interface, request);
+        if is_http2 && !interface.is_grpc() { with_date(answering) } else { answering }
+    }
+}
+
+impl Visited {
+    fn serve(self: &Rc<Self>, interface: Interface, request: Request<Incoming>) -> Answering {
         let origin = match self.front.access.page(&self.remote, &request) {
             Ok(None) => return self.guarded(interface, request),
             Ok(Some(origin)) => origin,
@@ -325,13 +354,11 @@ impl Service<Request<Incoming>> for Visited {
             Ok(response)
         })
     }
-}
 
-impl Visited {
     /// The one way to the handlers.
-    fn guarded(&self, interface: Interface, request: Request<Incoming>) -> Answering {
+    fn guarded(self: &Rc<Self>, interface: Interface, request: Request<Incoming>) -> Answering {
         #[cfg(feature = "etcd")]
-        if request.version() == axum::http::Version::HTTP_2 && !interface.is_grpc() {
+        if request.version() == Version::HTTP_2 && !interface.is_grpc() {
             let share = self.tenant.get().map_or(&self.share, |it| &it.share);
             let turn = self.turns.next(share, &request);
             let answering = self.checked(interface, request);
@@ -343,8 +370,8 @@ impl Visited {
         self.checked(interface, request)
     }
 
-    fn checked(&self, interface: Interface, request: Request<Incoming>) -> Answering {
-        let (access, remote) = (&self.front.access, &*self.remote);
+    fn checked(self: &Rc<Self>, interface: Interface, request: Request<Incoming>) -> Answering {
+        let (access, remote) = (&self.front.access, &self.remote);
         let refusal = match access.select(remote, &request) {
             #[cfg(feature = "etcd")]
             Ok(None) if self.tenant.initialized() => Refusal::OtherTenant,
@@ -364,13 +391,17 @@ impl Visited {
     }
 
     /// For a request that selects no tenant.
-    fn serve_cluster(&self, interface: Interface, mut request: Request<Incoming>) -> Answering {
+    fn serve_cluster(
+        self: &Rc<Self>,
+        interface: Interface,
+        mut request: Request<Incoming>,
+    ) -> Answering {
         let claim = match self.front.access.admit(&self.remote, &mut request, interface.is_grpc()) {
             Ok(None) => return self.handled(interface, request, None),
             Ok(Some(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
         };
-        let (call, visited) = (self.front.node.begin_call(), self.clone());
+        let (call, visited) = (self.front.node.begin_call(), Rc::clone(self));
         Box::pin(async move {
             let _call = call;
             let name = match visited.front.access.authorize(&claim).await {
@@ -393,7 +424,9 @@ impl Visited {
         if let Some(name) = operator {
             request.extensions_mut().insert(self.auditor.caller(name));
         }
-        if let Some(client) = &self.remote.proof.client {
+        if let Some(client) = &self.remote.proof.client
+            && !interface.is_grpc()
+        {
             request.extensions_mut().insert(client.clone());
         }
         #[cfg(feature = "etcd")]
@@ -410,8 +443,8 @@ impl Visited {
         )
     }
 
-    /// Nothing happens before the result is awaited. Calls of gRPC go to their service directly: they
-    /// are what the node is busy with.
+    /// No handler runs before the result is awaited. Calls of gRPC go to their service directly:
+    /// they are what the node is busy with.
     #[cfg_attr(not(feature = "etcd"), expect(unused_variables, reason = "etcd's interface asks"))]
     fn dispatched(
         &self,
@@ -419,20 +452,15 @@ impl Visited {
         mut request: Request<Incoming>,
         #[cfg(feature = "etcd")] share: etcd::Share,
     ) -> Answering {
-        let call = self.front.node.begin_call();
         #[cfg(feature = "etcd")]
         {
             if interface.is_grpc() {
-                let services = self.front.grpc.clone();
-                return Box::pin(async move {
-                    let _call = call;
-                    Ok(services.call(share, request).await)
-                });
+                return self.front.grpc.call(share, request);
             }
             request.extensions_mut().insert(share);
         }
         request.extensions_mut().insert(self.visitor.clone());
-        let routes = self.front.routes.clone();
+        let (call, routes) = (self.front.node.begin_call(), self.front.routes.clone());
         Box::pin(async move {
             let _call = call;
             Ok(routes.call(request).await?.map(Body::new))

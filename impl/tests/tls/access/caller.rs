@@ -1,13 +1,14 @@
 //! One connection of HTTP/2, for routes and for gRPC.
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
+use http_body_util::{BodyExt, Full, combinators::BoxBody};
 use hyper::{HeaderMap, Request, client::conn::http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost_reflect::{DynamicMessage, MethodDescriptor, prost::Message};
 use rustls::{ClientConfig, ClientConnection, StreamOwned, pki_types::ServerName};
 use serde_json::Value;
 use std::{
+    convert::Infallible,
     io::{self, Read, Write},
     net::SocketAddr,
     pin::Pin,
@@ -24,10 +25,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(super) struct Caller {
-    sender: http2::SendRequest<Full<Bytes>>,
+    sender: http2::SendRequest<BoxBody<Bytes, Infallible>>,
     /// The host that its requests name.
     pub(super) host: String,
     headers: Vec<(&'static str, String)>,
+    /// What follows the body of each request.
+    pub(super) trailers: Option<HeaderMap>,
 }
 
 /// Of an endless stream, no more than its first message.
@@ -59,7 +62,7 @@ impl Caller {
                 handshake(tcp).await
             }
         };
-        Self { sender, host: address.to_string(), headers: Vec::new() }
+        Self { sender, host: address.to_string(), headers: Vec::new(), trailers: None }
     }
 
     /// The same connection, with one more header in each request.
@@ -87,8 +90,12 @@ impl Caller {
         let uri = format!("http://{}{path}", self.host);
         let head = Request::builder().method(method).uri(uri).header("content-type", kind);
         let head = self.headers.iter().fold(head, |head, (name, value)| head.header(*name, value));
+        let body = match self.trailers.clone() {
+            Some(it) => Full::from(body).with_trailers(std::future::ready(Some(Ok(it)))).boxed(),
+            None => Full::from(body).boxed(),
+        };
         let exchange = async {
-            let answer = self.sender.clone().send_request(head.body(body.into()).unwrap()).await;
+            let answer = self.sender.clone().send_request(head.body(body).unwrap()).await;
             let ((mut head, mut body), mut bytes) = (answer.unwrap().into_parts(), Vec::new());
             let is_stream = ["watch", "observe"].iter().any(|it| path.to_lowercase().ends_with(it));
             while (bytes.is_empty() || !is_stream)
@@ -110,7 +117,7 @@ impl Caller {
 
 async fn handshake(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> http2::SendRequest<Full<Bytes>> {
+) -> http2::SendRequest<BoxBody<Bytes, Infallible>> {
     let (sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
     tokio::spawn(connection);

@@ -313,3 +313,26 @@ async fn the_log_needs_what_clients_need() {
         assert_eq!(site.caller(user).await.ask("GET /v1/groups/1/log").await.status, expected);
     }
 }
+
+/// tonic merges trailers into the metadata after the headers were checked. Releases 0.2 and 0.3 kept
+/// the user of a certificate there.
+#[tokio::test]
+async fn trailers_do_not_name_the_caller() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_users().await;
+    let login = json!({"name": "root", "password": super::PASSWORD});
+    let token =
+        site.caller(Some("root")).await.etcd("auth/authenticate", login).await["token"].take();
+    let trailers = [("roadstead-client", "726f6f74"), ("token", token.as_str().unwrap())];
+    let trailers = hyper::HeaderMap::from_iter(
+        trailers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())),
+    );
+    for user in ["guest", "root"] {
+        let mut caller = site.caller(Some(user)).await;
+        caller.trailers = Some(trailers.clone());
+        for method in methods().iter().filter(|it| ["Range", "UserList"].contains(&it.name())) {
+            let answer = caller.grpc(method, &json!({"key": base64("other/secret")})).await;
+            let expected = if user == "root" { "0" } else { "7" };
+            assert_eq!(answer.headers["grpc-status"], expected, "{user}, {}", method.name());
+        }
+    }
+}

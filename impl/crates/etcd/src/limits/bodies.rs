@@ -8,7 +8,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
 use hyper::body::Frame;
 use roadstead_rt::{task::yield_now, time::Instant};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tonic::{Status, body::Body};
 
 /// Bytes of a response that are encrypted and written before the thread does its other work.
@@ -23,17 +23,11 @@ impl Limiter {
         request: Request<Body>,
         bytes_max: usize,
     ) -> Result<Request<Body>, Status> {
-        let (begun, timeout) = (Instant::now(), client_timeout(&request));
+        let (begun, timeout) = (Instant::now(), client_timeout(request.headers()));
         let (mut head, body) = request.into_parts();
-        let message = match read(body, bytes_max).await {
-            Ok(message) => message,
-            Err(why) => {
-                self.pace().await;
-                return Err(why);
-            }
-        };
-        let cost = cost::of_request(method, message.len(), self.allowance.rate());
-        self.wait(timeout, self.allowance.admit(cost)).await?;
+        let read = read(body, bytes_max).await;
+        let bytes = read.as_ref().map_or(0, Vec::len);
+        let message = self.admit_read(method, read, bytes, timeout).await?;
         // The handler counts the client's timeout from its own start.
         let waited = begun.elapsed();
         if let Some(timeout) = timeout.filter(|_| waited.as_millis() > 0)
@@ -43,6 +37,23 @@ impl Limiter {
             head.headers.insert("grpc-timeout", left);
         }
         Ok(Request::from_parts(head, Body::new(Full::new(Bytes::from(message)))))
+    }
+
+    /// Waits until the rate admits a request of `bytes`. One that could not be read is only paced.
+    pub(crate) async fn admit_read<T>(
+        &self,
+        method: &str,
+        read: Result<T, Status>,
+        bytes: usize,
+        timeout: Option<Duration>,
+    ) -> Result<T, Status> {
+        if read.is_ok() {
+            let cost = cost::of_request(method, bytes, self.allowance.rate());
+            self.wait(timeout, self.allowance.admit(cost)).await?;
+        } else {
+            self.pace().await;
+        }
+        read
     }
 
     /// Charges a response as it is sent. A stream pauses while the tenant is above its rate.

@@ -13,8 +13,7 @@ mod work;
 
 pub(super) use self::{watches::WatchLimits, work::Work};
 
-use crate::{Share, error, offload, passwords::Requester, shared::Shared};
-use roadstead_base::flow::Account;
+use crate::{Share, error, memory::Accounts, offload, shared::Shared};
 use roadstead_node::tenants::{Allowance, Limit, Memory, Slot, Throttle};
 use roadstead_rt::time::timeout;
 use roadstead_spec::tenant::{Fingerprint, Policy};
@@ -48,11 +47,9 @@ pub(super) struct Limiter {
     slot: Mutex<Option<Slot>>,
     /// Paces the calls of a guest, those that are denied, and probes.
     uncharged: Throttle,
-    calls: Account,
-    waiting: Account,
-    renewals: Account,
-    watches: Account,
-    passwords: Requester,
+    accounts: Arc<Accounts>,
+    /// The accounts of [`RENEWAL`].
+    renewals: Arc<Accounts>,
     /// The node's threads for large messages.
     conversions: Arc<Semaphore>,
 }
@@ -69,21 +66,27 @@ impl Shared {
             self.handle.allowance_of(policy, || Memory::new(&self.calls, &self.watches));
         let is_known = certificate.map_or(policy.is_public, |it| policy.certificates.contains(&it));
         let passwords = self.passwords.of_guest(&allowance.guest_logins);
+        let of_guest = Arc::new(Accounts { passwords, ..Accounts::clone(&share.accounts) });
+        let accounts = Accounts {
+            calls: allowance.memory.calls.subaccount(),
+            waiting: allowance.memory.calls.subaccount(),
+            watches: allowance.memory.watches.subaccount(),
+            passwords: self.passwords.of_tenant(&allowance.logins),
+        };
+        let renewals = allowance.memory.renewals.subaccount();
+        let renewals = Accounts { calls: renewals.clone(), waiting: renewals, ..accounts.clone() };
         let limiter = Limiter {
             certificate,
             is_guest: AtomicBool::new(!is_known),
             is_surplus: AtomicBool::new(false),
             slot: Mutex::default(),
             uncharged: Throttle::default(),
-            calls: allowance.memory.calls.subaccount(),
-            waiting: allowance.memory.calls.subaccount(),
-            renewals: allowance.memory.renewals.subaccount(),
-            watches: allowance.memory.watches.subaccount(),
-            passwords: self.passwords.of_tenant(&allowance.logins),
+            accounts: Arc::new(accounts),
+            renewals: Arc::new(renewals),
             conversions: Arc::clone(&self.handle.tenants().conversions),
             allowance,
         };
-        Share { limiter: Some(Arc::new(limiter)), passwords, ..share.clone() }
+        Share { limiter: Some(Arc::new(limiter)), accounts: of_guest, ..share.clone() }
     }
 }
 
@@ -121,14 +124,10 @@ impl Share {
     }
 
     /// Selects the accounts for one call.
-    pub(super) fn for_method(mut self, method: &str) -> Self {
-        if let Some(it) = self.charged().cloned() {
-            let accounts =
-                if method == RENEWAL { [&it.renewals; 2] } else { [&it.calls, &it.waiting] };
-            [self.calls, self.waiting] = accounts.map(Account::clone);
-            (self.watches, self.passwords) = (it.watches.clone(), it.passwords.clone());
+    pub(super) fn select_accounts(&mut self, method: &str) {
+        if let Some(it) = self.charged() {
+            self.accounts = Arc::clone(if method == RENEWAL { &it.renewals } else { &it.accounts });
         }
-        self
     }
 }
 

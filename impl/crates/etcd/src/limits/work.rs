@@ -17,7 +17,12 @@ struct Charged<'a> {
     reach: Reach,
     /// Charged on drop. The group completes a scan even if its caller has gone.
     cost: u64,
-    _scan: Option<SemaphorePermit<'a>>,
+    scan: Option<Scan<'a>>,
+}
+
+struct Scan<'a> {
+    prepaid: u64,
+    _permit: Option<SemaphorePermit<'a>>,
 }
 
 impl<'a> Work<'a> {
@@ -28,26 +33,15 @@ impl<'a> Work<'a> {
         };
         let (allowance, reach) = (&limiter.allowance, Reach::of(request));
         if reach == Reach::Keys || allowance.rate().is_none() {
-            return Ok(Self(Some(Charged { limiter, reach, cost: 0, _scan: None })));
+            return Ok(Self(Some(Charged { limiter, reach, cost: 0, scan: None })));
         }
+        let cost = cost::of_unknown_work(allowance.rate());
         let admission = async {
-            let scan = allowance.scans.acquire().await.ok();
-            allowance.proceed().await;
-            scan
+            let _permit = allowance.scans.acquire().await.ok();
+            Scan { prepaid: allowance.begin_scan(cost).await, _permit }
         };
         let scan = Box::pin(limiter.wait(Some(asked.left()), admission)).await?;
-        let cost = cost::of_unknown_work(allowance.rate());
-        Ok(Self(Some(Charged { limiter, reach, cost, _scan: scan })))
-    }
-
-    /// [`Self::finish`] for a call with one response.
-    pub(crate) async fn respond<T: Send + 'static>(
-        self,
-        answered: Result<Answered, Status>,
-        translate: Translate<T>,
-    ) -> Result<tonic::Response<T>, Status> {
-        let (answered, message) = self.finish(answered, translate).await?;
-        Ok(answered.respond(message))
+        Ok(Self(Some(Charged { limiter, reach, cost, scan: Some(scan) })))
     }
 
     /// Decodes the group's response. `translate` returns `None` for that of another request.
@@ -104,6 +98,9 @@ impl Charged<'_> {
 
 impl Drop for Charged<'_> {
     fn drop(&mut self) {
-        self.limiter.allowance.charge(self.cost);
+        match &self.scan {
+            Some(scan) => self.limiter.allowance.end_scan(scan.prepaid, self.cost),
+            None => self.limiter.allowance.charge(self.cost),
+        }
     }
 }

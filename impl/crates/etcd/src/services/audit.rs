@@ -7,8 +7,9 @@ use http_body_util::{BodyExt, Full, Limited};
 use prost_reflect::DynamicMessage;
 use roadstead_kv::Asker;
 use roadstead_net::tls::ClientName;
+use roadstead_rt::time::Instant;
 use serde_json::{Map, Value};
-use tonic::{Code, Status, body::Body, metadata::MetadataMap};
+use tonic::{Code, Status, body::Body};
 
 /// The fields that are logged, by their names in JSON. None holds a secret.
 const FIELDS: [&str; 13] = [
@@ -56,9 +57,8 @@ impl super::Services {
         if let Some(share) = head.extensions.get::<Share>()
             && (method != "Alarm" || fields.as_ref().is_none_or(|it| it.contains_key("action")))
         {
-            let asked =
-                Asked::read(&MetadataMap::from_headers(head.headers.clone()), &etcd.0.policy)?;
-            let name = etcd.caller(&asked, head.extensions.get()).await;
+            let asked = Asked::of_headers(&head.headers, None, &etcd.0.policy, Instant::now())?;
+            let name = etcd.caller(&asked, share.client.as_ref()).await;
             let group = asked.group.map(|it| format!(" in group {it}")).unwrap_or_default();
             let change = format!("{method}{group} {}", fields.map_or(Value::Null, Value::Object));
             entry = share.audit.as_ref().map(|it| it.begin(&name, change));

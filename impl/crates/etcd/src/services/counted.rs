@@ -1,12 +1,12 @@
 //! Counts gRPC calls and their bytes, for the metrics that etcd has about them.
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, Response};
 use bytes::Bytes;
 use hyper::body::Frame;
 use roadstead_http::metrics::{EtcdMeter, Method};
 use roadstead_rt::time::Instant;
 use std::sync::Arc;
-use tonic::{Code, Status};
+use tonic::{Code, Status, body::Body};
 
 /// A call under way. It is counted as handled when its status is known, or else when it is dropped.
 #[derive(Debug)]
@@ -19,14 +19,16 @@ pub(super) struct Counted {
 
 impl Counted {
     /// `method`: its position in the meter.
-    pub(super) fn begin(meter: &Arc<EtcdMeter>, method: usize) -> Self {
+    pub(super) fn begin(meter: &Arc<EtcdMeter>, method: usize, now: Instant) -> Self {
         meter.methods.get(method).into_iter().for_each(Method::start);
-        Self { meter: Arc::clone(meter), method, begun: Some(Instant::now()) }
+        Self { meter: Arc::clone(meter), method, begun: Some(now) }
     }
 
     /// A call that fails at once has its status in the headers, any other in the trailers.
     pub(super) fn headers(&mut self, headers: &HeaderMap) {
-        if let Some(code) = headers.get(Status::GRPC_STATUS) {
+        if self.begun.is_some()
+            && let Some(code) = headers.get(Status::GRPC_STATUS)
+        {
             self.end(Code::from_bytes(code.as_bytes()));
         }
     }
@@ -42,7 +44,13 @@ impl Counted {
         frame.trailers_ref().into_iter().for_each(|trailers| self.headers(trailers));
     }
 
-    pub(super) fn end(&mut self, code: Code) {
+    /// The response to a call that has failed.
+    pub(super) fn fail(mut self, status: Status) -> Response<Body> {
+        self.end(status.code());
+        status.into_http()
+    }
+
+    fn end(&mut self, code: Code) {
         if let (Some(begun), Some(method)) =
             (self.begun.take(), self.meter.methods.get(self.method))
         {

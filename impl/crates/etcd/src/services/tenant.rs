@@ -3,58 +3,68 @@
 use super::{Admitted, Services};
 use crate::{
     Share,
-    asked::{Asked, name_client},
+    asked::Asked,
     error,
     limits::{Limiter, RENEWAL},
     memory::{self, Call},
-    tenant::Tenant,
 };
-use axum::http::{Request, Response, Version};
+use axum::http::{HeaderMap, Request, Response};
 use roadstead_base::flow::Account;
 use roadstead_kv::{self as kv, Asker, AuthRequest};
-use tonic::{Status, body::Body, metadata::MetadataMap};
+use roadstead_rt::time::Instant;
+use tonic::{Status, body::Body};
 
-pub(super) async fn call(
-    tenant: Tenant,
-    share: Share,
-    (service, method): (&str, &str),
-    mut request: Request<Body>,
-) -> Result<Admitted, Status> {
-    let limiter = share.limiter.clone().ok_or_else(error::not_for_tenants)?;
-    let note = |status: &Status| limiter.note_failure(method, status);
-    let share = share.for_method(method);
-    let entering = Call::open(share.account_of(method), &request).inspect_err(note)?;
-    name_client(&mut request);
-    let guest = share.charged().is_none().then(|| request.headers().clone());
+/// Admits a call of `call_bytes` before its request is read. Selects its accounts in `share`, and
+/// returns the tenant's services.
+pub(super) async fn enter(
+    share: &mut Share,
+    method: &str,
+    headers: &HeaderMap,
+    call_bytes: usize,
+) -> Result<Services, Status> {
+    share.select_accounts(method);
+    let (Some(tenant), Some(limiter)) = (&share.tenant, &share.limiter) else {
+        return Err(error::not_for_tenants());
+    };
+    let entering = share.account_of(method).acquire(call_bytes).map_err(error::exceeded);
+    let _entering = entering.inspect_err(|status| limiter.note_failure(method, status))?;
     let check = async {
         let services = tenant.admit().await?;
-        if let Some(headers) = guest
-            && Box::pin(services.has_valid_token(MetadataMap::from_headers(headers))).await
-        {
+        if share.charged().is_none() && Box::pin(services.has_valid_token(headers, share)).await {
             share.prove();
         }
         Ok(services)
     };
     let services = limiter.enter(method, check).await?;
-    drop(entering);
+    // A guest may have shown credentials meanwhile.
+    share.select_accounts(method);
+    Ok(services)
+}
 
-    // The JSON gateway needs each message in one piece.
-    let (is_grpc, share) = (request.version() == Version::HTTP_2, share.for_method(method));
+pub(super) async fn call(
+    mut share: Share,
+    (service, method): (&str, &str),
+    request: Request<Body>,
+) -> Result<Admitted, Status> {
+    let (call_bytes, (head, body)) = (memory::call_bytes(&request), request.into_parts());
+    let services = enter(&mut share, method, &head.headers, call_bytes).await?;
+    let request = Request::from_parts(head, body);
+    let limiter = share.limiter.clone().ok_or_else(error::not_for_tenants)?;
+    let note = |status: &Status| limiter.note_failure(method, status);
     let is_charged = share.charged().is_some();
     let admitted = services.admitted(share, (service, method), request).await;
-    let (response, (call, answer)) = admitted.inspect_err(note)?;
+    let (response, call) = admitted.inspect_err(note)?;
     response.extensions().get().into_iter().for_each(note);
     let (head, body) = response.into_parts();
-    let body = match (service, &answer) {
+    let body = match service {
         // The headers of an error must end the stream, or Go's client does not read its status.
         _ if hyper::body::Body::is_end_stream(&body) => body,
         _ if !is_charged || matches!(method, "Watch" | RENEWAL) => body,
         // This service charges its own responses.
-        ("etcdserverpb.KV", Some(answer)) => limiter.encoded(body, answer.bytes(), is_grpc).await?,
-        ("etcdserverpb.KV", _) => body,
+        "etcdserverpb.KV" => body,
         _ => limiter.metered(body),
     };
-    Ok((Response::from_parts(head, body), (call, answer)))
+    Ok((Response::from_parts(head, body), call))
 }
 
 impl Services {
@@ -76,9 +86,10 @@ impl Services {
     }
 
     /// This precedes a guest's call, so that a new connection for each call evades no limit.
-    async fn has_valid_token(&self, metadata: MetadataMap) -> bool {
+    async fn has_valid_token(&self, headers: &HeaderMap, share: &Share) -> bool {
         let shared = &self.etcd().0;
-        let Ok(asked) = Asked::read(&metadata, &shared.policy) else { return false };
+        let asked = Asked::of_headers(headers, Some(share.clone()), &shared.policy, Instant::now());
+        let Ok(asked) = asked.map(Asked::unshared) else { return false };
         let user = asked.asker.as_deref().and_then(Asker::claimed_user);
         let (Some(user), Ok(group)) = (user, shared.first_group()) else { return false };
         // Every user may read itself.

@@ -1,12 +1,10 @@
 //! Counts the operations of a transaction before it is decoded. Two bytes of a request can take
 //! hundreds as an operation.
 
-use super::HEAD_BYTES;
-use crate::{error, memory::Call, protobuf};
-use futures_util::StreamExt;
-use http_body_util::{BodyStream, StreamBody};
+use crate::{error, protobuf};
+use roadstead_base::flow::Permit;
 use roadstead_kv::KvError;
-use tonic::{Status, body::Body};
+use tonic::Status;
 
 /// Memory of an operation, decoded and translated.
 const OPERATION_BYTES: usize = 320;
@@ -17,28 +15,24 @@ const NESTED: u32 = 4;
 /// Bounds the recursion. The decoder refuses a transaction long before this depth.
 const DEPTH_MAX: usize = 128;
 
-/// Charges the operations to their call. Each frame of `body` must be one whole message.
-pub(super) fn admitted(body: Body, call: Call, ops_max: usize) -> Body {
-    Body::new(StreamBody::new(BodyStream::new(body).map(move |frame| {
-        let frame = frame?;
-        if let Some(txn) = frame.data_ref().and_then(|data| data.get(HEAD_BYTES..)) {
-            let count = match operations(txn, ops_max, DEPTH_MAX) {
-                Some(count) => count,
-                None if txn.len() < CHECKED_BYTES => txn.len() / 2,
-                None => return Err(error::of_service(KvError::TooManyOps)),
-            };
-            call.add(count * OPERATION_BYTES)?;
-        }
-        Ok::<_, Status>(frame)
-    })))
+/// Adds the operations of an encoded transaction to the permit for its message.
+pub(super) fn admit(txn: &[u8], held: &mut Permit, ops_max: usize) -> Result<(), Status> {
+    let count = match operations(txn, ops_max, DEPTH_MAX) {
+        Some(count) => count,
+        None if txn.len() < CHECKED_BYTES => txn.len() / 2,
+        None => return Err(error::of_service(KvError::TooManyOps)),
+    };
+    held.add_fairly(count * OPERATION_BYTES).map_err(error::exceeded)
 }
 
 /// Compares and operations, nested ones included; `None` if a list is too long. A nested transaction
 /// gets what its parent left.
 fn operations(txn: &[u8], list_max: usize, depth_max: usize) -> Option<usize> {
     let depth_left = depth_max.checked_sub(1)?;
-    let lengths =
-        [1, 2, 3].map(|list| protobuf::fields(txn).filter(|it| it.number == list).count());
+    let mut lengths = [0; 3];
+    for field in protobuf::fields(txn).filter(|it| matches!(it.number, 1..=3)) {
+        lengths[field.number as usize - 1] += 1;
+    }
     let left = list_max.checked_sub(lengths.into_iter().max()?)?;
     protobuf::fields(txn)
         .filter(|field| matches!(field.number, 2 | 3))

@@ -22,6 +22,7 @@ use crate::{
 use roadstead_base::catalog::Catalog;
 use roadstead_config::EtcdConfig;
 use roadstead_kv::NodeRequest;
+use roadstead_net::tls::ClientName;
 use roadstead_rt::time::sleep;
 use roadstead_spec::{
     GroupId,
@@ -61,9 +62,10 @@ impl Services {
         &self,
         share: &Share,
         name: TenantName,
-        certificate: Option<Fingerprint>,
+        certificate: Option<(Fingerprint, ClientName)>,
         dialled: Option<(String, Option<u16>)>,
     ) -> Result<Share, Status> {
+        let (certificate, client) = certificate.unzip();
         let (node, dialled) = (self.etcd(), dialled.map(|(host, port)| Dialled { host, port }));
         let find = || node.find_tenant(&name, certificate, dialled.clone());
         let (etcd, policy) = match find().await {
@@ -76,6 +78,7 @@ impl Services {
         let tenant = Some(Tenant(Self::new(&etcd)));
         Ok(Share {
             tenant,
+            client,
             audit: None,
             is_admin: false,
             ..node.0.tenant_share(share, &policy, certificate)
@@ -89,7 +92,7 @@ impl Tenant {
         let shared = &self.0.etcd().0;
         if shared.check_catalog().is_err() {
             // The tenant may just have been resumed.
-            shared.handle.refresh_catalog().await;
+            Box::pin(shared.handle.refresh_catalog()).await;
             shared.check_catalog()?;
         }
         Ok(self.0.clone())

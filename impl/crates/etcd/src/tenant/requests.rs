@@ -1,48 +1,35 @@
 //! The boundary between a tenant's services and the node: requests leave with their caller, and
 //! errors return without the details that are meant for operators.
 
-use crate::{
-    asked::Asked,
-    error,
-    shared::{Answered, Shared, query},
-};
+use crate::{error, shared::Shared};
 use bytes::Bytes;
 use roadstead_kv::tenant::envelop;
 use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_spec::tenant::Caller;
 use tonic::Status;
 
 impl Shared {
-    /// [`Shared::ask`] for a tenant. Any other group would reject the envelope.
-    pub(crate) async fn ask_tenant(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        operation: Operation,
-    ) -> Result<Answered, Status> {
-        let answered = match operation {
+    /// The client of a tenant, which each of its requests names in an envelope. Any other group
+    /// would reject that.
+    pub(crate) fn caller(&self) -> Option<&Caller> {
+        self.tenancy.as_ref()?.caller.as_ref()
+    }
+
+    /// Applies [`Self::with_caller`] to an operation.
+    pub(crate) fn enveloped(&self, operation: Operation) -> Result<Operation, Status> {
+        match operation {
             Operation::Query { bytes, consistency } => {
-                let (bytes, is_stale) =
-                    (self.with_caller(bytes), consistency == Consistency::Stale);
-                match self.send(asked, group, query(bytes.clone(), is_stale)).await {
-                    // A replica that lags may not know a new certificate yet.
-                    Err(why) if is_stale && error::is_denial(&why) => {
-                        self.send(asked, group, query(bytes, false)).await
-                    }
-                    answered => answered,
-                }
+                Ok(Operation::Query { bytes: self.with_caller(bytes), consistency })
             }
-            Operation::Write(command) => {
-                self.send(asked, group, Operation::Write(self.with_caller(command))).await
-            }
-            Operation::Numbered(_) => Err(error::not_for_tenants()),
-        };
-        answered.map_err(error::redact)
+            Operation::Write(command) => Ok(Operation::Write(self.with_caller(command))),
+            Operation::Numbered(_) if self.is_tenant() => Err(error::not_for_tenants()),
+            Operation::Numbered(_) => Ok(operation),
+        }
     }
 
     /// Puts an encoded request of a tenant's client into its envelope.
     pub(crate) fn with_caller(&self, request: Bytes) -> Bytes {
-        match self.tenancy.as_ref().and_then(|it| it.caller.as_ref()) {
+        match self.caller() {
             Some(caller) => envelop(caller, &request),
             None => request,
         }

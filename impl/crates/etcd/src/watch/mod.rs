@@ -40,7 +40,7 @@ where
     let body = request.into_inner();
     let requests = Streaming::new_request(message::Requests, body, None, Some(message_bytes_max));
     let share = asked.share.clone().unwrap_or_else(|| etcd.0.share());
-    let (out, frames) = outgoing::channel(share.calls);
+    let (out, frames) = outgoing::channel(share.calls.clone());
     roadstead_rt::spawn(
         stream::Stream::new(etcd, asked, out, share.watches.permit()).run(requests),
     );

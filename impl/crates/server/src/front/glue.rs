@@ -13,9 +13,7 @@ pub(super) struct LocalExecutor;
 
 impl<F: Future + 'static> hyper::rt::Executor<F> for LocalExecutor {
     fn execute(&self, future: F) {
-        roadstead_rt::spawn_local(async move {
-            future.await;
-        });
+        roadstead_rt::spawn_local(future);
     }
 }
 

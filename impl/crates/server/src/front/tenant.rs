@@ -7,24 +7,23 @@ use roadstead_etcd::{self as etcd, Share};
 use roadstead_http::{health::TenantHealth, refusal::Refusal};
 use roadstead_net::tls::ClientName;
 use roadstead_spec::tenant::TenantName;
+use std::rc::Rc;
 
 /// Ties a connection to the first tenant that accepts it. If another tenant takes over the name,
 /// the connection does not follow.
 pub(super) struct Binding {
     name: TenantName,
-    /// The user that the certificate names inside the tenant.
-    user: Option<ClientName>,
     pub(super) share: Share,
 }
 
 impl Visited {
     pub(super) fn serve_tenant(
-        &self,
+        self: &Rc<Self>,
         name: TenantName,
         interface: Interface,
         mut request: Request<Incoming>,
     ) -> Answering {
-        let visited = self.clone();
+        let visited = Rc::clone(self);
         Box::pin(async move {
             let binding = match visited.tenant.get() {
                 Some(binding) => binding,
@@ -35,9 +34,6 @@ impl Visited {
             };
             if binding.name != name {
                 return Ok(interface.refuse(Refusal::OtherTenant));
-            }
-            if let Some(user) = &binding.user {
-                request.extensions_mut().insert(user.clone());
             }
             let path = request.uri().path();
             if path.starts_with("/readyz") {
@@ -66,11 +62,10 @@ impl Visited {
         let certificate = self.remote.selectors.certificate.as_ref();
         let enter = || async {
             let dialled = self.front.access.dialled(&self.remote, request, name);
-            let fingerprint = certificate.map(|it| it.fingerprint);
-            let share =
-                self.front.grpc.enter_tenant(&self.share, name.clone(), fingerprint, dialled);
-            let user = certificate.map(|it| ClientName(it.user.as_str().into()));
-            share.await.map(|share| Binding { name: name.clone(), user, share })
+            let proven =
+                certificate.map(|it| (it.fingerprint, ClientName(it.user.as_str().into())));
+            let share = self.front.grpc.enter_tenant(&self.share, name.clone(), proven, dialled);
+            share.await.map(|share| Binding { name: name.clone(), share })
         };
         self.tenant.get_or_try_init(enter).await.map_err(|status| match interface {
             Interface::Grpc => status.into_http(),
