@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 
 /// Bundles in flight at most; what arrives meanwhile makes the next ones larger.
 const IN_FLIGHT_MAX: usize = 4;
+/// How long a small bundle waits at most for clients that have just got their responses.
+const LINGER_MS_MAX: u64 = 4;
 
 /// A client that waits for a command.
 #[derive(Debug)]
@@ -55,6 +57,8 @@ impl PendingBundle {
 pub(super) struct PendingBundles {
     newest: u64,
     open: BTreeMap<u64, PendingBundle>,
+    /// How many clients got the latest responses, and until when their next writes are expected.
+    returning: (usize, Millis),
 }
 
 /// A command that was executed.
@@ -79,6 +83,19 @@ pub(super) struct Applied {
 impl PendingBundles {
     pub(super) fn has_room(&self) -> bool {
         self.open.len() < IN_FLIGHT_MAX
+    }
+
+    /// Until when a bundle of so many commands should wait for more; `None` if it should go now.
+    ///
+    /// A batch costs the same signatures and fsyncs whatever its size, and a few early requests
+    /// would take all slots in the pipeline from the many behind them. A bundle therefore waits
+    /// until it is as large as those in flight together, or as what has just been answered.
+    pub(super) fn delay(&self, commands: usize, now: Millis, ms_max: u64) -> Option<Millis> {
+        // An empty bundle stands for at least one read.
+        let in_flight = self.open.values().map(|own| own.waiters.len().max(1)).sum();
+        let newest = self.open.values().next_back().map(|own| (in_flight, own.since.plus(ms_max)));
+        let (expected, until) = newest.unwrap_or(self.returning);
+        (commands.max(1) < expected && now < until).then_some(until)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -137,7 +154,12 @@ impl PendingBundles {
     }
 
     /// The state machine has executed entries through `through`, with these answers.
-    pub(super) fn on_applied(&mut self, through: Index, answers: Vec<(Index, Bytes)>) -> Applied {
+    pub(super) fn on_applied(
+        &mut self,
+        now: Millis,
+        through: Index,
+        answers: Vec<(Index, Bytes)>,
+    ) -> Applied {
         let mut applied = Applied::default();
         let done = |_: &u64, own: &mut PendingBundle| {
             own.at.is_some_and(|at| at.plus(own.waiters.len() as u64) <= through)
@@ -145,6 +167,11 @@ impl PendingBundles {
         let mut bundles: Vec<(u64, PendingBundle)> = self.open.extract_if(.., done).collect();
         applied.bundles.extend(bundles.iter().filter_map(|(number, own)| Some((*number, own.at?))));
         bundles.sort_unstable_by_key(|(_, own)| own.at);
+        if let Some((_, last)) = bundles.last() {
+            // In proportion to the latency, so that a fast group waits for no timer.
+            let linger = (now.since(last.since) / 2).min(LINGER_MS_MAX);
+            self.returning = (last.waiters.len(), now.plus(linger));
+        }
         let mut answers = answers.into_iter().peekable();
         for (_, own) in bundles {
             let indexes = (own.at.unwrap_or_default().next().0..).map(Index);

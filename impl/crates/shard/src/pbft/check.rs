@@ -3,6 +3,7 @@
 
 use super::{
     batch::{is_batch, unpack},
+    core::Core,
     signer::Signer,
     votes::is_proved,
 };
@@ -42,6 +43,12 @@ pub struct Checked {
 }
 
 impl Check {
+    /// For a message without entries that came from its signer.
+    pub(super) fn of(core: &Core, signed: Signed) -> Self {
+        let (key, signer, quorum) = (core.key, Arc::clone(&core.signer), core.quorum());
+        Self { key, from: signed.by, signer, quorum, signed, packed: Bytes::new(), frame_bytes: 0 }
+    }
+
     /// Does it.
     pub fn run(self) -> Checked {
         Checked { entries: self.entries(), check: self }

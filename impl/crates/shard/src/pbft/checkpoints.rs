@@ -8,6 +8,7 @@
 use super::{
     core::{Core, timeout_ms},
     log::Log,
+    sha256::Sha256,
     signer::Statement,
     state_transfer::Snapshot,
 };
@@ -18,7 +19,6 @@ use roadstead_spec::{
     pbft::{Position, StateVotes, View},
     wire::body::{Checkpoint, PbftBody, Signature, StateDigest, Vote},
 };
-use sha2::{Digest, Sha256};
 use std::collections::VecDeque;
 
 /// Shortest time between two checkpoints that a primary orders.
@@ -34,7 +34,6 @@ pub(super) struct Point {
 }
 
 /// This member's state at a checkpoint, while its digest is computed.
-#[derive(Debug)]
 struct Hashing {
     snapshot: Snapshot,
     of: Point,
@@ -51,7 +50,7 @@ pub(super) struct Proof {
     pub(super) votes: Vec<Vote>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Checkpoints {
     /// In the log, and not yet given to the state machine.
     pub(super) ordered: VecDeque<Point>,
@@ -212,7 +211,7 @@ impl Checkpoints {
         if !core.has_seat() {
             return None;
         }
-        let state = StateDigest { bytes, hash: hash.finalize().into() };
+        let state = StateDigest { bytes, hash: hash.finish() };
         let signature = core.signer.sign(&Statement::checkpoint(at, view, state));
         let vote = Checkpoint { at, view, state, signature };
         core.announce(ctx, &PbftBody::Checkpoint(vote));
@@ -268,12 +267,24 @@ impl Checkpoints {
     /// Discards old entries that both the stable checkpoint and the durable state cover.
     pub(super) fn compact(&self, ctx: &mut Context, core: &Core, log: &mut Log) {
         let Some(covered) = self.stable().map(|at| at.min(self.durable.index)) else { return };
-        let limits = &ctx.options.limits;
-        let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
-        let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
-        let through = self.retained.limit(Index(covered.0.saturating_sub(keep)));
+        let through = self.discardable(ctx, log, covered);
         if through >= log.first {
             log.compact(ctx, through, core.state.log.last().index);
         }
+    }
+
+    /// Whether a sync of the state would let entries go. Checkpoints that only compare the members'
+    /// states are not worth one.
+    pub(super) fn awaits_sync(&self, ctx: &Context, log: &Log) -> bool {
+        let unsynced = self.stable().filter(|at| *at > self.durable.index);
+        unsynced.is_some_and(|at| self.discardable(ctx, log, at) >= log.first)
+    }
+
+    /// The last entry that may go once a durable state covers the log through `covered`.
+    fn discardable(&self, ctx: &Context, log: &Log, covered: Index) -> Index {
+        let limits = &ctx.options.limits;
+        let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
+        let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
+        self.retained.limit(Index(covered.0.saturating_sub(keep)))
     }
 }

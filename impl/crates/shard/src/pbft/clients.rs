@@ -5,7 +5,7 @@ use super::{
     batch::{bundle, bytes_of, pack},
     batcher::Batcher,
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
-    core::Core,
+    core::{Core, delay_ms_max},
     read_index,
     send::retransmit_to,
     time::{self, Expiries},
@@ -148,11 +148,16 @@ impl Clients {
                     bytes += request.bytes() + 1;
                     is_first || bytes <= ctx.options.limits.max_frame_bytes
                 });
+            let count = fitting.count();
+            let is_small = count == arrived.len() && Lane::of_bytes(bytes) == Lane::Control;
+            if is_small && let Some(until) = self.bundles.delay(count, ctx.now, delay_ms_max(ctx)) {
+                return core.wake_at(ctx, until);
+            }
             let split = |Request { operation, deadline, reply }: Request| {
                 let waiter = Waiter { reply, since, deadline, bytes: operation.payload().len() };
                 Some((Some(waiter), operation.into_entry()?))
             };
-            let (count, number) = (fitting.count(), self.bundles.next());
+            let number = self.bundles.next();
             let (waiters, commands): (_, Vec<_>) = arrived.drain(..count).filter_map(split).unzip();
             self.intake.reads.ask(ReadId { node, boot, number });
             let entries = bundle(&core.signer, node, (boot, number), commands);
@@ -201,7 +206,7 @@ impl Clients {
         through: EntryId,
         answers: Vec<(Index, Bytes)>,
     ) {
-        let mut applied = self.bundles.on_applied(through.index, answers);
+        let mut applied = self.bundles.on_applied(ctx.now, through.index, answers);
         let receipts = applied.answered.iter_mut().filter(|it| {
             it.command.kind == EntryKind::Numbered && outcome::is_verbatim(&it.answer)
         });

@@ -2,7 +2,10 @@
 //! [`Core::step`] and a [change of the members](super::epochs) change it.
 
 use super::signer::Signer;
-use crate::context::{Context, PeerNodes, encoded};
+use crate::{
+    context::{Context, PeerNodes, encoded},
+    timers::Millis,
+};
 use roadstead_applier::GroupKey;
 use roadstead_base::{epochs::Epoch, state_machine::Timed};
 use roadstead_spec::{
@@ -42,6 +45,12 @@ impl Core {
     /// Adds a record to the trace, if the run is traced.
     pub(super) fn trace(&self, ctx: &mut Context, fact: impl FnOnce() -> PbftFact) {
         ctx.records.pbft(self.group, self.key.incarnation, fact);
+    }
+
+    /// Arms the group's timer. It keeps only the earliest deadline, so a part that still waits
+    /// after it has fired must arm it again.
+    pub(super) fn wake_at(&self, ctx: &mut Context, deadline: Millis) {
+        ctx.timers.arm(self.key.local.0, deadline);
     }
 
     pub(super) fn epoch(&self) -> &Epoch {
@@ -129,7 +138,7 @@ impl Core {
     pub(super) fn send(&self, ctx: &mut Context, to: NodeId, lane: Lane, body: &PbftBody<'_>) {
         if ctx.peers.links.contains(&to) {
             ctx.reports.counters.messages_sent += 1;
-            encoded(body.encode(&self.route(to), ctx.out.peer(to, lane)));
+            encoded(body.encode(&self.route(to), ctx.frames.to(to, lane)));
         }
     }
 
@@ -143,6 +152,12 @@ impl Core {
     pub(super) fn multicast(&self, ctx: &mut Context, body: &PbftBody<'_>) {
         self.others().for_each(|to| self.send(ctx, to, Lane::Control, body));
     }
+}
+
+/// How long work may be delayed so that more requests share its cost. Beyond one tick, the group
+/// would appear stalled.
+pub(super) fn delay_ms_max(ctx: &Context) -> u64 {
+    ctx.heartbeat_ms().min(20)
 }
 
 /// The election timeout in milliseconds: the unit of PBFT's timeouts.

@@ -250,8 +250,10 @@ impl Member for Replica {
         self.settle(ctx);
     }
 
-    // The view-change timer is polled with each tick.
-    fn on_timer(&mut self, _: &mut Context) {}
+    // For delayed bundles and COMMITs. The view-change timer is polled with each tick.
+    fn on_timer(&mut self, ctx: &mut Context) {
+        self.flush_arrived(ctx);
+    }
 
     fn campaign(&mut self, _: &mut Context) {}
 
@@ -304,9 +306,8 @@ impl Member for Replica {
         self.checkpoints.durable = self.checkpoints.durable.max(at);
     }
 
-    // The log before a stable checkpoint must stay until the state there is durable.
     fn wants_checkpoint(&self, ctx: &Context) -> bool {
-        self.checkpoints.stable() > Some(self.checkpoints.durable.index)
+        self.checkpoints.awaits_sync(ctx, &self.log)
             || self.checkpoints.awaits_compaction(ctx, &self.log)
     }
 

@@ -19,6 +19,7 @@ pub mod check;
 mod checkpoints;
 mod clients;
 mod core;
+mod deferred;
 pub mod epochs;
 mod evidence;
 mod fetch_server;

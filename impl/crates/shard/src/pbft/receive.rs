@@ -69,9 +69,8 @@ impl Replica {
             PbftBody::Epoch(_) => {}
             PbftBody::Requests(_) if !core.has_seat() => {}
             PbftBody::Signed { signed, entries } => {
-                let (key, signer, quorum) = (core.key, Arc::clone(&core.signer), core.quorum());
                 let (packed, frame_bytes) = (frame.slice_ref(entries), frame.len());
-                let check = Check { key, from, signer, quorum, signed, packed, frame_bytes };
+                let check = Check { from, packed, frame_bytes, ..Check::of(core, signed) };
                 self.on_message(ctx, check);
             }
             PbftBody::Requests(packed) => {
@@ -166,11 +165,39 @@ impl Replica {
             && (matches!(message, Message::PrePrepare { .. })
                 || is_ahead(&self.core, message.view()));
         let is_relevant = self.is_relevant(ctx, &check.signed);
+        if is_relevant
+            && check.from == check.signed.by
+            && !self.awaits_commit()
+            && self.epoch.deferred.defer(&self.core, ctx.now, &check.signed)
+        {
+            return;
+        }
         if (is_relevant || may_follow) && ctx.checks.takes(&check) {
             self.epoch.lent_checks += 1;
             ctx.out.checks.push(check);
         } else if is_relevant {
             self.take(ctx, check.run());
+        }
+    }
+
+    /// Whether a proposal, a request, or a change of the view or the members may be waiting for
+    /// this member's next commit.
+    fn awaits_commit(&self) -> bool {
+        self.core.leads()
+            || !self.clients.intake.is_empty()
+            || !self.clients.bundles.is_empty()
+            || !self.core.state.hard.entered
+            || self.log.change.is_some()
+    }
+
+    /// The next deferred COMMIT that is due, and still relevant.
+    pub(super) fn poll_deferred(&mut self, ctx: &mut Context) -> Option<Check> {
+        let is_urgent = self.awaits_commit();
+        loop {
+            let signed = self.epoch.deferred.poll(ctx, &self.core, is_urgent)?;
+            if self.is_relevant(ctx, &signed) {
+                return Some(Check::of(&self.core, signed));
+            }
         }
     }
 
@@ -193,10 +220,21 @@ impl Replica {
             ctx.quotas.backlog == Backlog::Full || (has_commands && ctx.space.room() == Room::Full);
         let has_room = !is_full && !self.outbox.is_congested() && self.log.is_open();
         is_relevant(&self.core, &self.epoch.votes, signed, has_room)
+            && !self.is_surplus(&signed.message)
+    }
+
+    /// Whether this is a PREPARE for a quorum that this member's own will complete. That one only
+    /// waits for the batch to become durable, which the lock would have to wait for in any case.
+    fn is_surplus(&self, message: &Message) -> bool {
+        let Message::Prepare { at, .. } = *message else { return false };
+        let (own, votes) = (self.core.state.id, self.core.state.votes.iter());
+        let others = votes.filter(|it| it.by != own && (it.stage, it.at) == (Stage::Prepare, at));
+        others.count() + 1 >= self.core.quorum()
+            && self.outbox.waiting_sends().any(|(_, to, held)| to == own && held == message)
     }
 
     /// Steps a relevant message, unless its check has failed.
-    fn take(&mut self, ctx: &mut Context, checked: Checked) {
+    pub(super) fn take(&mut self, ctx: &mut Context, checked: Checked) {
         let Checked { check: Check { from, signed, .. }, entries } = checked;
         let entries = entries.and_then(|it| payload(&self.log.chain, &signed.message, it));
         let Some(entries) = entries else {
@@ -239,7 +277,7 @@ impl Replica {
                 || self.peers.committed(&self.core) < at.index
                 || self.laggards.is_proof_due(from, at.index))
         {
-            commits.into_iter().for_each(|commit| forward(ctx, &self.core, from, commit));
+            commits.for_each(|commit| forward(ctx, &self.core, from, commit));
         }
         let own = self.core.state.hard;
         let is_behind = (standing.view, standing.entered) < (own.view, own.entered);

@@ -1,5 +1,5 @@
-//! SHA-256 of commands and log entries. On CPUs without SHA instructions ring's assembly is faster
-//! than sha2, but it needs a C compiler, so it is optional.
+//! SHA-256 of commands, log entries and states. On CPUs without SHA instructions ring's assembly is
+//! faster than sha2, but it needs a C compiler, so it is optional.
 
 #[cfg(feature = "ring")]
 pub(super) struct Sha256(ring::digest::Context);

@@ -1,8 +1,7 @@
 //! Tells when a primary's disk is much slower than those of a quorum of backups.
 //!
-//! A PRE-PREPARE leaves only when it is durable, so the backups' disks work after the primary's and
-//! not beside it. A write of the primary is therefore compared with the time that the backups took
-//! for the batch before. A new primary has no such time, so views do not change while all are slow.
+//! A write of the primary is compared with the time that the backups took to prepare the last timed
+//! batch. A new primary has no such time, so views do not change while all are slow.
 
 use super::{Replica, core::Core, step::NO_PAYLOAD};
 use crate::{

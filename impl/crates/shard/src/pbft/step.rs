@@ -49,6 +49,8 @@ impl Replica {
                 }
                 let event = Event::Receive { from: signed.by, message: signed.message };
                 self.step(ctx, event, &NO_PAYLOAD);
+            } else if let Some(commit) = self.poll_deferred(ctx) {
+                self.take(ctx, commit.run());
             } else if self.core.votes() && self.leadership.poll(self.core.view()) {
                 self.step(ctx, Event::Impatient, &NO_PAYLOAD);
             } else if let Some((event, entries)) =
@@ -159,6 +161,7 @@ impl Replica {
         let saves_proof = core.has_seat() && self.peers.may_need_state(core, checkpoint);
         log.commit(ctx, core.state.log.committed(), saves_proof);
         self.epoch.timer.on_commit(ctx.now);
+        self.epoch.deferred.on_commit(ctx, core.committed());
         self.confirm_founders(ctx);
     }
 

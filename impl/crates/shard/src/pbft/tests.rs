@@ -213,15 +213,20 @@ fn a_command_is_answered_or_comes_back() {
     pending.on_append(2, Index(8));
     pending.on_append(1, Index(20)); // proposed twice, after a view change
     assert_eq!(pending.first(), Some(Index(6)));
-    assert!(pending.on_applied(Index(6), vec![]).bundles.is_empty(), "the first one is not whole");
+    assert!(
+        pending.on_applied(Millis(0), Index(6), vec![]).bundles.is_empty(),
+        "the first one is not whole"
+    );
     let answers = vec![(Index(6), Bytes::from("a")), (Index(7), Bytes::from("b"))];
-    let applied = pending.on_applied(Index(9), answers);
+    let applied = pending.on_applied(Millis(0), Index(9), answers);
     let answered: Vec<_> = applied.answered.iter().map(|it| (it.index, &it.answer[..])).collect();
     assert_eq!(answered, [(Index(6), &b"a"[..]), (Index(7), &b"b"[..])]);
     assert_eq!(applied.bundles, [(1, Index(5)), (2, Index(8))]);
     let [skipped] = &applied.skipped[..] else { panic!("one was passed over") };
     assert_eq!(skipped.reply, ReplyTo::Local(0));
-    assert!(pending.is_empty() && pending.on_applied(Index(30), vec![]).skipped.is_empty());
+    assert!(
+        pending.is_empty() && pending.on_applied(Millis(0), Index(30), vec![]).skipped.is_empty()
+    );
 }
 
 /// Goal: a bundle that was lost or overtaken does not keep its place among those under way. With
@@ -234,8 +239,11 @@ fn a_bundle_that_never_reaches_the_log_comes_back() {
         pending.push(own(count, number));
     }
     pending.on_append(2, Index(5));
-    assert!(pending.on_applied(Index(4), vec![]).skipped.is_empty(), "the log may be cut");
-    let applied = pending.on_applied(Index(6), vec![(Index(6), Bytes::new())]);
+    assert!(
+        pending.on_applied(Millis(0), Index(4), vec![]).skipped.is_empty(),
+        "the log may be cut"
+    );
+    let applied = pending.on_applied(Millis(0), Index(6), vec![(Index(6), Bytes::new())]);
     assert_eq!((applied.answered.len(), applied.skipped.len(), pending.len()), (1, 2, 3));
 }
 
@@ -262,7 +270,7 @@ fn votes_of_each_member_are_bounded() {
         say(by, Message::Commit { view, at: at(6, 1) });
     }
     let (committed, proof) = kept.committed(3).expect("three members signed it");
-    assert_eq!((committed, proof.len()), (at(6, 1), 3));
+    assert_eq!((committed, proof.count()), (at(6, 1), 3));
     assert_eq!(kept.prepares(lock).len(), 1);
     assert!(kept.prepares(Certificate { view: Term(1), at: at(0, 2) }).is_empty());
     assert_eq!(kept.prepares(Certificate { view: Term(1), at: at(999, 2) }).len(), 1);

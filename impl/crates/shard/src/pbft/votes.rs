@@ -53,24 +53,29 @@ impl Votes {
 
     /// The COMMITs of a quorum for the same end of the log, the furthest one: it is committed,
     /// whatever view this member is in.
-    pub(super) fn committed(&self, quorum: usize) -> Option<(Position, Vec<&Signed>)> {
-        let equal = |one: &Signed| {
-            let equal: Vec<&Signed> =
-                self.commits.iter().filter(|other| other.message == one.message).collect();
-            (equal.len() >= quorum).then_some(equal)
-        };
-        let proofs = self.commits.iter().filter_map(|one| match one.message {
-            Message::Commit { at, .. } => Some((at, equal(one)?)),
-            _ => None,
-        });
-        proofs.max_by_key(|(at, _)| at.index)
+    pub(super) fn committed(
+        &self,
+        quorum: usize,
+    ) -> Option<(Position, impl Iterator<Item = &Signed>)> {
+        self.certified(quorum).map(|it| (it.at, self.commits_for(it)))
     }
 
     /// The same, to be stored.
     pub(super) fn proof(&self, quorum: usize) -> Option<(Certificate, Vec<Vote>)> {
-        let (at, commits) = self.committed(quorum)?;
-        let votes = commits.iter().map(|it| Vote { by: it.by, signature: it.signature });
-        Some((Certificate { view: commits.first()?.message.view(), at }, votes.collect()))
+        let vote = |it: &Signed| Vote { by: it.by, signature: it.signature };
+        self.certified(quorum).map(|it| (it, self.commits_for(it).map(vote).collect()))
+    }
+
+    fn certified(&self, quorum: usize) -> Option<Certificate> {
+        let all = self.commits.iter().filter_map(|it| match it.message {
+            Message::Commit { view, at } => Some(Certificate { view, at }),
+            _ => None,
+        });
+        all.filter(|it| self.commits_for(*it).count() >= quorum).max_by_key(|it| it.at.index)
+    }
+
+    fn commits_for(&self, Certificate { view, at }: Certificate) -> impl Iterator<Item = &Signed> {
+        self.commits.iter().filter(move |it| it.message == Message::Commit { view, at })
     }
 
     /// Takes a stored proof.

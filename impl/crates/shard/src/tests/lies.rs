@@ -31,7 +31,7 @@ impl Group {
     }
 
     /// A batch of the primary with one command: its end, its proposal, and its entries.
-    fn batch(&self, prev: Position, command: &'static str) -> (Position, Signed, Bytes) {
+    pub(super) fn batch(&self, prev: Position, command: &'static str) -> (Position, Signed, Bytes) {
         let command = [(EntryKind::Command, command.into())];
         let own = bundle(&self.hosts[&PRIMARY].seal, PRIMARY, (1, prev.index.0), command);
         let entries = batch(prev, VIEW, own);

@@ -4,8 +4,9 @@ use super::Handover;
 use crate::{
     context::Context,
     pbft::{
-        batcher::Batcher, catch_up::CatchUp, core::Core, evidence::Evidence, read_index::Round,
-        send::Sender, state_sender::StateSender, view_change_timer::ViewChangeTimer, votes::Votes,
+        batcher::Batcher, catch_up::CatchUp, core::Core, deferred::DeferredCommits,
+        evidence::Evidence, read_index::Round, send::Sender, state_sender::StateSender,
+        view_change_timer::ViewChangeTimer, votes::Votes,
     },
     timers::Millis,
 };
@@ -18,6 +19,7 @@ pub(in crate::pbft) struct EpochState {
     pub(in crate::pbft) batcher: Batcher,
     pub(in crate::pbft) sender: Sender,
     pub(in crate::pbft) votes: Votes,
+    pub(in crate::pbft) deferred: DeferredCommits,
     pub(in crate::pbft) timer: ViewChangeTimer,
     pub(in crate::pbft) catch_up: CatchUp,
     pub(in crate::pbft) state_sender: StateSender,
