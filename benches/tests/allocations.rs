@@ -1,12 +1,12 @@
-//! No allocation per entry: what is allocated depends on the number of batches and messages, not on
-//! how many entries they carry.
+//! What a node allocates depends on the number of turns, not on how many entries or groups they
+//! handle.
 //!
 //! One test, since the counter counts the whole process.
 
 #[path = "../benches/nodes/mod.rs"]
 mod nodes;
 
-use nodes::{Log, Nodes};
+use nodes::{Log, Nodes, Part};
 use roadstead_benches::members::Members;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use std::alloc::System;
@@ -51,7 +51,33 @@ fn nothing_is_allocated_per_entry() {
         );
         assert!(per_entry < PER_ENTRY_MAX, "{per_entry} allocations for each further entry");
     }
+    nothing_is_allocated_per_group();
 }
+
+/// Every group commits two entries, sends a commit notice, and gets a tick with a heartbeat.
+fn nothing_is_allocated_per_group() {
+    const PARTS: [Part; 3] = [Part::EventLoop, Part::Storage, Part::Applier];
+    const ROUNDS: usize = 12;
+    let [few, many] = [64, 256].map(|groups| {
+        let mut nodes = Nodes::elected(groups, Log::Memory);
+        let [warm, total] = [(); 2].map(|()| {
+            for _ in 0..ROUNDS {
+                nodes.commit(2);
+                nodes.pass(100);
+            }
+            PARTS.map(|part| nodes.allocations(part))
+        });
+        PARTS.map(|part| (total[part as usize] - warm[part as usize]) as f64 / ROUNDS as f64)
+    });
+    let per_group = |part| (many[part as usize] - few[part as usize]) / (256.0 - 64.0);
+    for part in PARTS {
+        println!("three nodes, {part:?}: {:.2} allocations per further group", per_group(part));
+    }
+    assert!(per_group(Part::EventLoop) < PER_GROUP_MAX);
+}
+
+/// One allocation per group on a single node would add 1. The rest is from vectors that double.
+const PER_GROUP_MAX: f64 = 0.6;
 
 /// Vectors that double take a few more allocations for a larger batch.
 const PER_ENTRY_MAX: f64 = 0.1;

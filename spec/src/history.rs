@@ -9,6 +9,7 @@
 //! Terms that an earlier release led have no opening. What is not known proves nothing, so two
 //! histories that differ only there count as one.
 
+mod openings;
 mod trust;
 
 pub use trust::{Check, Peer, Trust, answers_forgotten};
@@ -19,6 +20,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 use core::cmp::Ordering;
+use openings::Openings;
 use serde::{Deserialize, Serialize};
 
 /// Most openings that a member keeps: the oldest, which tells a group that was founded twice, and
@@ -87,7 +89,7 @@ fn fit(one: EntryId, other: EntryId) -> bool {
 /// Openings of a log, also of its compacted part, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct History(Vec<Opening>);
+pub struct History(Openings);
 
 impl History {
     /// Whether no opening is known.

@@ -23,15 +23,17 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{
         self, ClusterId, StoreId,
-        negotiation::{FEATURES, Known, Local, Policy},
+        negotiation::{Known, Local, Policy},
     },
 };
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Bytes of a command.
 const PAYLOAD_BYTES: usize = 128;
 const CLUSTER: u128 = 0xc1;
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const FEATURES: u64 = wire::FEATURE_BATCHES | wire::FEATURE_HISTORY | wire::body::FEATURE_FORMAT_3;
 const KNOWN: Known = Known::Peer { store: None, start: None };
 /// The clock of the nodes runs as if they did a million entries a second, so that heartbeats and
 /// checkpoints come as often as they would.
@@ -46,6 +48,15 @@ pub(crate) enum Log {
     /// The storage machine over a store in memory: entries are packed, summed and inserted,
     /// compacted ones deleted.
     Memory,
+}
+
+/// What is a thread in a real node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Part {
+    /// The sessions and the shard.
+    EventLoop,
+    Storage,
+    Applier,
 }
 
 /// The smallest state machine that keeps something: how many commands there were, as one item per
@@ -92,6 +103,8 @@ struct Node {
     links: Vec<Link>,
     inbox: Vec<Input>,
     committed: u64,
+    /// By [`Part`].
+    allocations: [usize; 3],
 }
 
 /// A cluster of three with some groups.
@@ -114,8 +127,7 @@ impl Nodes {
             Self { nodes, leaders: Vec::new(), groups, now: Millis(0), entries: 0, tokens: 0 };
         let patience = Millis(60_000);
         while cluster.leaders.len() < cluster.groups.len() && cluster.now < patience {
-            cluster.now = cluster.now.plus(10);
-            cluster.settle(true);
+            cluster.pass(10);
             cluster.leaders =
                 cluster.groups.iter().filter_map(|group| cluster.leader(*group)).collect();
         }
@@ -161,6 +173,18 @@ impl Nodes {
         );
     }
 
+    /// Lets timers expire, which sends commit notices and heartbeats.
+    pub(crate) fn pass(&mut self, ms: u64) {
+        self.now = self.now.plus(ms);
+        self.settle(true);
+    }
+
+    /// Allocations so far, if the program uses the counting allocator.
+    #[allow(dead_code, reason = "only the test counts them")]
+    pub(crate) fn allocations(&self, part: Part) -> usize {
+        self.nodes.iter().map(|node| node.allocations[part as usize]).sum()
+    }
+
     /// Writes that were acknowledged.
     fn committed(&self) -> u64 {
         self.nodes.iter().map(|node| node.committed).sum()
@@ -179,7 +203,8 @@ impl Nodes {
                 let outputs = node.turn(self.now);
                 let from = node.id;
                 for ((to, _), frames) in outputs {
-                    self.nodes[to.0 as usize - 1].receive(from, &frames, self.now);
+                    self.nodes[to.0 as usize - 1]
+                        .counted(Part::EventLoop, |it| it.receive(from, &frames, self.now));
                 }
             }
             if !worked {
@@ -222,7 +247,12 @@ impl Node {
             storage: (log == Log::Memory).then_some(store.storage),
             applier: Applier::new(store.state),
             links: peers().map(|peer| Link::between(peer, id)).collect(),
-            inbox: peers().map(Input::PeerUp).collect(),
+            inbox: peers()
+                .flat_map(|peer| {
+                    [Input::Introduced { peer, features: FEATURES }, Input::PeerUp(peer)]
+                })
+                .collect(),
+            allocations: [0; 3],
             committed: 0,
         }
     }
@@ -244,7 +274,7 @@ impl Node {
             closes,
             trace,
             dump,
-        } = self.shard.turn(now, Backlog::Light, &mut self.inbox);
+        } = self.counted(Part::EventLoop, |it| it.shard.turn(now, Backlog::Light, &mut it.inbox));
         assert!(
             clients.is_empty() && log_reads.is_empty(),
             "all clients are local, all entries that are needed are in memory"
@@ -262,11 +292,11 @@ impl Node {
             "no group fails: {lifecycle:?}"
         );
         if !submissions.is_empty() {
-            let completions = self.make_durable(&mut submissions);
+            let completions = self.counted(Part::Storage, |it| it.make_durable(&mut submissions));
             self.inbox.push(Input::Durable(completions));
         }
         if !jobs.is_empty() {
-            let done = self.apply(now, &mut jobs);
+            let done = self.counted(Part::Applier, |it| it.apply(now, &mut jobs));
             self.inbox.push(Input::Done(done));
         }
         for (_, response) in local {
@@ -274,6 +304,13 @@ impl Node {
             self.committed += 1;
         }
         peers
+    }
+
+    fn counted<T>(&mut self, part: Part, work: impl FnOnce(&mut Self) -> T) -> T {
+        let region = Region::new(&INSTRUMENTED_SYSTEM);
+        let (result, change) = (work(self), region.change());
+        self.allocations[part as usize] += change.allocations + change.reallocations;
+        result
     }
 
     fn make_durable(

@@ -49,6 +49,8 @@ enum Act {
 enum Said {
     /// Carried out; the answer is the request's own bytes.
     Done,
+    /// The same, by this leader.
+    Forwarded(u32),
     NotLeader(Option<(u32, String)>),
     Rejected(Rejection<'static>),
     Unknown,
@@ -104,10 +106,10 @@ fn read(frame: &Frame) -> (bool, Bytes) {
 fn answer(port: &Port, id: u32, conn: ConnId, frame: &Frame, said: &Said) {
     let (header, request) = parts(frame);
     let response = match (said, request.operation) {
-        (Said::Done, Operation::Write(bytes)) => {
+        (Said::Done | Said::Forwarded(_), Operation::Write(bytes)) => {
             ClientResponse::Committed { index: Index(5), term: Term(2), bytes }
         }
-        (Said::Done, query) => {
+        (Said::Done | Said::Forwarded(_), query) => {
             ClientResponse::QueryResult { applied: Index(5), bytes: query.bytes() }
         }
         (Said::NotLeader(leader), _) => {
@@ -119,7 +121,10 @@ fn answer(port: &Port, id: u32, conn: ConnId, frame: &Frame, said: &Said) {
         (Said::Unknown, _) => ClientResponse::Unknown { why: "it lost its leadership" },
     };
     let mut out = Vec::new();
-    response.encode(NodeId(id), header.group, header.index, &mut out).expect("a frame");
+    let leader = if let Said::Forwarded(to) = said { Some(NodeId(*to)) } else { None };
+    response
+        .encode_from(leader, NodeId(id), header.group, header.index, &mut out)
+        .expect("a frame");
     port.send_client(conn, out.into(), 1).expect("the client is there");
 }
 
@@ -676,5 +681,27 @@ fn a_query_that_the_deadline_interrupts_reports_the_failure_before() {
             }
         }
         panic!("no error named both attempts");
+    });
+}
+
+#[test]
+fn forwarded_writes_move_to_the_leader_only_if_it_is_reachable() {
+    run(async {
+        let follower = scripted(1, |_| Act::Answer(Said::Forwarded(2)));
+        let leader = scripted(2, |_| Act::Answer(Said::Done));
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addresses = [follower.address, silent.local_addr().unwrap(), leader.address];
+        let cut_off = client(&addresses[..2]);
+        for _ in 0..100 {
+            committed(cut_off.write("w").await);
+        }
+        assert_eq!(follower.heard.borrow().len(), 100);
+
+        let group = client(&addresses);
+        while leader.heard.borrow().is_empty() {
+            committed(group.write("w").await);
+        }
+        committed(group.write("w").await);
+        assert_eq!(leader.heard.borrow().len(), 2);
     });
 }

@@ -207,8 +207,13 @@ impl<M> Outbox<M> {
     /// Gives the memory of the queues back as far as nothing waits in them. For a group that has
     /// been quiet for a while; a busy group keeps its memory, so that it allocates nothing.
     pub fn rest(&mut self) {
-        self.pending.shrink_to_fit();
-        self.held.shrink_to_fit();
+        self.shrink_to(0);
+    }
+
+    /// The same, but each queue keeps the capacity for so many items.
+    pub fn shrink_to(&mut self, items: usize) {
+        self.pending.shrink_to(items);
+        self.held.shrink_to(items);
     }
 
     /// Gated sends that wait, in order of emission: after how many more durable writes each leaves,

@@ -155,6 +155,8 @@ message_types! {
     Survey = 122, Request, "survey";
     /// A native client asks for the addresses of all nodes, and gets a [`Self::ClientResponse`].
     Discover = 123, Request, "discover";
+    /// Small messages of any groups, from one node to another.
+    Batch = 124, Request, "batch";
 }
 
 /// Highest number that version 0 knows.

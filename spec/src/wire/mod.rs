@@ -9,6 +9,7 @@
 //!   both ends.
 //! - [`next_frame`]: finds frames in a growing buffer; [`ExtendedHeader`], [`LegacyRequest`],
 //!   [`LegacyResponse`] write them.
+//! - [`Frames`] puts the messages of many groups into one frame; [`batched`] reads them.
 //! - [`body`]: version 1 bodies; [`legacy`]: version 0 bodies.
 //!
 //! Nothing that a peer can send makes this code panic, and nothing is allocated by a size that a
@@ -17,6 +18,7 @@
 //! [`Dialer`]: negotiation::Dialer
 //! [`Acceptor`]: negotiation::Acceptor
 
+mod batch;
 pub mod body;
 mod bytes;
 mod correlator;
@@ -31,6 +33,7 @@ pub mod negotiation;
 mod piece;
 mod sniff;
 
+pub use batch::{BATCH_BYTES_MAX, FEATURE_BATCHES, Frames, Sink, batched, unbatch};
 pub use body::{FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_MEMBERS, FEATURE_NUMBERS};
 pub use correlator::{AnswerQueue, CorrelationError, Correlator, Place};
 pub use error::{BodyError, WireError};

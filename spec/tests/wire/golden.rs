@@ -18,8 +18,8 @@ use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
 };
 use roadstead_spec::wire::{
-    ClusterId, ExtendedHeader, FEATURE_LANES, Header, Lane, LegacyRequest, LegacyResponse, Limits,
-    MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
+    ClusterId, ExtendedHeader, FEATURE_LANES, Frames, Header, Lane, LegacyRequest, LegacyResponse,
+    Limits, MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
 };
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term, priority, quiet};
 use roadstead_spec::{
@@ -70,6 +70,15 @@ fn raft(message: Message, payloads: &[(EntryKind, &[u8])]) -> Vec<u8> {
     let found: Vec<_> = decoded.payloads(body).map(|span| (span.kind, &body[span.range])).collect();
     assert_eq!(found, payloads);
     out
+}
+
+fn batch() -> Vec<u8> {
+    let (mut frames, (append, payloads)) = (Frames::batching(), append_entries());
+    encode_raft(&route(), &append, payloads, &Limits::default(), &mut frames).unwrap();
+    let vote = Message::RequestVoteResponse { term: Term(7), granted: true };
+    let other = Route { group: GroupId::DEFAULT, ..route() };
+    encode_raft(&other, &vote, [], &Limits::default(), &mut frames).unwrap();
+    frames.finish()
 }
 
 fn append_entries() -> (Message, Vec<(EntryKind, &'static [u8])>) {
@@ -355,6 +364,7 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
             frame!(QuietBody, QuietBody { clock: Some(1_000), ..quiet(None) }, encode, there),
         ),
         ("quiet, wake", frame!(QuietBody, quiet(Some(quiet::Message::Wake)), encode, there)),
+        ("batch", batch()),
         ("alive", encoded(|out| encode_alive(NodeId(1), NodeId(2), out).unwrap())),
         (
             "answer_piece",

@@ -1,6 +1,7 @@
 //! The wire format: golden bytes, NuRaft's recorded frames, the negotiation, and what holds for any
 //! bytes.
 
+mod batch;
 mod golden;
 mod header;
 mod legacy_exchange;

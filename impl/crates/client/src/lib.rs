@@ -33,6 +33,7 @@
 mod discovery;
 mod kv;
 mod large;
+mod leaders;
 mod link;
 mod login;
 mod nodes;
@@ -77,6 +78,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Shared {
     nodes: Nodes,
+    detours: leaders::Detours,
     inflight: Semaphore,
     inflight_max: u32,
 }
@@ -105,6 +107,7 @@ impl Client {
             .clamp(1, Semaphore::MAX_PERMITS.min(u32::MAX as usize));
         let shared = Shared {
             nodes: Nodes::new(options, discovery),
+            detours: Default::default(),
             inflight: Semaphore::new(units),
             inflight_max: units as u32,
         };

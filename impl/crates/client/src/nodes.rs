@@ -143,6 +143,24 @@ impl Nodes {
         position != from
     }
 
+    /// The position of an address with an open link to `node`.
+    pub(super) fn connected_to(&self, node: NodeId) -> Option<usize> {
+        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
+        endpoints
+            .iter()
+            .position(|it| it.node.load(Ordering::Relaxed) == node.0 && it.open_link().is_some())
+    }
+
+    /// The configured addresses that have led to `node`, or to no node yet.
+    pub(super) fn configured_for(&self, node: NodeId) -> Vec<Arc<Endpoint>> {
+        let endpoints = self.endpoints.read().unwrap_or_else(PoisonError::into_inner);
+        let configured = endpoints.iter().take(self.options.endpoints.len());
+        configured
+            .filter(|it| [0, node.0].contains(&it.node.load(Ordering::Relaxed)))
+            .cloned()
+            .collect()
+    }
+
     /// Of a node's address, which is learned if it is new.
     pub(super) fn position_of(&self, node: NodeId, address: &str) -> Option<usize> {
         let mut endpoints = self.endpoints.write().unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +263,7 @@ impl Endpoint {
         }
     }
 
-    fn open_link(&self) -> Option<Arc<Link>> {
+    pub(super) fn open_link(&self) -> Option<Arc<Link>> {
         let link = self.link.lock().unwrap_or_else(PoisonError::into_inner);
         link.as_ref().filter(|link| link.is_open()).cloned()
     }

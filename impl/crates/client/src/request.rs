@@ -4,7 +4,7 @@
 //! node said so, or not one byte of it left. Everything else is sent again in any case.
 
 use super::{
-    GroupClient,
+    GroupClient, Shared,
     link::{InFlight, Link, NotBegun, Purpose, Reply},
     nodes::Nodes,
     outcome::{Answer, Outcome, Rejected, Unknown},
@@ -101,6 +101,7 @@ impl From<End> for Outcome {
 
 /// A request that is worked on.
 pub(super) struct Attempts<'a> {
+    shared: &'a Arc<Shared>,
     nodes: &'a Nodes,
     target: &'a Target,
     request: Request<'a>,
@@ -125,6 +126,7 @@ impl<'a> Attempts<'a> {
         deadline: Instant,
     ) -> Self {
         Self {
+            shared: &client.shared,
             nodes: &client.shared.nodes,
             target: &client.of_group.target,
             request: Request {
@@ -216,7 +218,12 @@ impl<'a> Attempts<'a> {
         let Some((at, endpoint)) = self.nodes.at(self.target) else {
             return Ok(End::Rejected(Rejected::NoEndpoints));
         };
-        let link = match timeout_at(self.request.deadline, self.nodes.link(&endpoint)).await {
+        let link = match endpoint.open_link() {
+            Some(link) => Ok(Ok(link)),
+            // Boxed, or the future of every request would have the size of a TLS handshake.
+            None => timeout_at(self.request.deadline, Box::pin(self.nodes.link(&endpoint))).await,
+        };
+        let link = match link {
             Ok(Ok(link)) => link,
             Ok(Err(failure)) => return Err(self.leave(at, failure.to_string())),
             Err(_) => {
@@ -247,7 +254,8 @@ impl<'a> Attempts<'a> {
                 let verdict = self.check(at, &header, &body);
                 // Not for a member without a leader: it may be right to refuse one that has diverged.
                 if matches!(verdict, Err(Verdict::NotHere | Verdict::Stopped(_))) {
-                    let _ = timeout_at(self.request.deadline, self.nodes.discover(&link)).await;
+                    let _ = timeout_at(self.request.deadline, Box::pin(self.nodes.discover(&link)))
+                        .await;
                     self.nodes.rotate(self.target, at);
                 }
                 verdict
@@ -295,6 +303,9 @@ impl<'a> Attempts<'a> {
     fn check(&self, at: usize, header: &ExtendedHeader, body: &Bytes) -> Result<End, Verdict> {
         match ClientResponse::decode(header, body) {
             Ok(ClientResponse::Committed { index, term, bytes }) if self.is_write() => {
+                if let Some(leader) = ClientResponse::forwarded_to(header) {
+                    self.shared.prefer(self.target, leader);
+                }
                 Ok(End::Committed { index, term, answer: body.slice_ref(bytes) })
             }
             Ok(ClientResponse::QueryResult { applied, bytes }) if !self.is_write() => {

@@ -73,6 +73,7 @@ impl Shard {
                     replica.state_durable(at);
                     replica.compact_if_long(ctx);
                 });
+                self.measure_log(key.local);
             }
         }
         // The applier tells of groups that moved; of the others everything was durable before, and
@@ -81,7 +82,9 @@ impl Shard {
         self.checkpoint.next_place = next;
         for place in places {
             self.with(Local(place as u32), |replica, ctx| replica.compact_if_long(ctx));
+            self.measure_log(Local(place as u32));
         }
+        self.enforce_log_budget();
         for local in std::mem::take(&mut self.checkpoint.forced) {
             let slot = self.slots.get(local.0 as usize).and_then(Option::as_ref);
             let Some(group) = slot.map(|slot| slot.record.group) else { continue };

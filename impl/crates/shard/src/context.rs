@@ -16,6 +16,7 @@ use super::{
     answers,
     forwards::Forwarded,
     io::{Outputs, ReplyTo},
+    outgoing::Outgoing,
     pbft::check::Lent,
     quiet::Sleepers,
     space::Space,
@@ -23,6 +24,7 @@ use super::{
     transfers::Transfers,
 };
 use crate::trace::Keeper;
+use bytes::Bytes;
 use rand::{RngExt, rngs::StdRng};
 use roadstead_applier::TransferId;
 use roadstead_base::settings;
@@ -32,15 +34,15 @@ use roadstead_base::{
     response::{Rejection, Response},
 };
 use roadstead_spec::{
-    GroupId, NodeId, Term,
+    GroupId, Index, NodeId, Term,
     outbox::Action,
     raft::{Effect, ReadId},
     wire::{
         Lane, WireError,
-        body::{FEATURE_ROUTING, ForwardResponse, Route},
+        body::{FEATURE_ROUTING, ForwardResponse, PayloadSpan, Route},
     },
 };
-use roadstead_store::stats::Histogram;
+use roadstead_store::{Entry, pool::Pool, stats::Histogram};
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 /// A shard's options at its start.
@@ -116,7 +118,10 @@ pub(crate) struct Context {
     pub(crate) options: ShardOptions,
     pub(crate) now: Millis,
     pub(crate) out: Outputs,
+    pub(crate) frames: Outgoing,
     pub(crate) timers: Timers,
+    /// When the commit notices of Raft leaders are due. Most are cancelled before.
+    pub(crate) notices: Timers,
     pub(crate) peers: PeerNodes,
     pub(crate) quotas: Quotas,
     pub(crate) requests: Requests,
@@ -133,6 +138,9 @@ pub(crate) struct Context {
     /// Reused between steps, so that a step allocates nothing.
     pub(crate) effects: Vec<Effect>,
     pub(crate) actions: Vec<Action>,
+    pub(crate) spans: Vec<PayloadSpan>,
+    pub(crate) entry_lists: Pool<Entry>,
+    pub(crate) answer_lists: Pool<(Index, Bytes)>,
     /// Records what happens.
     pub(crate) records: Keeper,
     rng: StdRng,
@@ -148,7 +156,9 @@ impl Context {
             options,
             now: Millis(0),
             out: Outputs::default(),
+            frames: Outgoing::default(),
             timers: Timers::default(),
+            notices: Timers::default(),
             quotas: Quotas::default(),
             requests: Requests::default(),
             leadership: Leadership::default(),
@@ -160,6 +170,9 @@ impl Context {
             disk: Default::default(),
             effects: Vec::new(),
             actions: Vec::new(),
+            spans: Vec::new(),
+            entry_lists: Pool::default(),
+            answer_lists: Pool::default(),
             rng,
             numbers: 0,
         }
@@ -213,7 +226,7 @@ impl Context {
     /// Bytes of bulk data that may still go to `peer` with this turn.
     pub(crate) fn bulk_room_left(&self, peer: NodeId) -> usize {
         let room = self.quotas.bulk_room.get(&peer);
-        room.map_or(usize::MAX, |room| room.saturating_sub(self.out.bulk_bytes(peer)))
+        room.map_or(usize::MAX, |room| room.saturating_sub(self.frames.bulk_bytes(peer)))
     }
 
     /// A read id that was never used before.
@@ -250,10 +263,22 @@ impl Context {
 
     /// Answers a request.
     pub(crate) fn reply(&mut self, group: GroupId, reply: ReplyTo, outcome: impl Into<Outcome>) {
-        let outcome = outcome.into();
+        self.reply_from(None, group, reply, outcome.into());
+    }
+
+    /// The same, and tells a native client the `leader` that its request was forwarded to.
+    pub(crate) fn reply_from(
+        &mut self,
+        leader: Option<NodeId>,
+        group: GroupId,
+        reply: ReplyTo,
+        outcome: Outcome,
+    ) {
         self.reports.counters.unknown +=
             u64::from(matches!(outcome, Outcome::Plain(Response::Unknown { .. })));
-        let ReplyTo::Local(token) = reply else { return self.send_reply(group, reply, outcome) };
+        let ReplyTo::Local(token) = reply else {
+            return self.send_reply(leader, group, reply, outcome);
+        };
         self.requests.finish_local(token);
         if let Some(reason) = outcome.reason() {
             self.requests.for_router.reasons.insert(token, reason);
@@ -261,7 +286,13 @@ impl Context {
         self.out.local.push((token, outcome.into()));
     }
 
-    fn send_reply(&mut self, group: GroupId, reply: ReplyTo, outcome: Outcome) {
+    fn send_reply(
+        &mut self,
+        leader: Option<NodeId>,
+        group: GroupId,
+        reply: ReplyTo,
+        outcome: Outcome,
+    ) {
         let (from, reason) = (self.options.node, outcome.reason());
         let response = Response::from(outcome).that_travels();
         match reply {
@@ -269,7 +300,7 @@ impl Context {
             ReplyTo::Legacy { conn, number } => self.peers.legacy.reply(conn, number, &response),
             ReplyTo::Client { conn, request } => {
                 let response = response.as_wire(&self.options.addresses);
-                encoded(response.encode(from, group, request, self.out.client(conn)));
+                encoded(response.encode_from(leader, from, group, request, self.out.client(conn)));
             }
             ReplyTo::Peer { node, boot, request, incarnation } => {
                 let route = Route { from, to: node, group, incarnation };
@@ -291,7 +322,7 @@ impl Context {
                 };
                 let outcome = response.as_wire(&self.options.addresses);
                 let answer = ForwardResponse { origin_boot: boot, request, outcome };
-                encoded(answer.encode_with_term(&route, term, self.out.peer(node, lane)));
+                encoded(answer.encode_with_term(&route, term, self.frames.to(node, lane)));
             }
         }
     }

@@ -118,7 +118,7 @@ impl Shard {
             let (from, incarnation) = (self.ctx.options.node, slot.key.incarnation);
             let route = Route { from, to: peer, group: header.group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
-            encoded(answer.encode_busy(&route, self.ctx.out.peer(peer, Lane::Control)));
+            encoded(answer.encode_busy(&route, self.ctx.frames.to(peer, Lane::Control)));
         }
     }
 
@@ -141,7 +141,7 @@ impl Shard {
         if self.ctx.peers.links.contains(&peer) {
             let route = Route { from: self.ctx.options.node, to: peer, group, incarnation };
             let answer = NotTaken { refused: header.message_type, index: header.index };
-            encoded(answer.encode_no_such_group(&route, self.ctx.out.peer(peer, Lane::Control)));
+            encoded(answer.encode_no_such_group(&route, self.ctx.frames.to(peer, Lane::Control)));
         }
     }
 
@@ -210,7 +210,7 @@ impl Shard {
         if let Outcome::Plain(Response::Committed { index, .. }) = response {
             self.with_raft(local, |replica, _| replica.raise_floor(index));
         }
-        self.ctx.reply(write.group, write.reply, response);
+        self.ctx.reply_from(Some(write.to), write.group, write.reply, response);
     }
 
     pub(super) fn client_frame(&mut self, conn: ConnId, frame: Frame) {

@@ -87,6 +87,12 @@ impl Intake {
         self.arrived.is_empty() && self.large.is_empty() && self.reads.is_empty()
     }
 
+    /// Frees unused memory, except for so many requests.
+    pub(crate) fn shrink_to(&mut self, requests: usize) {
+        self.arrived.shrink_to(requests);
+        self.reads.shrink_to(requests);
+    }
+
     /// The requests' part of a status. `taken`: writes without an outcome that the protocol holds.
     pub(crate) fn queues(&self, taken: usize) -> Queues {
         Queues {
@@ -271,15 +277,16 @@ impl Intake {
     /// Runs the confirmed reads whose index is at most `given`, the last one that the applier has.
     pub(crate) fn run_reads(&mut self, ctx: &mut Context, given: Index) {
         self.floor.take_if(|floor| *floor <= given);
-        let ready = self.reads.take_ready(given);
+        let mut ready = self.reads.take_ready(given);
         ctx.requests.relayed.forget_applied(
             self.group,
             given,
             ready.iter().map(|query| query.since),
         );
-        for query in ready {
+        for query in ready.drain(..) {
             ctx.run_query(self.key, query);
         }
+        self.reads.reuse(ready);
     }
 
     /// Answers a write of `bytes` that is applied. The protocol took it at `since`.

@@ -250,7 +250,7 @@ pub struct Outputs {
     pub trace: Vec<u8>,
     /// For the storage thread.
     pub submissions: Vec<Submission>,
-    /// One buffer of frames per peer and lane.
+    /// One buffer of frames per peer and lane. Those of the control lane are batches.
     pub peers: Vec<((NodeId, Lane), Vec<u8>)>,
     /// Answers, one buffer per client connection.
     pub clients: Vec<(ConnId, ClientAnswers)>,
@@ -330,19 +330,6 @@ pub enum Lifecycle {
 }
 
 impl Outputs {
-    /// The buffer of frames for `peer` on this lane.
-    pub(crate) fn peer(&mut self, peer: NodeId, lane: Lane) -> &mut Vec<u8> {
-        buffer(&mut self.peers, (peer, lane))
-    }
-
-    /// Bytes of bulk data for `peer` so far.
-    pub(crate) fn bulk_bytes(&self, peer: NodeId) -> usize {
-        self.peers
-            .iter()
-            .find(|(key, _)| *key == (peer, Lane::Bulk))
-            .map_or(0, |(_, frames)| frames.len())
-    }
-
     /// The buffer for one more answer to a client.
     pub(crate) fn client(&mut self, conn: ConnId) -> &mut Vec<u8> {
         let answers = buffer(&mut self.clients, conn);
@@ -356,7 +343,7 @@ impl Outputs {
     }
 }
 
-/// Few peers and few clients have frames in one turn: the newest buffer is usually the right one,
+/// Few clients have frames in one turn: the newest buffer is usually the right one,
 /// so the search runs backwards.
 fn buffer<K: PartialEq, B: Default>(buffers: &mut Vec<(K, B)>, key: K) -> &mut B {
     let place = buffers.iter().rposition(|(other, _)| *other == key).unwrap_or_else(|| {

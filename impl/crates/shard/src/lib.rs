@@ -41,9 +41,11 @@ mod legacy;
 mod lifecycle;
 mod liveness;
 mod locate;
+mod log_budget;
 mod member;
 mod meter;
 mod outage;
+mod outgoing;
 mod pace;
 pub mod pbft;
 mod pending;
@@ -63,6 +65,7 @@ mod summary;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod ticks;
 mod timers;
 pub mod trace;
 mod transfers;
@@ -120,9 +123,11 @@ pub struct Shard {
     /// Groups with requests that arrived in this turn.
     dirty: Vec<Local>,
     next_tick: Millis,
+    activities: ticks::Activities,
     /// Groups that this node led at the last tick, and that were awake.
     leading: u64,
     checkpoint: Checkpoint,
+    log_budget: log_budget::LogBudget,
     comparisons: comparisons::Comparisons,
     clients: Clients,
     shutdown: Shutdown,
@@ -146,11 +151,13 @@ impl Shard {
         let mut ctx = Context::new(options, StdRng::seed_from_u64(seed));
         ctx.salt = u128::from(seed) << 64 | u128::from(ctx.options.boot) << 32;
         Self {
+            log_budget: log_budget::LogBudget::new(&ctx.options.limits),
             ctx,
             registry: Registry::new(),
             slots: Vec::new(),
             dirty: Vec::new(),
             next_tick: Millis(0),
+            activities: Default::default(),
             leading: 0,
             checkpoint: Checkpoint::default(),
             comparisons: Default::default(),
@@ -252,6 +259,9 @@ impl Shard {
         while let Some(local) = self.ctx.quotas.large.next(now) {
             self.with(local, |replica, ctx| replica.admit_large(ctx));
         }
+        while let Some(local) = self.ctx.notices.pop_due(now) {
+            self.with_raft(Local(local), raft::Replica::send_commit_notice);
+        }
         while let Some(local) = self.ctx.timers.pop_due(now) {
             if self.ctx.sleepers.awake.contains(&Local(local)) {
                 self.with(Local(local), |replica, ctx| replica.on_timer(ctx));
@@ -271,6 +281,7 @@ impl Shard {
         self.maybe_checkpoint();
         self.legacy_flush();
         self.ctx.time_a_write();
+        self.ctx.out.peers = self.ctx.frames.take();
         self.ctx.out.trace = self.ctx.records.take();
         self.ctx.requests.last_for_router = std::mem::take(&mut self.ctx.requests.for_router);
         std::mem::take(&mut self.ctx.out)
@@ -307,7 +318,7 @@ impl Shard {
     /// When [`Shard::turn`] must be called at the latest, even if nothing arrives.
     pub fn next_deadline(&self) -> Millis {
         let due = self.ctx.timers.next().min(self.next_tick).min(self.shutdown_due());
-        due.min(self.ctx.quotas.large.due(self.ctx.now))
+        due.min(self.ctx.notices.next()).min(self.ctx.quotas.large.due(self.ctx.now))
     }
 
     /// The last two groups that had something to do, if that is not long ago.
@@ -400,6 +411,7 @@ impl Shard {
         act(running, &mut self.ctx);
         slot.wake_if_moved(&mut self.ctx);
         let Some(running) = slot.running() else { return };
+        self.activities.update(local, || running.member().activity(&self.ctx));
         let broken = running.member_mut().broken();
         let replica = running.raft().filter(|_| broken.is_none());
         self.ctx.peers.legacy.follow(group, replica.map(|replica| &replica.core));
@@ -432,41 +444,5 @@ impl Shard {
         for number in 0..self.slots.len() {
             self.with_raft(Local(number as u32), &mut act);
         }
-    }
-
-    fn tick(&mut self) {
-        let heartbeat = self.ctx.heartbeat_ms();
-        let due = std::mem::replace(&mut self.next_tick, self.ctx.now.plus(heartbeat));
-        self.ctx.leadership.pace.tick(self.ctx.now, due, self.leading, &self.ctx.options.timers);
-        self.ctx.tick_transfers();
-        if self.ctx.transfers.are_many() {
-            self.ctx.leadership.pace.beat_seldom(&self.ctx.options.timers);
-        }
-        let (mut long_log, mut leading) = (false, 0);
-        self.ctx.beat();
-        self.sweep_sleepers();
-        let (awake, mut leaderless) = self.ctx.sleepers.next_tick();
-        for &local in &awake {
-            self.with(local, |replica, ctx| {
-                replica.on_tick(ctx);
-                leaderless += u64::from(replica.leader().is_none());
-                leading += u64::from(replica.leads());
-                long_log |= replica.wants_checkpoint(ctx);
-            });
-            if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
-                slot.count_idle(&mut self.ctx);
-            }
-        }
-        self.compare(&awake);
-        self.rebalance_leaders();
-        self.tick_disk();
-        self.locate_members();
-        self.close_removed(&awake);
-        self.checkpoint.wanted |= long_log;
-        self.ctx.leadership.campaigns.leaderless = leaderless;
-        self.leading = leading;
-        let now = self.ctx.now;
-        self.ctx.abandon_forwarded(|asked| asked.deadline <= now);
-        self.legacy_tick();
     }
 }

@@ -69,7 +69,7 @@ impl Context {
         {
             let clock = self.clock_for(route.to).filter(|_| message.is_none());
             let body = QuietBody { epoch: self.peers.nodes.liveness.epoch(), message, clock };
-            encoded(body.encode(route, self.out.peer(route.to, Lane::Control)));
+            encoded(body.encode(route, self.frames.to(route.to, Lane::Control)));
         }
     }
 }

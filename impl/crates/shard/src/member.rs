@@ -6,6 +6,7 @@ use super::{
     intake::Intake,
     io::{LogRead, Request},
     summary::Summary,
+    ticks::Activity,
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
@@ -72,6 +73,14 @@ pub(crate) trait Member {
     fn pump_apply(&mut self, ctx: &mut Context);
     /// Once per heartbeat interval.
     fn on_tick(&mut self, ctx: &mut Context);
+    /// Whether it can do with fewer ticks. Asked after each call, so it must be cheap.
+    fn activity(&self, _: &Context) -> Activity {
+        Activity::Busy
+    }
+    /// Frees the unused memory of its queues, except for so many items in each.
+    fn shrink_to(&mut self, items: usize) {
+        self.intake().shrink_to(items);
+    }
     /// A timer that the group had armed is due.
     fn on_timer(&mut self, ctx: &mut Context);
     /// A permit is free for the campaign that the group had asked for.

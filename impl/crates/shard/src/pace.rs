@@ -4,13 +4,13 @@
 //! timeouts grow. A node that leads thousands of groups sends the idle ones fewer heartbeats.
 
 use super::timers::Millis;
-use roadstead_base::settings::Timers as Timeouts;
+use roadstead_base::{env::batch_size, settings::Timers as Timeouts};
 
 /// How many times its own lateness a node waits longer for leaders.
 const WAITS_PER_LATENESS: u64 = 4;
 /// Groups that a node leads with a heartbeat each at every tick; with twice as many an idle group
 /// gets every second one, and so on.
-const BEATS_PER_TICK: u64 = 1_000;
+const BEATS_PER_TICK: usize = 1_000;
 /// Heartbeats that an idle group's followers get within an election timeout, however many groups
 /// there are.
 const BEATS_PER_TIMEOUT: u64 = 3;
@@ -38,7 +38,8 @@ impl Pace {
         self.ticks += 1;
         self.commits = (self.commits.1, 0);
         self.beat_seldom(timers);
-        self.beat_every = (leading / BEATS_PER_TICK).clamp(1, self.beat_every);
+        self.beat_every =
+            (leading / batch_size(1, BEATS_PER_TICK) as u64).clamp(1, self.beat_every);
     }
 
     /// Until the next tick, idle groups get as few heartbeats as their followers need.
@@ -60,7 +61,26 @@ impl Pace {
 
     /// Whether an idle group's followers hear of their leader at this tick, in round robin.
     pub(crate) fn beats(&self, local: u32) -> bool {
-        (self.ticks + u64::from(local)).is_multiple_of(self.beat_every.max(1))
+        self.is_turn_of(local, self.beat_period())
+    }
+
+    /// Ticks between two heartbeats of an idle group.
+    pub(crate) fn beat_period(&self) -> u64 {
+        self.beat_every.max(1)
+    }
+
+    /// True at one of `period` ticks, which differs between groups.
+    pub(crate) fn is_turn_of(&self, local: u32, period: u64) -> bool {
+        (self.ticks + u64::from(local)).is_multiple_of(period)
+    }
+
+    /// Whether an append of this age replaces an idle group's heartbeat. The next heartbeat must
+    /// follow it within half an election timeout.
+    pub(crate) fn replaces_beat(&self, age_ms: u64, timers: &Timeouts) -> bool {
+        let tick_ms = timers.heartbeat.as_millis() as u64;
+        let period_ms = self.beat_period() * tick_ms;
+        age_ms + tick_ms < period_ms
+            && age_ms + period_ms <= timers.election_timeout.as_millis() as u64 / 2
     }
 }
 

@@ -127,7 +127,7 @@ impl PendingReads {
         while let Some((_, mut queries)) =
             self.asked.pop_front_if(|(asked, _)| asked.boot == id.boot && asked.number <= id.number)
         {
-            taken.append(&mut queries);
+            merge(&mut taken, &mut queries);
         }
         taken
     }
@@ -165,11 +165,23 @@ impl PendingReads {
         self.confirmed.retain_mut(|(index, queries)| {
             let runs = *index <= applied;
             if runs {
-                ready.append(queries);
+                merge(&mut ready, queries);
             }
             !runs
         });
         self.leave(ready)
+    }
+
+    /// Keeps the memory of a list from [`Self::take_ready`] for the next arrivals.
+    pub(crate) fn reuse(&mut self, emptied: Vec<PendingQuery>) {
+        if self.arrived.capacity() == 0 {
+            self.arrived = emptied;
+        }
+    }
+
+    /// Frees unused memory, except for so many arrivals.
+    pub(crate) fn shrink_to(&mut self, queries: usize) {
+        self.arrived.shrink_to(queries);
     }
 
     /// Takes out what nobody waits for any more.
@@ -197,6 +209,11 @@ impl PendingReads {
         all.extend(self.confirmed.drain(..).flat_map(|(_, queries)| queries));
         self.leave(all)
     }
+}
+
+/// There is usually one list, which is then moved instead of copied.
+fn merge(into: &mut Vec<PendingQuery>, from: &mut Vec<PendingQuery>) {
+    if into.is_empty() { std::mem::swap(into, from) } else { into.append(from) }
 }
 
 #[cfg(test)]

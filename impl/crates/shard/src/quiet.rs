@@ -21,7 +21,7 @@ use std::{
 };
 
 /// Ticks at the same rest after which a leader asks its followers to sleep, and asks again.
-const IDLE_TICKS: u8 = 10;
+const IDLE_TICKS: u64 = 10;
 /// Groups that news of the nodes wakes with one tick. A request wakes its group at once.
 const WAKES_MAX: usize = 500;
 /// Sleeping groups that are looked at once per election timeout, in round robin.
@@ -32,7 +32,7 @@ const VISITS_MAX: usize = 200;
 pub(crate) struct Sleep {
     quiet: Quiet,
     /// Its rest at the last tick, and for how many ticks it has been there.
-    idle: Option<(Rest, u8)>,
+    idle: Option<(Rest, u64)>,
 }
 
 impl Sleep {
@@ -97,13 +97,13 @@ impl Slot {
         }
     }
 
-    /// Once per tick, while the member's timers run.
-    pub(crate) fn count_idle(&mut self, ctx: &mut Context) {
+    /// After each tick that the member gets, which is one in `period`.
+    pub(crate) fn count_idle(&mut self, ctx: &mut Context, period: u64) {
         let rest = self.running().and_then(|running| running.member().rest(ctx));
         let before = self.sleep.idle.filter(|(before, _)| Some(*before) == rest);
-        let ticks = before.map_or(0, |(_, ticks)| ticks + 1);
+        let ticks = before.map_or(0, |(_, ticks)| ticks + period);
         self.sleep.idle = rest.map(|rest| (rest, ticks % IDLE_TICKS));
-        if ticks == IDLE_TICKS {
+        if ticks >= IDLE_TICKS {
             self.step_quiet(ctx, Event::Idle);
         }
     }
@@ -131,6 +131,7 @@ impl Slot {
             (false, true) => {
                 ctx.reports.counters.sleeps += 1;
                 ctx.sleepers.awake.remove(&key.local);
+                member.shrink_to(0);
             }
             (true, false) => {
                 self.sleep.idle = None;

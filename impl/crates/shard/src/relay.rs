@@ -288,7 +288,7 @@ impl Context {
         let relay =
             Relay { origin_boot: self.options.boot, request: number, timeout_ms, operation };
         let route = Route { from: self.options.node, to, group, incarnation: Relay::INCARNATION };
-        let out = self.out.peer(to, lane);
+        let out = self.frames.to(to, lane);
         encoded(match purpose {
             Some(it) => relay.encode_routed(kind, Routing::new(it, incarnation), &route, out),
             None => relay.encode_as(kind, &route, out),

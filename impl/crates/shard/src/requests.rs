@@ -57,7 +57,9 @@ impl Shard {
             Some(_) if is_gated => self.hold(origin, group, local, request),
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, origin, request);
-                self.dirty.push(local);
+                if self.dirty.last() != Some(&local) {
+                    self.dirty.push(local);
+                }
             }
             None => self.ctx.reply(group, request.reply, slot.outcome()),
         }

@@ -87,7 +87,7 @@ impl Context {
             if self.space.room == Room::Full && self.peers.features.has(to, FEATURE_REJOIN) {
                 let route = Route { from, to, group, incarnation };
                 encoded(
-                    NoSpace { appends: false }.encode(&route, self.out.peer(to, Lane::Control)),
+                    NoSpace { appends: false }.encode(&route, self.frames.to(to, Lane::Control)),
                 );
             }
         }

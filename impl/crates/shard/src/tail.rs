@@ -61,7 +61,8 @@ impl Tail {
     /// Drops the entries from `index` on.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         if index <= self.first {
-            *self = Self::behind(index.prev());
+            self.entries.clear();
+            (self.first, self.bytes) = (index, 0);
         }
         while self.end() > index {
             self.entries.pop_back().iter().for_each(|entry| self.bytes -= cost(entry));
@@ -94,7 +95,12 @@ impl Tail {
 
     /// Gives memory back as far as nothing is held.
     pub(crate) fn rest(&mut self) {
-        self.entries.shrink_to_fit();
+        self.shrink_to(0);
+    }
+
+    /// The same, but keeps the capacity for so many entries.
+    pub(crate) fn shrink_to(&mut self, entries: usize) {
+        self.entries.shrink_to(entries);
     }
 
     /// Bytes held.

@@ -6,6 +6,7 @@ mod checks;
 mod clocks;
 mod comparisons;
 mod copies;
+mod costs;
 mod disks;
 mod epochs;
 mod forks;
@@ -19,6 +20,7 @@ mod locate;
 mod logs;
 mod machine;
 mod partitions;
+mod pipeline;
 mod priorities;
 mod quiet;
 mod rejoin;
@@ -226,6 +228,7 @@ fn done(job: Job) -> Option<Done> {
 }
 
 fn frames(version: Version, bytes: Vec<u8>) -> Vec<Frame> {
+    let bytes = if version == Version::Extended { wire::unbatch(&bytes).unwrap() } else { bytes };
     let mut rest = Bytes::from(bytes);
     std::iter::from_fn(|| {
         let span = next_frame(version, &rest, &wire::Limits::default()).unwrap()?;
@@ -363,6 +366,6 @@ fn on_a_loaded_node_the_next_proposal_carries_the_commit() {
         let sent = Vec::from_iter((0..50).map(|_| round(&mut cluster)));
         (sent[49] - sent[9]) / 40 / groups as u64
     };
-    // An append and its answer for each follower, and a heartbeat for every four writes.
-    assert_eq!((per_write(1), per_write(100)), (10, 5));
+    // An append and its answer for each follower. Heartbeats add less than one.
+    assert_eq!((per_write(1), per_write(100)), (8, 4));
 }

@@ -46,19 +46,25 @@ impl Timers {
         }
     }
 
+    /// `slot` is not popped until it is armed again.
+    pub(crate) fn cancel(&mut self, slot: u32) {
+        if let Some(armed) = self.armed.get_mut(slot as usize) {
+            *armed = Millis::NEVER;
+        }
+    }
+
     /// The next slot that is due; it is not armed any more.
     pub(crate) fn pop_due(&mut self, now: Millis) -> Option<u32> {
         while let Some(&Reverse((deadline, slot))) = self.heap.peek() {
-            if deadline > now {
-                return None;
-            }
-            self.heap.pop();
-            // An entry that a later, earlier-dated `arm` replaced is stale.
-            if let Some(armed) = self.armed.get_mut(slot as usize)
-                && *armed == deadline
-            {
-                *armed = Millis::NEVER;
-                return Some(slot);
+            // An entry that was cancelled or replaced is stale, and must not wake the event loop.
+            match self.armed.get_mut(slot as usize).filter(|armed| **armed == deadline) {
+                Some(_) if deadline > now => return None,
+                Some(armed) => {
+                    *armed = Millis::NEVER;
+                    self.heap.pop();
+                    return Some(slot);
+                }
+                None => drop(self.heap.pop()),
             }
         }
         None
@@ -92,6 +98,8 @@ mod tests {
         );
         timers.arm(1, Millis(60));
         assert_eq!(timers.pop_due(Millis(60)), Some(1));
-        assert_eq!(timers.next(), Millis::NEVER);
+        timers.arm(1, Millis(70));
+        timers.cancel(1);
+        assert_eq!((timers.pop_due(Millis(60)), timers.next()), (None, Millis::NEVER));
     }
 }

@@ -259,12 +259,25 @@ impl<'a> ClientResponse<'a> {
         request_id: u64,
         out: &mut Vec<u8>,
     ) -> Result<(), WireError> {
+        self.encode_from(None, from, group, request_id, out)
+    }
+
+    /// The same, and names the `leader` that the request was forwarded to. Earlier clients ignore
+    /// that.
+    pub fn encode_from(
+        &self,
+        leader: Option<NodeId>,
+        from: NodeId,
+        group: GroupId,
+        request_id: u64,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
         let message_type = MessageType::ClientResponse;
         let header = ExtendedHeader {
             message_type,
             src: Some(from),
             dst: None,
-            term: 0,
+            term: leader.map_or(0, |leader| leader.0.into()),
             index: request_id,
             accepted: self.is_done(),
             group,
@@ -272,6 +285,11 @@ impl<'a> ClientResponse<'a> {
         header.encode(out, |body| {
             put(self, body).map_err(|why| WireError::Body { of: message_type, why })
         })
+    }
+
+    /// The leader that the request was forwarded to, if the response names one.
+    pub fn forwarded_to(header: &ExtendedHeader) -> Option<NodeId> {
+        u32::try_from(header.term).ok().filter(|id| *id != 0).map(NodeId)
     }
 
     /// Reads the body of an answer; the request id is the header's index.

@@ -1,6 +1,6 @@
 //! Members of a Raft group compare the digests of their states.
 
-use super::{Route, decode_group, encode_group};
+use super::{Route, Sink, decode_group, encode_group};
 use crate::wire::{error::WireError, header::ExtendedHeader, message_type::MessageType};
 use crate::{Incarnation, Index, NodeId};
 use alloc::vec::Vec;
@@ -40,7 +40,7 @@ pub struct DigestRequest {
 
 impl Comparison {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         let header = route.header(MessageType::Comparison, 0, 0, false);
         encode_group(header, route.incarnation, self, out)
     }

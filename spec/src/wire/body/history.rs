@@ -1,12 +1,11 @@
 //! The answer of a member that has another history than the one that asked it.
 
-use super::{Route, decode_group, encode_group};
+use super::{Route, Sink, decode_group, encode_group};
 use crate::{
     Incarnation,
     history::{OPENINGS_MAX, Summary},
     wire::{BodyError, ExtendedHeader, MessageType, WireError},
 };
-use alloc::vec::Vec;
 
 /// Feature bit of a hello: this end reads a [`Summary`] before a message of Raft, and knows
 /// [`MessageType::Diverged`].
@@ -14,7 +13,7 @@ pub const FEATURE_HISTORY: u64 = 64;
 
 impl Summary {
     /// Appends a whole frame of [`MessageType::Diverged`].
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         encode_group(route.header(MessageType::Diverged, 0, 0, false), route.incarnation, self, out)
     }
 

@@ -1,6 +1,6 @@
 //! What nodes say to each other about who belongs where. None of it reaches the core.
 
-use super::{Route, decode_group, encode_group, get, put};
+use super::{Route, Sink, decode_group, encode_group, get, put};
 use crate::{
     EntryId, Incarnation, Index, NodeId,
     priority::Offer,
@@ -124,7 +124,7 @@ pub struct Address {
 
 impl Members {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         encode_group(route.header(MessageType::Members, 0, 0, false), route.incarnation, self, out)
     }
 

@@ -47,6 +47,7 @@ pub use relay::{
 };
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
+use super::batch::Sink;
 use super::bytes::Reader;
 use super::error::{BodyError, WireError};
 use super::header::ExtendedHeader;
@@ -122,9 +123,11 @@ impl postcard::ser_flavors::Flavor for Appender<'_> {
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        // Most varints have one byte, for which a call of `memcpy` is too much.
+        // Most varints are too short to be worth a call of `memcpy`.
         match *bytes {
             [byte] => self.0.push(byte),
+            [a, b] => self.0.extend_from_slice(&[a, b]),
+            [a, b, c] => self.0.extend_from_slice(&[a, b, c]),
             _ => self.0.extend_from_slice(bytes),
         }
         Ok(())
@@ -150,7 +153,7 @@ fn encode_group<T: Serialize>(
     header: ExtendedHeader,
     incarnation: Incarnation,
     value: &T,
-    out: &mut Vec<u8>,
+    out: &mut impl Sink,
 ) -> Result<(), WireError> {
     let of = header.message_type;
     header.encode(out, |body| {

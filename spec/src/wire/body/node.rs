@@ -1,12 +1,11 @@
 //! What nodes say to each other beside the core's messages: a forwarded write, and "that frame went
 //! nowhere".
 
-use super::{ClientResponse, Route, agree, as_bytes, decode_group, encode_group, in_frame};
+use super::{ClientResponse, Route, Sink, agree, as_bytes, decode_group, encode_group, in_frame};
 use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::ExtendedHeader;
 use crate::wire::message_type::MessageType;
 use crate::{Incarnation, Term};
-use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// A client's write, passed on by a node that does not lead the group. The header's index is the
@@ -45,7 +44,7 @@ pub struct ForwardResponse<'a> {
 
 impl<'a> Forward<'a> {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         let header = route.header(MessageType::Forward, 0, self.request, false);
         if self.numbered {
             encode_group(header, route.incarnation, &(self, true), out)
@@ -70,7 +69,7 @@ impl<'a> Forward<'a> {
 
 impl<'a> ForwardResponse<'a> {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         self.encode_with_term(route, Term(0), out)
     }
 
@@ -80,7 +79,7 @@ impl<'a> ForwardResponse<'a> {
         &self,
         route: &Route,
         term: Term,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
     ) -> Result<(), WireError> {
         let is_done = self.outcome.is_done();
         let header = route.header(MessageType::ForwardResponse, term.0, self.request, is_done);
@@ -113,7 +112,7 @@ pub struct NoSpace {
 
 impl NoSpace {
     /// Appends a whole frame; `route` leads to the leader.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         encode_group(
             route.header(MessageType::NoSpace, 0, 0, false),
             route.incarnation,
@@ -142,12 +141,16 @@ pub struct NotTaken {
 
 impl NotTaken {
     /// Appends a whole frame of type `NoSuchGroup`; `route` leads back to the sender.
-    pub fn encode_no_such_group(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode_no_such_group(
+        &self,
+        route: &Route,
+        out: &mut impl Sink,
+    ) -> Result<(), WireError> {
         self.encode(MessageType::NoSuchGroup, route, out)
     }
 
     /// Appends a whole frame of type `Busy`; `route` leads back to the sender.
-    pub fn encode_busy(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode_busy(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         self.encode(MessageType::Busy, route, out)
     }
 
@@ -155,7 +158,7 @@ impl NotTaken {
         &self,
         message_type: MessageType,
         route: &Route,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
     ) -> Result<(), WireError> {
         encode_group(
             route.header(message_type, 0, self.index, false),

@@ -8,7 +8,7 @@
 //! The core's messages are signed, so anybody may bring them. Everything else binds nobody: what is
 //! fetched is compared with what was signed.
 
-use super::{EntryKind, Route, as_bytes, decode_group, encode_group};
+use super::{EntryKind, Route, Sink, as_bytes, decode_group, encode_group};
 use crate::pbft::{Message, Position, View};
 use crate::wire::bytes::Reader;
 use crate::wire::error::{BodyError, WireError};
@@ -255,7 +255,7 @@ pub enum PbftBody<'a> {
 
 impl<'a> PbftBody<'a> {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         let (view, index) = match self {
             Self::Signed { signed, .. } => (signed.message.view(), Index(0)),
             Self::Standing(standing) => (standing.view, standing.committed),

@@ -1,12 +1,11 @@
 //! The heartbeats of nodes, and the messages of [quiet groups](crate::quiet).
 
-use super::{Route, decode_group, encode_group};
+use super::{Route, Sink, decode_group, encode_group};
 use crate::wire::{error::WireError, header::ExtendedHeader, message_type::MessageType};
 use crate::{
     Incarnation,
     quiet::{Epoch, Message},
 };
-use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this end knows [`MessageType::Quiet`].
@@ -29,7 +28,7 @@ pub struct QuietBody {
 
 impl QuietBody {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         let header = route.header(MessageType::Quiet, 0, 0, false);
         match self.clock {
             Some(clock) => encode_group(header, route.incarnation, &(self, clock), out),

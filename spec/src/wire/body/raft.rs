@@ -21,7 +21,7 @@
 //! | its answer | its term | the answerer's last index | 0 |
 //! | TimeoutNow | its term | the leader's last index | 0 |
 
-use super::{INCARNATION_BYTES, Route, agree, get, in_frame, put};
+use super::{INCARNATION_BYTES, Route, Sink, agree, get, in_frame, put};
 use crate::history::Summary;
 use crate::raft::{Config, Configs, Message, Run, Slice};
 use crate::wire::bytes::{Reader, Short};
@@ -125,7 +125,7 @@ pub fn encode_raft<'a>(
     message: &Message,
     payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
     limits: &Limits,
-    out: &mut Vec<u8>,
+    out: &mut impl Sink,
 ) -> Result<(), WireError> {
     encode_raft_with(None, route, message, payloads, limits, out)
 }
@@ -137,7 +137,7 @@ pub fn encode_raft_with<'a>(
     message: &Message,
     payloads: impl IntoIterator<Item = (EntryKind, &'a [u8])>,
     limits: &Limits,
-    out: &mut Vec<u8>,
+    out: &mut impl Sink,
 ) -> Result<(), WireError> {
     let header = header_of(route, message);
     header.encode(out, |body| {

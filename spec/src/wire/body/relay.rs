@@ -1,11 +1,10 @@
 //! A node asks a group that it is no member of, or another node itself.
 
-use super::{Operation, Route, agree, decode_group, encode_group, in_frame};
+use super::{Operation, Route, Sink, agree, decode_group, encode_group, in_frame};
 use crate::{
     GroupId, Incarnation,
     wire::{error::WireError, header::ExtendedHeader, message_type::MessageType},
 };
-use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// Feature bit of a hello: this end knows [`MessageType::Relay`], and the commands with which
@@ -154,7 +153,7 @@ impl<'a> Relay<'a> {
     pub const USERS: GroupId = GroupId::new(i32::MAX).expect("it is not negative");
 
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         self.encode_as(RelayKind::Own, route, out)
     }
 
@@ -163,7 +162,7 @@ impl<'a> Relay<'a> {
         &self,
         kind: RelayKind,
         route: &Route,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
     ) -> Result<(), WireError> {
         let header = route.header(kind.message_type(), 0, self.request, false);
         encode_group(header, route.incarnation, self, out)
@@ -175,7 +174,7 @@ impl<'a> Relay<'a> {
         kind: RelayKind,
         routing: Routing,
         route: &Route,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
     ) -> Result<(), WireError> {
         let header = route.header(kind.message_type(), 1, self.request, false);
         encode_group(header, route.incarnation, &(self, routing), out)

@@ -1,13 +1,12 @@
 //! A snapshot on its way: numbered, checksummed pieces, each answered with the number wanted next,
 //! so that a transfer goes on after a broken connection where it stopped.
 
-use super::{Route, agree, as_bytes, decode_group, encode_group, in_frame};
+use super::{Route, Sink, agree, as_bytes, decode_group, encode_group, in_frame};
 use crate::wire::bytes::crc32;
 use crate::wire::error::{BodyError, WireError};
 use crate::wire::header::ExtendedHeader;
 use crate::wire::message_type::MessageType;
 use crate::{EntryId, Incarnation, Term, raft::Configs};
-use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// One piece of a snapshot. The header's index is the snapshot's last index.
@@ -73,7 +72,7 @@ impl<'a> SnapshotChunk<'a> {
     }
 
     /// Appends a whole frame of a group whose members never changed.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         self.encode_with(&Configs::NONE, route, out)
     }
 
@@ -82,7 +81,7 @@ impl<'a> SnapshotChunk<'a> {
         &self,
         configs: &Configs,
         route: &Route,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
     ) -> Result<(), WireError> {
         let header =
             route.header(MessageType::InstallSnapshot, self.term.0, self.at.index.0, false);
@@ -124,7 +123,7 @@ impl<'a> SnapshotChunk<'a> {
 
 impl SnapshotAnswer {
     /// Appends a whole frame.
-    pub fn encode(&self, route: &Route, out: &mut Vec<u8>) -> Result<(), WireError> {
+    pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {
         let header = route.header(
             MessageType::InstallSnapshotResponse,
             self.term.0,

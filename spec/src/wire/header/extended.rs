@@ -19,6 +19,7 @@ use super::{
     Direction, FLAG_EXTENDED_HEADER, MARKER_EXTENDED_REQUEST, MARKER_EXTENDED_RESPONSE,
     RPC_REQ_HEADER_EXT_SIZE, Version, write_frame,
 };
+use crate::wire::batch::Sink;
 use crate::wire::bytes::{Reader, crc32, patch};
 use crate::wire::error::WireError;
 use crate::wire::message_type::MessageType;
@@ -58,18 +59,14 @@ pub(crate) struct Pending {
 }
 
 impl ExtendedHeader {
-    /// Appends a whole frame: this header, then what `body` appends. A body above 4 GiB is refused,
+    /// Appends a message: this header, then what `body` appends. A body above 4 GiB is refused,
     /// and whatever fails, `out` is as it was.
     pub fn encode<E: From<WireError>>(
         &self,
-        out: &mut Vec<u8>,
+        out: &mut impl Sink,
         body: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
     ) -> Result<(), E> {
-        write_frame(out, &self.head(), u32::MAX, body, |frame, size| {
-            patch(frame, SIZE_OFFSET, &size.to_le_bytes());
-            let crc = frame_crc(frame);
-            patch(frame, CRC_OFFSET, &crc.to_le_bytes());
-        })
+        out.put_message(self, body)
     }
 
     /// Reads a whole frame: the header and the body behind it. Any byte too many or too few is an
@@ -103,11 +100,7 @@ impl ExtendedHeader {
         let dst = node("dst", reader.i32().map_err(&short)?)?;
         let term = reader.u64().map_err(&short)?;
         let index = reader.u64().map_err(&short)?;
-        let accepted = match (direction, reader.u8().map_err(&short)?) {
-            (_, 0) => false,
-            (Direction::Response, 1) => true,
-            (_, other) => return Err(WireError::Accepted(other)),
-        };
+        let accepted = accepted(direction, reader.u8().map_err(&short)?)?;
         let body_size = reader.u32().map_err(&short)?;
         let crc = reader.u32().map_err(&short)?;
         check_flags(reader.u32().map_err(&short)?)?;
@@ -119,7 +112,8 @@ impl ExtendedHeader {
         ))
     }
 
-    fn head(&self) -> [u8; RPC_REQ_HEADER_EXT_SIZE] {
+    /// The header's bytes, without size and checksum.
+    pub(crate) fn head(&self) -> [u8; RPC_REQ_HEADER_EXT_SIZE] {
         let marker = match self.message_type.direction() {
             Direction::Request => MARKER_EXTENDED_REQUEST,
             Direction::Response => MARKER_EXTENDED_RESPONSE,
@@ -137,6 +131,16 @@ impl ExtendedHeader {
     }
 }
 
+impl Sink for Vec<u8> {
+    fn put_message<E: From<WireError>>(
+        &mut self,
+        header: &ExtendedHeader,
+        body: impl FnOnce(&mut Self) -> Result<(), E>,
+    ) -> Result<(), E> {
+        write_frame(self, &header.head(), u32::MAX, body, seal)
+    }
+}
+
 impl Pending {
     /// Checks the whole frame against its checksum.
     pub(crate) fn verify(&self, frame: &[u8]) -> Result<(), WireError> {
@@ -146,6 +150,21 @@ impl Pending {
         } else {
             Err(WireError::Crc { stored: self.crc, computed })
         }
+    }
+}
+
+/// Fills in the body's size and the checksum.
+pub(crate) fn seal(frame: &mut [u8], size: u32) {
+    patch(frame, SIZE_OFFSET, &size.to_le_bytes());
+    let crc = frame_crc(frame);
+    patch(frame, CRC_OFFSET, &crc.to_le_bytes());
+}
+
+pub(crate) const fn accepted(direction: Direction, byte: u8) -> Result<bool, WireError> {
+    match (direction, byte) {
+        (_, 0) => Ok(false),
+        (Direction::Response, 1) => Ok(true),
+        (_, other) => Err(WireError::Accepted(other)),
     }
 }
 

@@ -9,7 +9,7 @@ mod extended;
 mod legacy;
 
 pub use extended::ExtendedHeader;
-pub(crate) use extended::Pending as ExtendedPending;
+pub(crate) use extended::{Pending as ExtendedPending, accepted, seal};
 pub(crate) use legacy::Pending as LegacyPending;
 pub use legacy::{LegacyRequest, LegacyResponse};
 

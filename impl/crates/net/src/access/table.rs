@@ -229,6 +229,7 @@ pub(crate) const fn senders(frame: MessageType) -> Senders {
         | Quiet
         | Relay
         | Proxy
-        | Survey => Senders::Peers,
+        | Survey
+        | Batch => Senders::Peers,
     }
 }

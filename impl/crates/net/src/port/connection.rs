@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 pub struct Traffic {
     /// Bytes read.
     pub bytes_in: u64,
-    /// Frames read and delivered.
+    /// Frames read and delivered. Each message of a batch counts as one.
     pub frames_in: u64,
     /// Bytes taken for sending.
     pub bytes_out: u64,
@@ -62,6 +62,8 @@ pub(crate) struct Connection {
     unanswered: Cell<usize>,
     answered: Notify,
     pub(crate) traffic: Cell<Traffic>,
+    /// Whether the peer at the other end reads batches.
+    pub(crate) takes_batches: Cell<bool>,
     /// The last watermark that was sent.
     pub(crate) reported: Cell<Option<Watermark>>,
 }
@@ -81,6 +83,7 @@ impl Connection {
             unanswered: Cell::new(0),
             answered: Notify::new(),
             traffic: Cell::new(Traffic::default()),
+            takes_batches: Cell::new(false),
             reported: Cell::new(None),
         }
     }

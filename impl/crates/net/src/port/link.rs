@@ -277,6 +277,7 @@ impl Task {
                 if let Origin::Dialled(peer) = &origin {
                     self.await_roll_call(peer, lane, identity.map_or(0, |it| it.features)).await?;
                 }
+                self.connection.takes_batches.set(self.session.takes_batches());
                 let (peer, via, slot) = self.attach(peer, lane, origin, version)?;
                 peer.on_up(lane, via, identity);
                 let event = PortEvent::PeerUp {

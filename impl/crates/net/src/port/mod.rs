@@ -76,7 +76,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use roadstead_rt::{tcp::TcpListener, time::timeout};
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{Lane, Starts, StoreId, Version, negotiation::Local},
+    wire::{Lane, Starts, StoreId, Version, negotiation::Local, unbatch},
 };
 use slots::Class;
 use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
@@ -180,7 +180,8 @@ impl Port {
     /// not sent are lost, as a network may lose them.
     ///
     /// The frames have this node as `src` and the peer as `dst`. A link that speaks version 0 takes
-    /// none. A peer of a release without lanes gets all of them on its one connection.
+    /// none. A peer of a release without lanes gets all of them on its one connection. Batches
+    /// belong on the control lane, and are taken apart if its current connection does not read them.
     pub fn send_peer(&self, peer: NodeId, lane: Lane, frames: Bytes) -> Result<(), NotSent> {
         let peers = self.inner.peers.borrow();
         let peer = peers.get(&peer).ok_or(NotSent::Unknown)?;
@@ -189,7 +190,12 @@ impl Port {
             return Err(NotSent::Down);
         }
         let link = links.dialled.borrow();
-        link.as_ref().ok_or(NotSent::Down)?.send(frames)
+        let link = link.as_ref().ok_or(NotSent::Down)?;
+        if lane == Lane::Bulk || link.takes_batches.get() {
+            return link.send(frames);
+        }
+        // If they are malformed, the peer refuses them and reports why.
+        link.send(unbatch(&frames).map_or(frames, Bytes::from))
     }
 
     /// Sends whole version 0 requests to a peer on this very connection, which we dialled

@@ -17,8 +17,9 @@ use roadstead_spec::{
     GroupId, NodeId,
     watermark::{Pair, Watermark},
     wire::{
-        ExtendedHeader, FEATURE_LANES, FEATURE_PIECES, FrameSpan, Header, Lane, LegacyRequest,
-        Limits, MessageType, Version, WireError, announced_frame, bytes_wanted, encode_alive,
+        ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, FEATURE_PIECES, FrameSpan, Header, Lane,
+        LegacyRequest, Limits, MessageType, Version, WireError, announced_frame, batched,
+        bytes_wanted, encode_alive,
         negotiation::{
             Acceptor, Dialer, Greeting, Identity, Known, Link, Local, Recollection, Refusal, Target,
         },
@@ -72,7 +73,7 @@ pub struct Turn {
     pub opened: Option<Remote>,
     /// The last watermark that the peer reported among these frames.
     pub watermark: Option<(NodeId, Watermark)>,
-    /// Whole frames, in the order of the wire.
+    /// Whole frames, in the order of the wire. Each message of a batch appears as a frame.
     pub frames: Vec<Frame>,
     /// The connection is to be closed, once `write` is written.
     pub close: Option<CloseReason>,
@@ -95,6 +96,8 @@ pub struct Session {
     silence: Option<Silence>,
     /// With a client that takes large answers so.
     takes_pieces: bool,
+    /// Both hellos of this connection had [`FEATURE_BATCHES`].
+    takes_batches: bool,
     /// Reused from read to read.
     spans: Vec<FrameSpan>,
 }
@@ -198,6 +201,7 @@ impl Session {
             unwanted: 0,
             silence: None,
             takes_pieces: false,
+            takes_batches: false,
             spans: Vec::new(),
         }
     }
@@ -246,6 +250,11 @@ impl Session {
     /// Whether the other end is a client that takes large answers in pieces.
     pub const fn takes_pieces(&self) -> bool {
         self.takes_pieces
+    }
+
+    /// Whether batches may travel on this connection.
+    pub const fn takes_batches(&self) -> bool {
+        self.takes_batches
     }
 
     /// When to call [`Self::on_timer`] unless bytes come first.
@@ -377,6 +386,7 @@ impl Session {
                     version: Version::Extended,
                     lane,
                 });
+                self.takes_batches = identity.features & self.local.features & FEATURE_BATCHES != 0;
                 self.silence = self.silence_with(now, identity.features, false);
                 Rule::FromNode(identity.node)
             }
@@ -405,6 +415,7 @@ impl Session {
                 );
             }
             Ok(Link::Node(identity)) => {
+                self.takes_batches = identity.features & self.local.features & FEATURE_BATCHES != 0;
                 self.silence = self.silence_with(now, identity.features, true);
                 (Rule::ToNode(peer), Some(identity.into()), Version::Extended)
             }
@@ -457,7 +468,9 @@ impl Session {
                     span.body = span.body.start + taken..span.body.end + taken;
                     taken = span.body.end;
                     if !is_alive(&span.header) {
-                        spans.push(span);
+                        if let Err(error) = push_messages(span, buffer, &mut spans) {
+                            break Err(error.into());
+                        }
                     } else if let (Rule::FromNode(peer), Header::Extended(header)) =
                         (rule, span.header)
                         && header.term != 0
@@ -508,7 +521,9 @@ impl Session {
         turn: &mut Turn,
     ) -> Result<Rule, CloseReason> {
         match (rule, header) {
-            (Rule::FromNode(peer), Header::Extended(header)) => {
+            (Rule::FromNode(peer), Header::Extended(header))
+                if self.takes_batches || header.message_type != MessageType::Batch =>
+            {
                 expect_source(peer.0.into(), number(header.src))?;
                 self.expect_here(number(header.dst))?;
             }
@@ -646,6 +661,26 @@ impl From<&Identity> for PeerIdentity {
             features: identity.features,
         }
     }
+}
+
+/// Adds a frame of `buffer`, or all messages of a batch. Of a malformed batch it adds none.
+fn push_messages(
+    frame: FrameSpan,
+    buffer: &[u8],
+    spans: &mut Vec<FrameSpan>,
+) -> Result<(), WireError> {
+    match frame.header {
+        Header::Extended(batch) if batch.message_type == MessageType::Batch => {
+            let (before, start) = (spans.len(), frame.body.start);
+            for message in batched(&batch, buffer.get(frame.body).unwrap_or_default()) {
+                let (header, body) = message.inspect_err(|_| spans.truncate(before))?;
+                let body = start + body.start..start + body.end;
+                spans.push(FrameSpan { header: Header::Extended(header), body });
+            }
+        }
+        _ => spans.push(frame),
+    }
+    Ok(())
 }
 
 fn takes_lanes(link: &Link) -> bool {

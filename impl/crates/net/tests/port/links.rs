@@ -11,7 +11,8 @@ use roadstead_net::port::{
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::Policy;
 use roadstead_spec::wire::{
-    FEATURE_LANES, Header, Lane, LegacyRequest, MessageType, StoreId, Version, WireError,
+    ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, Frames, Header, Lane, LegacyRequest,
+    MessageType, StoreId, Version, WireError,
 };
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -233,6 +234,46 @@ fn a_restarted_peer_is_dialled_again() {
             .send_peer(NodeId(2), Lane::Control, append(1, 2, 5, b"after"))
             .expect("the link is up");
         assert_eq!(second.peer_frames().await.2[0].body.as_ref(), b"after");
+    });
+}
+
+/// The peer is upgraded, downgraded and upgraded again. Without the feature it refuses a batch.
+#[test]
+fn each_connection_decides_whether_it_carries_batches() {
+    run(async {
+        let (mut one, mut two) = pair();
+        one.local.features |= FEATURE_BATCHES;
+        let mut one = Node::start(one);
+        let (separate, mut batch) =
+            ([1, 2, 3].map(|it| append(1, 2, it, b"abc")), Frames::batching());
+        for (header, body) in separate.iter().map(|it| ExtendedHeader::decode(it).unwrap()) {
+            let body = |out: &mut Vec<u8>| {
+                out.extend_from_slice(body);
+                Ok::<_, WireError>(())
+            };
+            header.encode(&mut batch, body).unwrap();
+        }
+        let batch = Bytes::from(batch.finish());
+        for (features, bytes) in
+            [(0, separate.concat().len()), (FEATURE_BATCHES, batch.len())].repeat(2)
+        {
+            (two.local.features, two.local.boot) = (features, two.local.boot + 1);
+            let mut second = Node::start(two.clone());
+            one.up().await;
+            let sent = || one.port.status().peers[0].traffic.bytes_out;
+            let before = sent();
+            one.port.send_peer(NodeId(2), Lane::Control, batch.clone()).unwrap();
+            assert_eq!(sent() - before, bytes as u64);
+            let mut frames = Vec::new();
+            while frames.len() < separate.len() {
+                frames.extend(second.peer_frames().await.2);
+            }
+            for (frame, sent) in frames.iter().zip(&separate) {
+                let (header, body) = ExtendedHeader::decode(sent).unwrap();
+                assert_eq!((frame.header, &frame.body[..]), (Header::Extended(header), body));
+            }
+            second.port.shutdown(Duration::from_secs(10)).await;
+        }
     });
 }
 

@@ -10,7 +10,10 @@ use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::{
     Caller, Dialer, FEATURES, Known, Link, Local, Policy, Refusal, Target,
 };
-use roadstead_spec::wire::{FEATURE_LANES, Lane, Limits, MessageType, Start, StoreId, Version};
+use roadstead_spec::wire::{
+    ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, Lane, Limits, MessageType, Start, StoreId,
+    Version, WireError,
+};
 use std::time::Duration;
 
 const LIMITS: SessionLimits = SessionLimits {
@@ -275,4 +278,33 @@ fn an_offer_to_a_legacy_node_is_answered_plainly() {
         })
     );
     assert_eq!(Link::Legacy.version(), Version::Legacy);
+}
+
+#[test]
+fn a_batch_is_delivered_whole_or_ends_the_connection() {
+    let plain = frame(MessageType::AppendEntries, 2, 1, 0, b"");
+    let (message_type, group) = (MessageType::Batch, roadstead_spec::GroupId::DEFAULT);
+    let header = ExtendedHeader {
+        message_type,
+        group,
+        term: 0,
+        ..ExtendedHeader::decode(&plain).unwrap().0
+    };
+    let two = [[MessageType::AppendEntries.number()].as_slice(), &[0; 25]].concat().repeat(2);
+    for (features, body, delivered) in
+        [(FEATURE_BATCHES, &two[..], 3), (FEATURE_BATCHES, &two[..51], 1), (0, &two[..], 1)]
+    {
+        let own = Local { features: FEATURE_BATCHES, ..local(1) };
+        let mut session = Session::accept(Duration::ZERO, own, LIMITS);
+        let offer = offer(Local { features, ..local(2) }.into());
+        session.on_bytes(Duration::ZERO, &mut BytesMut::from(&offer[..]), known);
+        let mut bytes = plain.clone();
+        let body = |out: &mut Vec<u8>| {
+            out.extend_from_slice(body);
+            Ok::<_, WireError>(())
+        };
+        header.encode(&mut bytes, body).unwrap();
+        let (frames, close) = feed(session, &bytes, &[1_000]);
+        assert_eq!((frames.len(), close.is_some()), (delivered, delivered == 1));
+    }
 }

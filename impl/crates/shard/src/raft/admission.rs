@@ -199,7 +199,7 @@ fn send_to_leader(
             command,
             numbered: matches!(request.operation, Operation::Numbered(_)),
         };
-        encoded(forward.encode(&core.route(to), ctx.out.peer(to, lane)));
+        encoded(forward.encode(&core.route(to), ctx.frames.to(to, lane)));
         lane
     };
     let write = Forwarded {

@@ -53,7 +53,9 @@ impl Applying<'_> {
                 bytes += weight(entry);
                 is_first || bytes <= batch_size(512, APPLY_BYTES_MAX)
             };
-            self.give(ctx, entries.take_while(fits).cloned().collect());
+            let count = entries.clone().take_while(fits).count();
+            let entries = ctx.entry_lists.collect(entries.take(count).cloned());
+            self.give(ctx, entries);
         }
     }
 

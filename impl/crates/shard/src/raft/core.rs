@@ -38,8 +38,7 @@ impl Core {
     pub(super) fn step(&mut self, ctx: &mut Context, event: Event) -> Vec<Effect> {
         let Self { group, key, params, state, state_kept, .. } = self;
         let mut effects = std::mem::take(&mut ctx.effects);
-        ctx.records
-            .keep_event((*group, key.incarnation), &event, state_kept, || whole(params, state));
+        ctx.records.keep_event((*group, key.incarnation), &event, state_kept, (params, state));
         let recorded = ctx.records.is_whole().then(|| event.clone());
         raft::step(params, state, event, &mut effects);
         let Some(event) = recorded else { return effects };

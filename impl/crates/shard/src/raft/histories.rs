@@ -68,7 +68,7 @@ impl Histories {
             self.trust.check(&core.params, &core.state, peer(&ctx.peers, from), message, summary);
         if matches!(check, Check::Diverged(_)) && ctx.peers.links.contains(&from) {
             let own = self.trust.own.summary(&core.params, &core.state, from);
-            encoded(own.encode(&core.route(from), ctx.out.peer(from, Lane::Control)));
+            encoded(own.encode(&core.route(from), ctx.frames.to(from, Lane::Control)));
         }
         check
     }

@@ -295,5 +295,5 @@ pub(super) fn declines(ctx: &Context, core: &Core) -> bool {
 /// Answers a TimeoutNow that this member [`declines`]. To the core the message is lost.
 pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &ExtendedHeader) {
     let answer = NotTaken { refused: header.message_type, index: header.index };
-    encoded(answer.encode_busy(&core.route(leader), ctx.out.peer(leader, Lane::Control)));
+    encoded(answer.encode_busy(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
 }

@@ -1,7 +1,10 @@
 //! The bytes of a group's log, and when to compact it. The core knows only indices and terms.
 
 use super::{core::Core, records};
-use crate::{context::Context, progress::weight, tail::Tail, transfers::retention::Retained};
+use crate::{
+    context::Context, log_budget::Length, progress::weight, tail::Tail,
+    transfers::retention::Retained,
+};
 use roadstead_applier::StateEpoch;
 use roadstead_spec::{EntryId, Index, outbox::Ticket, raft::Event};
 use roadstead_store::{
@@ -71,12 +74,13 @@ impl Log {
     }
 
     /// The event that lets the core compact the log behind the durable state.
-    pub(super) fn take_snapshot(&mut self, ctx: &Context, core: &Core) -> Event {
+    pub(super) fn take_snapshot(&mut self, ctx: &Context, core: &Core, most: Length) -> Event {
         let index = self.retained.limit(self.durable_state.index);
         let at =
             if index < self.durable_state.index { core.id_at(index) } else { self.durable_state };
         self.snapshot = at.max(self.snapshot);
-        let keep = self.size.entries_within(at.index, bytes_max(ctx));
+        let keep =
+            self.size.entries_within(at.index, bytes_max(ctx).min(most.bytes)).min(most.entries);
         Event::SnapshotTaken { at, keep }
     }
 }

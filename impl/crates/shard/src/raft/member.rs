@@ -8,8 +8,10 @@ use crate::{
     forwards::Forwarded,
     intake::{EXPIRED, Intake, STOPPED, machine_request},
     io::{LogRead, ReadFor, Request},
+    log_budget::Length,
     member::{Extent, Member, Origin},
     summary::Summary,
+    ticks::Activity,
 };
 use bytes::Bytes;
 use roadstead_applier::Outcome;
@@ -23,6 +25,9 @@ use roadstead_spec::{
     wire::{ExtendedHeader, MessageType, WireError},
 };
 use roadstead_store::entry::Entry;
+
+/// Items for which each queue of an awake member keeps memory, so that its next write needs none.
+const QUEUE_ITEMS_KEPT: usize = 16;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, origin: Origin, request: Request) {
@@ -144,7 +149,7 @@ impl Member for Replica {
     }
 
     fn on_tick(&mut self, ctx: &mut Context) {
-        if self.leads() && (ctx.leadership.pace.beats(self.core.key.local.0) || self.is_busy()) {
+        if self.leads() && (self.is_busy() || self.owes_heartbeat(ctx)) {
             self.step(ctx, Event::HeartbeatTimeout);
         }
         let stall = ctx.options.timers.disk_stall.as_millis() as u64;
@@ -181,15 +186,22 @@ impl Member for Replica {
         self.copies.forget_ended(&ctx.peers, &self.core);
         if !self.is_busy() {
             self.log.evict(ctx, &self.core, self.apply.applied.index);
-            self.outbox.rest();
-            self.proposals.rest();
-            self.log.tail.rest();
+            self.shrink_to(QUEUE_ITEMS_KEPT);
         }
     }
 
+    fn activity(&self, ctx: &Context) -> Activity {
+        super::quiet::activity(self, ctx)
+    }
+
+    fn shrink_to(&mut self, items: usize) {
+        self.intake.shrink_to(items);
+        self.outbox.shrink_to(items);
+        self.proposals.shrink_to(items);
+        self.log.tail.shrink_to(items);
+    }
+
     fn on_timer(&mut self, ctx: &mut Context) {
-        let notice = self.commit_notice.on_timer(ctx, &self.core);
-        self.step(ctx, notice);
         let minimum = self.election.minimum_timeout(ctx.now);
         self.step(ctx, minimum);
         if self.election.expires(ctx, &self.core, self.membership.is_removed()) {
@@ -259,12 +271,7 @@ impl Member for Replica {
     }
 
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
-        // While a snapshot is being installed, the log begins behind it already.
-        if self.core.state.log.base().index <= self.apply.applied.index {
-            self.track_catch_up(ctx);
-            let taken = self.log.take_snapshot(ctx, &self.core);
-            self.step(ctx, taken);
-        }
+        self.compact_to(ctx, Length::UNLIMITED);
         self.log.snapshot.index
     }
 
@@ -367,6 +374,33 @@ impl Member for Replica {
 }
 
 impl Replica {
+    pub(crate) fn log_length(&self) -> Length {
+        let log = &self.core.state.log;
+        Length { entries: log.last().0 - log.base().index.0, bytes: self.log.size.bytes() }
+    }
+
+    /// Compacts the log behind the durable state, and keeps at `most` so much of what that covers.
+    pub(crate) fn compact_to(&mut self, ctx: &mut Context, most: Length) {
+        // While a snapshot is being installed, the log begins behind it already.
+        if self.core.state.log.base().index <= self.apply.applied.index {
+            self.track_catch_up(ctx);
+            let taken = self.log.take_snapshot(ctx, &self.core, most);
+            self.step(ctx, taken);
+        }
+    }
+
+    /// The timer of the commit notice has expired.
+    pub(crate) fn send_commit_notice(&mut self, ctx: &mut Context) {
+        self.step(ctx, self.commit_notice.is_due().then_some(Event::HeartbeatTimeout));
+    }
+
+    fn owes_heartbeat(&self, ctx: &Context) -> bool {
+        let (pace, age_ms) = (&ctx.leadership.pace, ctx.now.since(self.commit_notice.broadcast()));
+        pace.beats(self.core.key.local.0)
+            && !(pace.replaces_beat(age_ms, &ctx.options.timers)
+                && self.activity(ctx) == Activity::IdleLeader)
+    }
+
     /// Asks for a read index on behalf of all reads that have none.
     fn ask_read_index(&mut self, ctx: &mut Context) {
         let id = ctx.read_id();

@@ -93,7 +93,7 @@ impl Context {
             _ => Lane::Control,
         };
         if self.peers.links.contains(&route.to) && !self.peers.is_too_old(route.to) {
-            encoded(message.encode(route, self.out.peer(route.to, lane)));
+            encoded(message.encode(route, self.frames.to(route.to, lane)));
         }
     }
 }

@@ -39,7 +39,7 @@ use crate::{
 };
 use admission::Admission;
 use apply::Applying;
-use commit_notice::CommitNotice;
+use commit_notice::{CommitNotice, LastResponse};
 use copies::Copies;
 use election::ElectionTimer;
 use histories::Histories;
@@ -77,6 +77,7 @@ pub(crate) struct Replica {
     histories: Histories,
     election: ElectionTimer,
     commit_notice: CommitNotice,
+    last_response: LastResponse,
     slow_leader: SlowLeader,
     rejoining: rejoin::Rejoining,
     preference: Preference,
@@ -122,6 +123,7 @@ impl Replica {
             histories: Histories::new(history),
             election: ElectionTimer::new(state.hard.term),
             commit_notice: CommitNotice::default(),
+            last_response: LastResponse::default(),
             rejoining: Default::default(),
             slow_leader: SlowLeader::default(),
             preference: Preference::default(),

@@ -35,15 +35,16 @@ impl Proposals {
     /// Turns requests into entries of `term` from `first` on, and waits for them.
     pub(super) fn append(
         &mut self,
-        now: Millis,
+        ctx: &mut Context,
         (term, first): (Term, Index),
         requests: &mut Vec<Request>,
     ) -> Vec<Entry> {
-        let mut entries = Vec::with_capacity(requests.len());
+        let mut entries = ctx.entry_lists.take();
+        entries.reserve(requests.len());
         for Request { operation, deadline, reply } in requests.drain(..) {
             let Some((kind, payload)) = operation.into_entry() else { continue };
             let (index, bytes) = (first.plus(entries.len() as u64), payload.len());
-            self.0.push_back(Proposal { index, reply, since: now, deadline, bytes });
+            self.0.push_back(Proposal { index, reply, since: ctx.now, deadline, bytes });
             entries.push(Entry { term, kind, payload });
         }
         entries
@@ -56,10 +57,10 @@ impl Proposals {
         ctx: &mut Context,
         core: &Core,
         intake: &mut Intake,
-        answers: Vec<(Index, Bytes)>,
+        mut answers: Vec<(Index, Bytes)>,
     ) -> Option<Index> {
         let mut forwarded = None;
-        for (index, answer) in answers {
+        for (index, answer) in answers.drain(..) {
             while self.0.pop_front_if(|write| write.index < index).is_some() {}
             let Some(write) = self.0.pop_front_if(|write| write.index == index) else { continue };
             let term = core.term_at(index).unwrap_or(core.state.hard.term);
@@ -69,12 +70,13 @@ impl Proposals {
                 forwarded = Some(index);
             }
         }
+        ctx.answer_lists.put(answers);
         forwarded
     }
 
-    /// Frees unused memory.
-    pub(super) fn rest(&mut self) {
-        self.0.shrink_to_fit();
+    /// Frees unused memory, except for so many writes.
+    pub(super) fn shrink_to(&mut self, writes: usize) {
+        self.0.shrink_to(writes);
     }
 
     pub(super) fn len(&self) -> usize {

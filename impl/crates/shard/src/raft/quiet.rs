@@ -1,14 +1,44 @@
 //! When a Raft member may [sleep](crate::quiet), and how its timers go on afterwards.
 
 use super::Replica;
-use crate::{condition::Level, context::Context, member::Member, timers::Millis};
+use crate::{condition::Level, context::Context, member::Member, ticks::Activity, timers::Millis};
 use roadstead_spec::{
+    priority,
     quiet::Rest,
     raft::{Event, Role},
 };
 
 /// See [`Member::rest`].
 pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
+    let state = &replica.core.state;
+    let may_sleep = is_idle(replica, ctx)
+        && !replica.wants_checkpoint(ctx)
+        && !replica.has_priority_work(ctx)
+        && replica.better_connected(ctx).is_none();
+    let condition = may_sleep.then(|| replica.condition()).filter(|it| it.trouble.is_none())?;
+    Some(Rest { leader: condition.leader?, term: state.hard.term, last: state.log.last() })
+}
+
+/// See [`Member::activity`].
+pub(super) fn activity(replica: &Replica, ctx: &Context) -> Activity {
+    let (core, priorities) = (&replica.core, &ctx.leadership.priorities);
+    match &core.state.role {
+        _ if !is_idle(replica, ctx) => Activity::Busy,
+        Role::Leader(leader)
+            if leader.peers.iter().all(|(_, it)| it.matched == core.state.commit) =>
+        {
+            Activity::IdleLeader
+        }
+        // With another priority, it repeats its offer.
+        Role::Follower { .. } if priorities.own.of(core.group) == priority::DEFAULT => {
+            Activity::IdleFollower
+        }
+        _ => Activity::Busy,
+    }
+}
+
+/// Whether it has a leader, has applied its log, and waits for nothing.
+fn is_idle(replica: &Replica, ctx: &Context) -> bool {
     let Replica { core, apply, .. } = replica;
     let (state, last) = (&core.state, core.state.log.last());
     let is_settled = match &state.role {
@@ -16,7 +46,7 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
         Role::Follower { heard, .. } => *heard,
         Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Recovering(_) => false,
     };
-    let is_idle = is_settled
+    is_settled
         && (state.commit, apply.applied.index) == (last, last)
         && replica.leader_commit <= last
         && !replica.is_busy()
@@ -26,13 +56,8 @@ pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {
         && !replica.sending.is_active()
         && !replica.receiving.is_active()
         && replica.lag.level() == Level::KeepsUp
-        && !replica.wants_checkpoint(ctx)
-        && !replica.has_priority_work(ctx)
-        && replica.better_connected(ctx).is_none()
         // A disk that runs full is reported in answer to heartbeats.
-        && !ctx.space.is_short();
-    let condition = is_idle.then(|| replica.condition()).filter(|it| it.trouble.is_none())?;
-    Some(Rest { leader: condition.leader?, term: state.hard.term, last })
+        && !ctx.space.is_short()
 }
 
 /// See [`Member::wake`].

@@ -46,7 +46,15 @@ impl Replica {
                     self.on_diverged(ctx, from, theirs.rank);
                 }
             }
-            _ => self.on_message(ctx, from, header, body)?,
+            _ => {
+                let decoded = RaftBody::decode(header, body, &Limits::default())?;
+                let mut spans = std::mem::take(&mut ctx.spans);
+                spans.extend(decoded.payloads(body));
+                self.on_message(ctx, from, header, decoded, (&spans, body));
+                spans.clear();
+                spans.shrink_to(ctx.options.limits.entries_per_message);
+                ctx.spans = spans;
+            }
         }
         Ok(())
     }
@@ -56,50 +64,48 @@ impl Replica {
         ctx: &mut Context,
         from: NodeId,
         header: &ExtendedHeader,
-        body: &Bytes,
-    ) -> Result<(), WireError> {
-        let decoded = RaftBody::decode(header, body, &Limits::default())?;
-        let spans: Vec<_> = decoded.payloads(body).collect();
+        decoded: RaftBody,
+        (spans, body): (&[PayloadSpan], &Bytes),
+    ) {
         let RaftBody { message, summary, .. } = decoded;
         let Self { core, membership, histories, .. } = self;
-        core.note_whole(ctx, || records::received(from, &message, &spans, body, false));
+        core.note_whole(ctx, || records::received(from, &message, spans, body, false));
         let (is_heartbeat, has_entries) = match &message {
             Message::AppendEntries { slice, .. } => (slice.is_empty(), !slice.is_empty()),
             _ => (false, false),
         };
         if self.outbox.is_congested() || (has_entries && ctx.quotas.backlog == Backlog::Full) {
             ctx.reports.counters.dropped += 1; // as a network may; the disk is far behind
-            return Ok(());
+            return;
         }
         let summary = summary.filter(|_| membership.talks_to(ctx, core, from));
         match histories.check(ctx, core, from, &message, summary.as_ref()) {
             Check::Same => {}
-            Check::Uncompared => return Ok(()),
+            Check::Uncompared => return,
             Check::Diverged(theirs) => {
                 self.on_diverged(ctx, from, theirs);
-                return Ok(());
+                return;
             }
             Check::LostEntries => {
                 self.recover(ctx);
                 ctx.out.lifecycle.push(Lifecycle::Lost(self.core.group, from));
-                return Ok(());
+                return;
             }
         }
         if !membership.accepts(ctx, core, from, &message) {
-            return Ok(());
+            return;
         }
-        if space::drops(ctx, &message, &spans) {
+        if space::drops(ctx, &message, spans) {
             ctx.reports.counters.dropped += 1;
         } else if matches!(message, Message::TimeoutNow { .. }) && leadership::declines(ctx, core) {
             leadership::decline(ctx, core, from, header);
         } else if !self.transfers_for(ctx, from, &message) {
             let openings = summary.as_ref().map_or(&[][..], |it| it.history.openings());
-            self.deliver(ctx, from, message, (&spans, body), openings);
+            self.deliver(ctx, from, message, (spans, body), openings);
             if is_heartbeat {
                 space::report(ctx, &self.core, from);
             }
         }
-        Ok(())
     }
 
     /// Steps a message. `spans` say where the payloads of its entries are in `body`.

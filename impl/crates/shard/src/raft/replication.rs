@@ -282,12 +282,16 @@ impl Sender<'_> {
     /// Sends what waits for `to`, as far as its bytes are in memory and the window has room.
     /// Goes on with an answer, a tick, or the log reader's entries.
     pub(super) fn pump(&mut self, ctx: &mut Context, to: NodeId) {
-        let window = ctx.options.limits.group_share_of_peer_queue();
-        let mut appends = std::mem::take(self.replication.to(to));
+        let appends = self.replication.to(to);
         if let Some(progress) = self.core.state.as_leader().and_then(|leader| leader.peers.get(to))
         {
             appends.acknowledge(ctx, id(self.core, to), progress.matched);
         }
+        if appends.waiting.is_empty() {
+            return appends.charge(ctx, id(self.core, to));
+        }
+        let window = ctx.options.limits.group_share_of_peer_queue();
+        let mut appends = std::mem::take(appends);
         while self.may_send(ctx, to, &mut appends, window)
             && self.send_next(ctx, to, &mut appends, window)
         {}
@@ -481,7 +485,8 @@ impl Sender<'_> {
             return legacy::send(ctx, to, message, commit, payloads);
         }
         let summary = self.histories.summary_for(&ctx.peers, self.core, to, message);
-        let (route, limits, out) = (self.core.route(to), Limits::default(), ctx.out.peer(to, lane));
+        let (route, limits, out) =
+            (self.core.route(to), Limits::default(), ctx.frames.to(to, lane));
         encoded(encode_raft_with(summary.as_ref(), &route, message, payloads, &limits, out));
     }
 }

@@ -245,6 +245,6 @@ fn able(own: &Participant<'_>, ctx: &Context) -> impl Iterator<Item = NodeId> {
 fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparison) {
     if understands(&ctx.peers, to) {
         let route = own.core.route(to);
-        encoded(message.encode(&route, ctx.out.peer(to, Lane::Control)));
+        encoded(message.encode(&route, ctx.frames.to(to, Lane::Control)));
     }
 }

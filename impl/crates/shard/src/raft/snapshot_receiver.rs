@@ -164,7 +164,7 @@ impl SnapshotReceiver {
         if !legacy::answer_chunk(&mut ctx.peers, core, self.is_active(), to, &answer)
             && ctx.peers.links.contains(&to)
         {
-            encoded(answer.encode(&core.route(to), ctx.out.peer(to, Lane::Control)));
+            encoded(answer.encode(&core.route(to), ctx.frames.to(to, Lane::Control)));
         }
     }
 }

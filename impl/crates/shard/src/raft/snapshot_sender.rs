@@ -187,6 +187,9 @@ impl SnapshotSender {
     /// Ends the snapshots that the core no longer wants. After a loss of leadership that is all of
     /// them: more chunks would make this node look like the leader of the new term.
     pub(super) fn end_unwanted(&mut self, ctx: &mut Context, core: &Core) {
+        if self.0.is_empty() {
+            return;
+        }
         let is_unwanted = |it: &mut Outgoing| {
             let progress = core.state.as_leader().and_then(|leader| leader.peers.get(it.to));
             !progress.is_some_and(|progress| matches!(progress.flow, Flow::Snapshot { .. }))
@@ -220,7 +223,7 @@ impl Outgoing {
             if is_legacy {
                 legacy::send_chunk(ctx, core, to, &body);
             } else {
-                encoded(body.encode_with(configs, &core.route(to), ctx.out.peer(to, Lane::Bulk)));
+                encoded(body.encode_with(configs, &core.route(to), ctx.frames.to(to, Lane::Bulk)));
             }
         };
         match stream.probe(ctx) {

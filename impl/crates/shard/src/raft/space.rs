@@ -74,7 +74,7 @@ pub(super) fn would_drop(ctx: &Context, tail: &Tail, to: NodeId, slice: &Slice) 
 pub(super) fn report(ctx: &mut Context, core: &Core, leader: NodeId) {
     if ctx.space.is_short() && ctx.peers.links.contains(&leader) {
         let report = NoSpace { appends: ctx.space.room() > Room::Full };
-        encoded(report.encode(&core.route(leader), ctx.out.peer(leader, Lane::Control)));
+        encoded(report.encode(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
     }
 }
 

@@ -32,6 +32,7 @@ pub(super) enum Payloads<'a> {
 
 impl Replica {
     /// Steps the event that a part has returned, if there is one.
+    #[inline]
     pub(crate) fn step(&mut self, ctx: &mut Context, event: impl Into<Option<Event>>) {
         if let Some(event) = event.into() {
             self.step_with(ctx, event, Payloads::None);
@@ -69,7 +70,7 @@ impl Replica {
         self.follow_role(ctx, term, led);
         let is_new_role = discriminant(&self.core.state.role) != role;
         self.election.after_step(&mut ctx.leadership, &self.core, is_new_role);
-        self.commit_notice.after_step(ctx, &self.core, beats || has_appended);
+        self.commit_notice.after_step(ctx, &self.core, beats, has_appended);
         self.slow_leader.after_step(ctx, &self.core, has_appended);
         self.execute(ctx, actions, payloads);
         if let Some(peer) = answered {
@@ -119,7 +120,7 @@ impl Replica {
             match action {
                 Action::Write { ticket, write } => self.write(ctx, ticket, write, &mut payloads),
                 Action::Send(released) => self.send(ctx, released),
-                Action::Persisted { mark } => persisted = Some(Event::Persisted { mark }),
+                Action::Persisted { mark } => persisted = Some(mark),
                 Action::Installed { at } => {
                     (self.log.snapshot, self.log.durable_state) = (at, at);
                     let epoch = self.log.epoch;
@@ -163,7 +164,9 @@ impl Replica {
             }
         }
         ctx.actions = actions;
-        self.step(ctx, persisted);
+        if let Some(mark) = persisted {
+            self.step(ctx, Event::Persisted { mark });
+        }
     }
 
     /// Sends a message that the outbox has released.
@@ -174,6 +177,8 @@ impl Replica {
             ctx.reports.counters.messages_sent += 1;
             let (content, translated) = (Content::none(), true);
             core.note_whole(ctx, || Fact::Sent { to, message, after, content, translated });
+        } else if self.last_response.is_repeated(ctx, core, &message) {
+            core.note_whole(ctx, || Fact::Dropped { to, message, after });
         } else if self.membership.talks_to(ctx, core, to) {
             self.sender().send(ctx, to, message, after);
         } else {
@@ -237,7 +242,7 @@ impl Replica {
         let own;
         let (mut entries, detached): (Vec<Entry>, &[Opening]) = match (append.origin, payloads) {
             (Origin::Proposed, Payloads::Proposed(requests)) => {
-                (self.proposals.append(ctx.now, (term, first), requests), &[])
+                (self.proposals.append(ctx, (term, first), requests), &[])
             }
             (
                 Origin::Received,
@@ -250,7 +255,7 @@ impl Replica {
                     kind: span.kind,
                     payload: body.slice(span.range.clone()),
                 });
-                (entries.collect(), *openings)
+                (ctx.entry_lists.collect(entries), *openings)
             }
             (Origin::Config, _) => {
                 let entries = append.configs.iter().map(|(_, config)| Entry {

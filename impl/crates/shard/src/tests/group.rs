@@ -399,7 +399,7 @@ impl Group {
     }
 }
 
-fn encoded(from: NodeId, to: NodeId, body: &PbftBody<'_>) -> Vec<Frame> {
+pub(super) fn encoded(from: NodeId, to: NodeId, body: &PbftBody<'_>) -> Vec<Frame> {
     let (incarnation, mut bytes) = (opening(1).record.incarnation, Vec::new());
     body.encode(&Route { from, to, group: GROUP, incarnation }, &mut bytes).unwrap();
     frames(Version::Extended, bytes)

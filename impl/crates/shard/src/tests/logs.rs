@@ -1,7 +1,7 @@
 //! Tests that logs stay short, in memory and on disk, and that lagging members catch up.
 
 use super::group::{GROUP, Group, Kind, between, on};
-use crate::{Input, Lifecycle};
+use crate::{Input, Lifecycle, log_budget::Length};
 use roadstead_base::{response::Response, settings::Limits};
 use roadstead_spec::wire::Lane;
 
@@ -59,6 +59,19 @@ fn many_bytes_are_compacted(kind: Kind) {
         between(1_100_000, host.log.values().map(|entry| entry.payload.len()).sum(), 3_400_000);
     }
     group.rests_with(5);
+}
+
+#[test]
+fn logs_above_the_nodes_budget_are_compacted_with_the_next_checkpoint() {
+    let mut group = Group::new(Kind::Raft);
+    group.host(group.leader).shard.log_budget.max = Length { entries: 10, ..Length::UNLIMITED };
+    group.host(group.follower).shard.log_budget.max =
+        Length { bytes: 250_000, ..Length::UNLIMITED };
+    group.fill(10, 40_000);
+    group.pass(5_000);
+    let lengths = [group.leader, group.follower, group.third].map(|it| group.hosts[&it].log.len());
+    assert_eq!(lengths, [5, 3, 11]);
+    group.rests_with(10);
 }
 
 fn an_operator_has_a_log_compacted(kind: Kind) {

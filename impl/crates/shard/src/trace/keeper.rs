@@ -1,10 +1,14 @@
 //! Chooses where trace records go: all of them to a trace file, or the last ones to a ring buffer
 //! in memory.
 
-use super::{dump::Dump, recorder::Recorder, ring::Ring};
+use super::{
+    dump::Dump,
+    recorder::{Recorder, Step},
+    ring::Ring,
+};
 use roadstead_spec::{
     GroupId, Incarnation,
-    raft::Event,
+    raft::{Event, Params, State},
     trace::{Dispatched, Fact, Linked, PbftFact},
 };
 
@@ -83,10 +87,10 @@ impl Keeper {
         (group, incarnation): (GroupId, Incarnation),
         event: &Event,
         kept: &mut u64,
-        state: impl FnOnce() -> Fact,
+        (params, state): (&Params, &State),
     ) {
         if let Self::Ring(ring) = self {
-            ring.state(group, incarnation, kept, state);
+            ring.state(group, incarnation, kept, &Step::Recovered { params, state });
             ring.event(group, incarnation, event);
         }
     }

@@ -2,7 +2,7 @@
 
 use roadstead_spec::{
     GroupId, Incarnation,
-    raft::Event,
+    raft::{Event, Params, State},
     trace::{Digest, Dispatched, FORMAT, Fact, Linked, PbftFact, file::encode_record},
 };
 use serde::Serialize;
@@ -19,11 +19,10 @@ pub(super) enum What<'a, F> {
     Pbft { group: GroupId, incarnation: Incarnation, fact: &'a PbftFact },
 }
 
-/// [`Fact::Stepped`] by reference, with nothing but the event.
+/// The first two variants of [`Fact`], by reference. A step has nothing but its event.
 #[derive(Serialize)]
-#[expect(dead_code, reason = "the variant's place among others is what is written")]
 pub(super) enum Step<'a> {
-    Recovered,
+    Recovered { params: &'a Params, state: &'a State },
     Stepped { event: &'a Event, effects: &'a [()], after: Digest },
 }
 

@@ -85,13 +85,13 @@ impl Ring {
         group: GroupId,
         incarnation: Incarnation,
         kept: &mut u64,
-        state: impl FnOnce() -> Fact,
+        fact: &impl Serialize,
     ) {
         if *kept == self.half || self.state_bytes > STATE_BYTES_MAX {
             return;
         }
         let before = self.newer.filled;
-        self.record(group, incarnation, &state());
+        self.put(&What::Group { group, incarnation, fact });
         self.state_bytes += self.newer.filled.saturating_sub(before);
         *kept = self.half;
     }
@@ -170,6 +170,7 @@ impl<'a> Flavor for Varints<'a> {
         match *bytes {
             [byte] => self.0.try_push(byte),
             [low, high] => self.0.try_extend(&[low, high]),
+            [low, middle, high] => self.0.try_extend(&[low, middle, high]),
             _ => self.0.try_extend(bytes),
         }
     }
@@ -274,9 +275,9 @@ mod tests {
     #[test]
     fn states_are_kept_once_in_a_half_and_never_fill_it() {
         for groups in [1, 10_000] {
-            let (mut ring, mut kept) = (Ring::new(), vec![0; groups]);
+            let (mut ring, mut kept, state) = (Ring::new(), vec![0; groups], refusal());
             for number in 0..40_000 {
-                ring.state(GroupId::DEFAULT, Incarnation(9), &mut kept[number % groups], refusal);
+                ring.state(GroupId::DEFAULT, Incarnation(9), &mut kept[number % groups], &state);
                 ring.event(GroupId::DEFAULT, Incarnation(9), &Event::Propose { count: 1 });
             }
             let read = records(&ring.dump("states".to_owned()).unwrap());
