@@ -20,7 +20,7 @@ use super::{
     prefix::{self, Local},
     record::checksum,
 };
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use roadstead_spec::{Index, Term};
 
 /// Payload bytes at which an item is closed. A larger entry gets an item of its own. Bounds what
@@ -28,6 +28,9 @@ use roadstead_spec::{Index, Term};
 pub const ITEM_PAYLOAD_MAX: usize = 1 << 20;
 /// Most entries of an item.
 pub const ITEM_ENTRIES_MAX: usize = 16_384;
+
+/// The least that an [`Encoder`] allocates.
+const BUFFER_BYTES: usize = 64 << 10;
 
 const VERSION: u8 = 1;
 const FIXED: usize = 11;
@@ -69,32 +72,54 @@ pub(crate) fn fit(entries: &[Entry]) -> usize {
     fitting.count().max(1)
 }
 
-/// The value that stores these entries under `key`. The one copy of a payload between socket and
-/// disk is made here. At most [`ITEM_ENTRIES_MAX`] entries; payloads are far below 4 GiB (frames
-/// are bounded).
-pub(crate) fn encode(key: &[u8], entries: &[Entry]) -> Bytes {
-    let same_term = |a: &Entry, b: &Entry| a.term == b.term;
-    let runs = entries.chunk_by(same_term).count();
-    let payload: usize = entries.iter().map(|entry| entry.payload.len()).sum();
-    let mut value =
-        Vec::with_capacity(FIXED + runs * PER_RUN + entries.len() * PER_ENTRY + payload);
-    value.extend([0, 0, 0, 0, VERSION]);
-    value.extend((runs as u16).to_le_bytes());
-    value.extend((entries.len() as u32).to_le_bytes());
-    for run in entries.chunk_by(same_term) {
-        value.extend(run.first().map_or(0, |entry| entry.term.0).to_le_bytes());
-        value.extend((run.len() as u32).to_le_bytes());
+/// Encodes the keys and items of all groups into shared buffers, so that a round allocates nothing
+/// per group. An engine that keeps one of them in memory should copy it.
+#[derive(Debug, Default)]
+pub(crate) struct Encoder(BytesMut);
+
+impl Encoder {
+    /// See [`key`].
+    pub(crate) fn key(&mut self, local: Local, first: Index) -> Bytes {
+        let (prefix, first) = (prefix::log(local), first.0.to_be_bytes());
+        self.reserve(prefix.as_slice().len() + first.len());
+        self.0.extend_from_slice(prefix.as_slice());
+        self.0.extend_from_slice(&first);
+        self.0.split().freeze()
     }
-    for entry in entries {
-        value.push(entry.kind as u8);
-        value.extend((entry.payload.len() as u32).to_le_bytes());
+
+    /// The value that stores these entries under `key`. At most [`ITEM_ENTRIES_MAX`] entries;
+    /// payloads are far below 4 GiB (frames are bounded).
+    pub(crate) fn item(&mut self, key: &[u8], entries: &[Entry]) -> Bytes {
+        let same_term = |a: &Entry, b: &Entry| a.term == b.term;
+        let runs = entries.chunk_by(same_term).count();
+        let payload: usize = entries.iter().map(|entry| entry.payload.len()).sum();
+        self.reserve(FIXED + runs * PER_RUN + entries.len() * PER_ENTRY + payload);
+        let value = &mut self.0;
+        value.extend_from_slice(&[0, 0, 0, 0, VERSION]);
+        value.extend_from_slice(&(runs as u16).to_le_bytes());
+        value.extend_from_slice(&(entries.len() as u32).to_le_bytes());
+        for run in entries.chunk_by(same_term) {
+            value.extend_from_slice(&run.first().map_or(0, |entry| entry.term.0).to_le_bytes());
+            value.extend_from_slice(&(run.len() as u32).to_le_bytes());
+        }
+        for entry in entries {
+            value.extend_from_slice(&[entry.kind as u8]);
+            value.extend_from_slice(&(entry.payload.len() as u32).to_le_bytes());
+        }
+        for entry in entries {
+            value.extend_from_slice(&entry.payload);
+        }
+        let crc = checksum(key, value.get(4..).unwrap_or_default());
+        value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
+        // An idle node should not hold on to the buffer of a large item.
+        if value.len() > BUFFER_BYTES { std::mem::take(value) } else { value.split() }.freeze()
     }
-    for entry in entries {
-        value.extend_from_slice(&entry.payload);
+
+    fn reserve(&mut self, bytes: usize) {
+        if !self.0.try_reclaim(bytes) {
+            self.0 = BytesMut::with_capacity(bytes.max(BUFFER_BYTES));
+        }
     }
-    let crc = checksum(key, value.get(4..).unwrap_or_default());
-    value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
-    Bytes::from(value)
 }
 
 /// A verified item.
@@ -180,6 +205,10 @@ impl Item {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    fn encode(key: &[u8], entries: &[Entry]) -> Bytes {
+        Encoder::default().item(key, entries)
+    }
 
     fn any_entries() -> impl Strategy<Value = Vec<Entry>> {
         let entry = (0u64..3, proptest::collection::vec(any::<u8>(), 0..40), any::<bool>());
@@ -275,11 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_has_entries_and_no_spare_capacity() {
-        let entry =
-            |term| Entry { term: Term(term), kind: EntryKind::Command, payload: "abcd".into() };
-        let value = encode(b"", &[1, 1, 2].map(entry)).try_into_mut().unwrap();
-        assert_eq!((value.len(), value.capacity()), (62, 62), "memtables hold it as it is");
+    fn an_item_has_entries() {
         assert_eq!(Item::parse(b"", encode(b"", &[])).err(), Some(ItemError::Content));
     }
 }

@@ -7,7 +7,7 @@
 //! a round with a term or a vote only after the [`witness`] file has recorded it.
 //!
 //! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
-//! journal before fjall touches it ([`journal`]), the witness against the database, the digest of
+//! records of the log database (`segments.rs`), the witness against that database, the digest of
 //! all terms and votes, and every log item of every group. A folder of an earlier format is
 //! migrated on the way (`migration.rs`).
 
@@ -39,6 +39,7 @@ mod migration;
 pub mod offline;
 pub mod open;
 mod overlay;
+pub mod pool;
 pub mod prefix;
 mod progress;
 pub mod provision;
@@ -50,6 +51,8 @@ pub mod recover;
 pub mod registry;
 pub mod repair;
 mod rounds;
+#[doc(hidden)]
+pub mod segments;
 mod share;
 pub mod space;
 mod sparse;

@@ -8,8 +8,9 @@
 use super::{
     entry::Entry,
     item,
-    item::{Item, ItemError},
+    item::{Encoder, Item, ItemError},
     log_error::{LogError, Misuse},
+    pool::Pool,
     prefix::Local,
 };
 use bytes::Bytes;
@@ -55,6 +56,13 @@ pub(crate) struct GroupLog {
     cut: Option<u64>,
     /// All items on disk go.
     reset: bool,
+}
+
+/// Memory that all logs reuse from round to round.
+#[derive(Debug, Default)]
+pub(crate) struct Buffers {
+    encoder: Encoder,
+    pub(crate) lists: Pool<Entry>,
 }
 
 /// What a flush wrote.
@@ -202,8 +210,8 @@ impl GroupLog {
         Ok(())
     }
 
-    /// Adds entries behind the last one.
-    pub(crate) fn append(&mut self, first: Index, entries: Vec<Entry>) -> Result<(), Misuse> {
+    /// Moves entries to the end of the log.
+    pub(crate) fn append(&mut self, first: Index, entries: &mut Vec<Entry>) -> Result<(), Misuse> {
         if first != self.last.next() {
             return Err(Misuse::Gap { first, last: self.last });
         }
@@ -221,9 +229,9 @@ impl GroupLog {
         }
         self.last = self.last.plus(entries.len() as u64);
         if self.tail.is_empty() {
-            self.tail = entries
+            std::mem::swap(&mut self.tail, entries);
         } else {
-            self.tail.extend(entries)
+            self.tail.append(entries);
         }
         Ok(())
     }
@@ -281,9 +289,10 @@ impl GroupLog {
         &mut self,
         engine: &dyn Engine,
         batch: &mut Batch,
+        Buffers { encoder, lists }: &mut Buffers,
     ) -> Result<Flushed, LogError> {
-        self.delete_truncated(engine, batch)?;
-        self.delete_compacted(batch);
+        self.delete_truncated(engine, batch, encoder)?;
+        self.delete_compacted(batch, encoder);
         let mut flushed = Flushed::default();
         let mut first = self.tail_first();
         let tail = std::mem::take(&mut self.tail);
@@ -291,27 +300,33 @@ impl GroupLog {
         while !rest.is_empty() {
             let (entries, behind) = rest.split_at(item::fit(rest).min(rest.len()));
             let count = entries.len() as u64;
-            self.write(Index(first), entries, batch, &mut flushed);
+            self.write(Index(first), entries, batch, encoder, &mut flushed);
             first += count;
             rest = behind;
         }
+        lists.put(tail);
         Ok(flushed)
     }
 
     /// Deletes items behind the cut and rewrites the one that straddles it.
-    fn delete_truncated(&mut self, engine: &dyn Engine, batch: &mut Batch) -> Result<(), LogError> {
+    fn delete_truncated(
+        &mut self,
+        engine: &dyn Engine,
+        batch: &mut Batch,
+        encoder: &mut Encoder,
+    ) -> Result<(), LogError> {
         let cut = self.cut.take();
         if std::mem::take(&mut self.reset) {
             // A reset happens on a follower that installs a snapshot: its log is short, or it would
             // not need one.
             for span in self.items.drain(..) {
-                batch.delete(Space::Log, item::key(self.local, Index(span.first)));
+                batch.delete(Space::Log, encoder.key(self.local, Index(span.first)));
             }
             return Ok(());
         }
         let Some(cut) = cut else { return Ok(()) };
         while let Some(span) = self.items.pop_back_if(|span| span.last() >= cut) {
-            let key = item::key(self.local, Index(span.first));
+            let key = encoder.key(self.local, Index(span.first));
             if span.first >= cut {
                 batch.delete(Space::Log, key);
                 continue;
@@ -326,24 +341,31 @@ impl GroupLog {
                 first: Index(span.first),
                 source,
             })?;
-            self.write(Index(span.first), &entries, batch, &mut Flushed::default());
+            self.write(Index(span.first), &entries, batch, encoder, &mut Flushed::default());
             break;
         }
         Ok(())
     }
 
     /// Deletes items that the base has passed, some per round.
-    fn delete_compacted(&mut self, batch: &mut Batch) {
+    fn delete_compacted(&mut self, batch: &mut Batch, encoder: &mut Encoder) {
         let base = self.base.index.0;
         for _ in 0..DELETES_MAX {
             let Some(span) = self.items.pop_front_if(|span| span.last() <= base) else { return };
-            batch.delete(Space::Log, item::key(self.local, Index(span.first)));
+            batch.delete(Space::Log, encoder.key(self.local, Index(span.first)));
         }
     }
 
-    fn write(&mut self, first: Index, entries: &[Entry], batch: &mut Batch, flushed: &mut Flushed) {
-        let key = item::key(self.local, first);
-        let value = item::encode(&key, entries);
+    fn write(
+        &mut self,
+        first: Index,
+        entries: &[Entry],
+        batch: &mut Batch,
+        encoder: &mut Encoder,
+        flushed: &mut Flushed,
+    ) {
+        let key = encoder.key(self.local, first);
+        let value = encoder.item(&key, entries);
         self.items.push_back(ItemSpan::new(first, entries.len(), value.len()));
         flushed.items += 1;
         flushed.entries += entries.len() as u64;
@@ -352,9 +374,13 @@ impl GroupLog {
     }
 
     /// Deletes every item, some per call; true when none is left.
-    pub(crate) fn delete_some(&mut self, batch: &mut Batch) -> bool {
+    pub(crate) fn delete_some(
+        &mut self,
+        batch: &mut Batch,
+        Buffers { encoder, .. }: &mut Buffers,
+    ) -> bool {
         for span in self.items.drain(..self.items.len().min(DELETES_MAX)) {
-            batch.delete(Space::Log, item::key(self.local, Index(span.first)));
+            batch.delete(Space::Log, encoder.key(self.local, Index(span.first)));
         }
         self.items.is_empty()
     }
@@ -398,9 +424,9 @@ mod tests {
     #[test]
     fn a_log_refuses_what_lies_outside_it_and_falling_terms() {
         let mut log = after_5();
-        assert!(log.append(Index(6), entries(&[1])).is_err());
-        log.append(Index(6), entries(&[2, 3])).unwrap();
-        assert!(log.append(Index(8), entries(&[4, 3])).is_err());
+        assert!(log.append(Index(6), &mut entries(&[1])).is_err());
+        log.append(Index(6), &mut entries(&[2, 3])).unwrap();
+        assert!(log.append(Index(8), &mut entries(&[4, 3])).is_err());
         assert_eq!(
             [4, 5, 6, 7, 8].map(|it| log.term_of(Index(it)).map(|it| it.0)),
             [None, Some(2), Some(2), Some(3), None]
@@ -417,7 +443,7 @@ mod tests {
     #[test]
     fn recovered_items_must_reach_the_base() {
         let mut log = after_5();
-        let item = Item::parse(b"", item::encode(b"", &entries(&[2]))).unwrap();
+        let item = Item::parse(b"", Encoder::default().item(b"", &entries(&[2]))).unwrap();
         for (first, is_complete) in [(4, false), (5, true)] {
             log.recover_item(Index(first), &item, 10).unwrap();
             assert_eq!(log.recover_end().is_ok(), is_complete);
@@ -438,18 +464,24 @@ mod tests {
         GroupLog::adopt(&mut removed, Local(2), Index(1));
         for (log, expected) in [(0, (false, DELETES_MAX)), (0, (true, 1)), (1, (true, 1))] {
             let mut batch = Batch::default();
-            assert_eq!((removed[log].delete_some(&mut batch), batch.changes.len()), expected);
+            assert_eq!(
+                (
+                    removed[log].delete_some(&mut batch, &mut Buffers::default()),
+                    batch.changes.len()
+                ),
+                expected
+            );
         }
     }
 
     #[test]
     fn a_truncation_rewrites_the_item_that_it_splits() {
         let (mut log, engine) = (after_5(), crate::memory::MemoryEngine::new());
-        log.append(Index(6), entries(&[2; 5])).unwrap();
+        log.append(Index(6), &mut entries(&[2; 5])).unwrap();
         for (from, left) in [(11, 5), (9, 3)] {
             let mut batch = Batch::default();
             log.truncate(Index(from)).unwrap();
-            log.flush(&engine, &mut batch).unwrap();
+            log.flush(&engine, &mut batch, &mut Buffers::default()).unwrap();
             engine.commit(batch, roadstead_base::engine::Durability::Synced).unwrap();
             assert_eq!(read_item(&engine, Local(1), Index(6)).unwrap().len(), left);
         }

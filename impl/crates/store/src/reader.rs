@@ -10,10 +10,9 @@ use roadstead_base::engine::{Engine, Space};
 use roadstead_spec::Index;
 use std::{ops::ControlFlow, sync::Arc};
 
-/// Reads logs from any thread; clones share the engine. It takes no lock and shares no memory with
-/// the storage machine: each read is of one consistent moment, which may have passed when it
-/// returns. Entries carry their terms; the caller compares them with what it knows then. It may
-/// wait for the disk, so it is not for the event loop.
+/// Reads logs from any thread; clones share the engine. Each read is of one consistent moment,
+/// which may have passed when it returns. Entries carry their terms; the caller compares them with
+/// what it knows then. It may wait for the disk, so it is not for the event loop.
 #[derive(Clone, Debug)]
 pub struct LogReader {
     engine: Arc<dyn Engine>,
@@ -54,21 +53,18 @@ impl LogReader {
         let (begin, end) = prefix::log(local).range();
         let behind = item::key(local, from.next());
         // The item that holds `from` is the last one that begins at or before it.
-        let mut start = None;
-        view.scan_back(Space::Log, &begin..&behind, &mut |key, _| {
-            start = Some(Bytes::copy_from_slice(key));
+        let mut result = Ok(ControlFlow::Break(()));
+        view.scan_back(Space::Log, &begin..&behind, &mut |key, value| {
+            result = gather.take(key, value);
             ControlFlow::Break(())
         })?;
-        let Some(start) = start else { return Ok(Vec::new()) };
-        let mut result = Ok(());
-        view.scan(Space::Log, &start..&end, &mut |key, value| match gather.take(key, value) {
-            Ok(flow) => flow,
-            Err(error) => {
-                result = Err(error);
-                ControlFlow::Break(())
-            }
-        })?;
-        result.map(|()| gather.entries)
+        if matches!(result, Ok(ControlFlow::Continue(()))) {
+            view.scan(Space::Log, &behind..&end, &mut |key, value| {
+                result = gather.take(key, value);
+                *result.as_ref().unwrap_or(&ControlFlow::Break(()))
+            })?;
+        }
+        result.map(|_| gather.entries)
     }
 }
 

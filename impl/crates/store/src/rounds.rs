@@ -4,7 +4,7 @@
 use super::{
     entry,
     entry::EntryKind,
-    log::GroupLog,
+    log::{Buffers, GroupLog},
     log_error::Misuse,
     meta,
     prefix::Local,
@@ -70,6 +70,7 @@ pub(crate) struct Rounds {
     mark: Mark,
     /// Groups of this round, in the order in which they were met.
     listed: Vec<Local>,
+    buffers: Buffers,
     /// Groups whose compacted items wait to be deleted.
     leftovers: BTreeSet<Local>,
     /// Logs of removed groups, deleted some items per round.
@@ -116,6 +117,7 @@ impl Rounds {
             groups,
             mark,
             listed: Vec::new(),
+            buffers: Buffers::default(),
             leftovers,
             removed,
             failed,
@@ -141,7 +143,8 @@ impl Rounds {
         submissions: &mut Vec<Submission>,
     ) -> Result<Committed, StorageError> {
         self.probe.iter().for_each(|it| it.before_round(submissions));
-        let mut batch = Batch::default();
+        // Usually an item per submission, the mark and the watermarks.
+        let mut batch = Batch { changes: Vec::with_capacity(submissions.len() + 2) };
         let mut completions = Vec::with_capacity(submissions.len());
         let mut urgent = false;
         for submission in submissions.drain(..) {
@@ -200,7 +203,8 @@ impl Rounds {
                 truncate_from.map_or(Ok(()), |from| group.log.truncate(from)).map_err(misuse)?;
                 if let Some(Append { first, mut entries }) = append {
                     entry::detach(&mut entries);
-                    group.log.append(first, entries).map_err(misuse)?;
+                    group.log.append(first, &mut entries).map_err(misuse)?;
+                    self.buffers.lists.put(entries);
                 }
                 group.set_hard(hard);
             }
@@ -326,7 +330,7 @@ impl Rounds {
         for local in listed.drain(..).chain(waiting) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
             let dirty = std::mem::take(&mut group.dirty);
-            let flushed = group.log.flush(&*self.engine, batch)?;
+            let flushed = group.log.flush(&*self.engine, batch, &mut self.buffers)?;
             StorageStats::add(&self.stats.items, flushed.items);
             StorageStats::add(&self.stats.entries, flushed.entries);
             StorageStats::add(&self.stats.bytes, flushed.bytes);
@@ -345,7 +349,7 @@ impl Rounds {
             }
         }
         self.listed = listed;
-        self.removed.retain_mut(|log| !log.delete_some(batch));
+        self.removed.retain_mut(|log| !log.delete_some(batch, &mut self.buffers));
         Ok(())
     }
 }
@@ -357,6 +361,9 @@ fn fingerprint_change(
     before: HardState,
     after: HardState,
 ) -> u64 {
+    if before == after {
+        return 0;
+    }
     meta::fingerprint(local, incarnation, after).wrapping_sub(meta::fingerprint(
         local,
         incarnation,

@@ -10,7 +10,7 @@ pub use roadstead_base::histogram::{BOUNDS_US, Histogram};
 /// All counters only grow.
 #[derive(Debug, Default)]
 pub struct StorageStats {
-    /// Rounds: batches committed, one sync of the journal each.
+    /// Rounds: batches committed, one sync of the log database each.
     pub rounds: AtomicU64,
     /// Syncs of the witness.
     pub witness_syncs: AtomicU64,
@@ -22,7 +22,7 @@ pub struct StorageStats {
     pub items: AtomicU64,
     /// Bytes of the log items written.
     pub bytes: AtomicU64,
-    /// Times of commit and sync of the journal, one per round.
+    /// Times of commit and sync of the log database, one per round.
     pub syncs: Histogram,
 }
 

@@ -1,12 +1,13 @@
 //! The witness: a small file beside the log database that detects the loss of synced writes.
 //!
-//! A journal that loses its tail is silent about it: fjall 3.1 opens without error after a bit flip
-//! in an early journal record and drops everything behind it. A vote forgotten in that way lets a
-//! node vote twice. So the number of the last synced batch, and a digest of all terms and votes,
-//! are also kept here, in a file of its own: zero-written before use (a sync never allocates), with
-//! two slots that are written in turn (a torn write leaves the other one).
+//! A log that has lost its tail looks like one whose last write was torn, and an old copy of it
+//! looks intact. A vote forgotten in that way lets a node vote twice.
 //!
-//! Order: the slot of batch N is written *after* the journal's sync of batch N. So a healthy
+//! So the number of the last synced batch, and a digest of all terms and votes, are also kept here,
+//! in a file of its own: zero-written before use (a sync never allocates), with two slots that are
+//! written in turn (a torn write leaves the other one).
+//!
+//! Order: the slot of batch N is written *after* the log's sync of batch N. So a healthy
 //! database is never behind its slot, and one that is behind has lost synced data: the process
 //! ends. How much loss can go unnoticed: rounds that carry a term or a vote release their
 //! completions only after the slot's sync, so none of those; of the other rounds at most
@@ -16,7 +17,7 @@
 use super::{advice::REPLACE, record::checksum, witness_file::WitnessFile};
 use std::{io, time::Duration};
 
-/// The slot is at most so many rounds behind the journal.
+/// The slot is at most so many rounds behind the log database.
 pub const LAG_ROUNDS_MAX: u64 = 64;
 /// A round's slot is written at the latest so long after its sync.
 pub const LAG_TIME_MAX: Duration = Duration::from_secs(1);

@@ -53,6 +53,8 @@ pub trait OpenFile:
     fn sync_all(&self) -> io::Result<()>;
     /// `fdatasync`.
     fn sync_data(&self) -> io::Result<()>;
+    /// A hint that the page cache need not keep the file's contents.
+    fn evict(&self) {}
     /// Takes an exclusive `flock`, or fails with [`io::ErrorKind::WouldBlock`].
     fn try_lock(&self) -> io::Result<()>;
     /// Whether it is a terminal.

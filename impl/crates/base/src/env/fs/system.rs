@@ -88,6 +88,11 @@ impl OpenFile for fs::File {
         self.sync_data()
     }
 
+    #[cfg(target_os = "linux")]
+    fn evict(&self) {
+        let _ = rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     fn try_lock(&self) -> io::Result<()> {
         Ok(rustix::fs::flock(self, rustix::fs::FlockOperation::NonBlockingLockExclusive)?)
     }

@@ -1,18 +1,20 @@
 //! What a round of the storage machine costs, and what packing gains.
 //!
-//! Payloads have 116 B (16 B key, 100 B value). `memory` is the machine alone; `fjall` adds the
-//! journal and, but for `buffered`, one fdatasync per round; `per entry` writes the same entries as
-//! one item each, as an unpacked log would. Witness: written each 64 rounds, since no round carries
-//! a vote. A load average above 1.5 makes the figures worthless: it is printed first.
+//! Payloads have 116 B (16 B key, 100 B value). `memory` is the machine alone; `disk` adds one
+//! write and one fdatasync per round. Witness: written each 64 rounds, since no round carries a
+//! vote. A load average above 1.5 makes the figures worthless: it is printed first.
+
+mod layouts;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use roadstead::store::{
     Append, Entry, EntryKind, Expected, GroupRecord, NewGroup, Protocol, Seams, Storage,
     StorageThread, Store, Submission, Write,
-    engine::{Batch, Durability, Engine, Space},
-    fjall_engine::{FjallEngine, Kind},
+    engine::{Batch, Change, Durability, Engine, Space},
     memory::MemoryEngine,
+    prefix::{self, Local},
+    segments::SegmentEngine,
     witness_file::MemoryFile,
 };
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, Term};
@@ -134,7 +136,7 @@ fn rounds(criterion: &mut Criterion) {
         let dir = tempfile::tempdir().expect("a folder");
         let mut driver =
             Driver::new(Store::open(dir.path(), EXPECTED).expect("a new store"), groups);
-        group.bench_function(BenchmarkId::new("fjall synced", &shape), |bencher| {
+        group.bench_function(BenchmarkId::new("disk", &shape), |bencher| {
             bencher.iter(|| driver.round(entries))
         });
     }
@@ -218,27 +220,23 @@ fn clients(criterion: &mut Criterion) {
 /// The same entries as items of their own, and as one item, in one batch.
 fn packing(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("packing");
-    for (name, durability) in [("buffered", Durability::Buffered), ("synced", Durability::Synced)] {
-        for items in [1usize, 64] {
-            let dir = tempfile::tempdir().expect("a folder");
-            let engine = FjallEngine::open(dir.path(), Kind::Log).expect("a new database");
-            let value = Bytes::from(vec![7; 64 * (PAYLOAD_BYTES + 5) / items + 23]);
-            let mut next = 0u64;
-            group.throughput(Throughput::Elements(64));
-            group.bench_function(
-                BenchmarkId::new(format!("64 entries {name}"), format!("{items} items")),
-                |bencher| {
-                    bencher.iter(|| {
-                        let mut batch = Batch::default();
-                        for _ in 0..items {
-                            next += 1;
-                            batch.put(Space::Log, next.to_be_bytes().to_vec(), value.clone());
-                        }
-                        engine.commit(batch, durability).expect("the batch commits");
-                    });
-                },
-            );
-        }
+    for items in [1usize, 64] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let engine = SegmentEngine::create(dir.path()).expect("a new database");
+        let value = Bytes::from(vec![7; 64 * (PAYLOAD_BYTES + 5) / items + 23]);
+        let mut next = 0u64;
+        group.throughput(Throughput::Elements(64));
+        group.bench_function(format!("64 entries in {items} items"), |bencher| {
+            bencher.iter(|| {
+                let mut batch = Batch::default();
+                for _ in 0..items {
+                    next += 1;
+                    let key = prefix::log(Local(1)).key(&next.to_be_bytes());
+                    batch.put(Space::Log, key, value.clone());
+                }
+                engine.commit(batch, Durability::Synced).expect("the batch commits");
+            });
+        });
     }
     group.finish();
 }
@@ -284,5 +282,12 @@ fn recovery(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, rounds, clients, packing, recovery);
+/// Runs only if it is named, because it writes gigabytes.
+fn layouts(_: &mut Criterion) {
+    if std::env::args().any(|argument| argument == "layouts") {
+        layouts::compare().expect("the comparison runs");
+    }
+}
+
+criterion_group!(benches, rounds, clients, packing, recovery, layouts);
 criterion_main!(benches);
