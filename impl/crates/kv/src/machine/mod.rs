@@ -220,11 +220,7 @@ impl StateMachine for Kv {
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
-        let mut commands = self.leases.time_passed(elapsed);
-        if self.has_background_work() {
-            commands.extend(self.sweeps.time_passed(elapsed, self.alarms.is_out_of_space()));
-        }
-        commands
+        self.due_commands(elapsed, false)
     }
 
     fn leader_changed(&mut self) {
@@ -326,6 +322,16 @@ impl Kv {
         }
         self.check(asker, &request, limits, self.auth.rules_of_commands())?;
         Ok((request, Budget::of_command(counting)))
+    }
+
+    /// The expiries and the sweep that are due after this time.
+    fn due_commands(&mut self, elapsed: Duration, is_near_quota: bool) -> Vec<Bytes> {
+        let mut commands = self.leases.time_passed(elapsed);
+        if self.has_background_work() {
+            let is_urgent = is_near_quota || self.alarms.is_out_of_space();
+            commands.extend(self.sweeps.time_passed(elapsed, is_urgent));
+        }
+        commands
     }
 
     /// Does a command's share of the compaction.

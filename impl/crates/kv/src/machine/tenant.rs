@@ -103,7 +103,10 @@ impl StateMachine for Tenant {
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
-        if self.is_serving() { self.kv.time_passed(elapsed) } else { Vec::new() }
+        // Compacted revisions count against the quota until they are deleted.
+        let quota = self.policy.as_ref().and_then(|it| it.limits.quota_bytes);
+        let is_near_quota = quota.is_some_and(|quota| self.kv.charged_bytes() > quota / 2);
+        if self.is_serving() { self.kv.due_commands(elapsed, is_near_quota) } else { Vec::new() }
     }
 
     fn leader_changed(&mut self) {

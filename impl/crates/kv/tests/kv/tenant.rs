@@ -303,3 +303,16 @@ fn a_jwt_is_valid_only_where_it_was_issued() {
         assert_eq!(accepted, [0, 1, 2].map(|it| it == issuer));
     }
 }
+
+#[test]
+fn sweeps_are_not_postponed_near_the_quota() {
+    for (quota, sweeps) in [(100_000, 0), (8_000, 1)] {
+        let mut member = Member::new();
+        member.set(|policy| policy.limits.quota_bytes = Some(quota));
+        for _ in 0..64 {
+            member.write(&Request::Put(put("k", 1))).unwrap();
+        }
+        member.write(&Request::Compact(CompactRequest { revision: 65 })).unwrap();
+        assert_eq!(member.machine.time_passed(Duration::from_millis(100)).len(), sweeps);
+    }
+}
