@@ -46,6 +46,8 @@ storage:
   # Default: the cluster's.
   className: ""
 
+# A node sizes its queues and caches by limits.memory, unless `config` sets memory_bytes. Give it at least 1Gi, and the same
+# requests.memory: caches grow to a quarter of a large limit.
 resources: {}
 nodeSelector: {}
 tolerations: []

@@ -74,7 +74,7 @@ fn too_little_memory_is_refused_with_what_would_do() {
         "data = \"data\"\n",
         "data = \"data\"\nmemory_bytes = \"100MiB\"\n",
         "folder/n1.toml:4: memory_bytes: 104857600 does not fit: with these peers and [limits] \
-         it must be at least \"203MiB\"",
+         it must be at least \"201MiB\"",
     );
 }
 

@@ -10,20 +10,12 @@ pub const DISK_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Beyond it queries wait, and applies go on.
 pub const APPLIER_ANSWERS_BYTES_MAX: usize = 8 << 20;
 
-// fjall stores a memtable's size with its keyspace: a size here must never exceed the one with
-// which a data folder was made.
-
-/// Three seconds of 100,000 writes of 100 B per second, so followers are nearly always fed from it.
-pub const LOG_MEMTABLE_BYTES: u64 = 32 << 20;
-/// A round writes about 100 B here, so it is flushed every ten seconds at full speed.
-pub const META_MEMTABLE_BYTES: u64 = 8 << 20;
+/// An allowance for the log store's buffers and index.
+const LOG_STORE_BYTES: u64 = 8 << 20;
 /// The memtable of all state machines.
 pub const STATE_MEMTABLE_BYTES: u64 = 32 << 20;
-/// Full memtables of a keyspace that wait for their flush, beside the active one. At four fjall
-/// would make commits wait itself, but would not notice that its worker has failed.
+/// Full memtables that wait for their flush, beside the active one. Beyond it, commits wait.
 pub const SEALED_MEMTABLES_MAX: usize = 3;
-/// Block cache of the log database: reads are sequential and rare, so only index blocks profit.
-pub const LOG_BLOCK_CACHE_BYTES: u64 = 4 << 20;
 /// Block cache of the state database.
 pub const STATE_BLOCK_CACHE_BYTES: u64 = 32 << 20;
 
@@ -52,14 +44,8 @@ pub const ETH_KEPT_BYTES_MAX: usize = 64 << 20;
 /// What the databases keep in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Databases {
-    /// At most [`LOG_MEMTABLE_BYTES`].
-    pub log_memtable: u64,
-    /// At most [`META_MEMTABLE_BYTES`].
-    pub meta_memtable: u64,
     /// At most [`STATE_MEMTABLE_BYTES`].
     pub state_memtable: u64,
-    /// Block cache of the log database.
-    pub log_cache: u64,
     /// Block cache of the state database.
     pub state_cache: u64,
 }
@@ -73,18 +59,14 @@ impl Default for Databases {
 impl Databases {
     const fn of_parts(parts: u64) -> Self {
         Self {
-            log_memtable: LOG_MEMTABLE_BYTES / PARTS * parts,
-            meta_memtable: META_MEMTABLE_BYTES / PARTS * parts,
             state_memtable: STATE_MEMTABLE_BYTES / PARTS * parts,
-            log_cache: LOG_BLOCK_CACHE_BYTES / PARTS * parts,
             state_cache: STATE_BLOCK_CACHE_BYTES / PARTS * parts,
         }
     }
 
-    /// Block caches, and all memtables of a disk that is behind with its flushes.
+    /// The log's buffers, the block cache, and all memtables of a disk that is behind with its flushes.
     const fn bytes(&self) -> u64 {
-        let memtables = self.log_memtable + self.meta_memtable + self.state_memtable;
-        (1 + SEALED_MEMTABLES_MAX as u64) * memtables + self.log_cache + self.state_cache
+        LOG_STORE_BYTES + (1 + SEALED_MEMTABLES_MAX as u64) * self.state_memtable + self.state_cache
     }
 }
 
@@ -135,7 +117,7 @@ pub fn fit(limits: &Limits, peers: u64, bytes: u64) -> Fitted {
 pub struct Bound {
     /// Queues to peers, disk and state machines, and the log cache.
     pub replication: u64,
-    /// Block caches, and all memtables of a disk that is behind with its flushes.
+    /// The log's buffers, the block cache, and all memtables of a disk that is behind with its flushes.
     pub databases: u64,
     /// Requests, answers and watches, over all clients.
     pub clients: u64,
@@ -178,7 +160,7 @@ mod tests {
     fn the_bound_of_a_node_with_two_peers_and_the_defaults() {
         let expected = Bound {
             replication: 458 << 20,
-            databases: 324 << 20,
+            databases: 168 << 20,
             clients: 2_720 << 20,
             per_group: 128 << 20,
             per_connection: 16 << 20,
@@ -190,14 +172,14 @@ mod tests {
     fn sizes_fit_any_memory_from_the_least_on_and_stay_valid() {
         let limits = Limits::default();
         let least = fit(&limits, 2, 0).bytes;
-        assert_eq!(least.div_ceil(1 << 20), 203);
+        assert_eq!(least.div_ceil(1 << 20), 201);
         for bytes in (least..2 << 30).step_by(7 << 20) {
             let Fitted { limits, databases, .. } = fit(&limits, 2, bytes);
             assert_eq!(bound(&limits, 2).replication + databases.bytes(), bytes);
             assert_eq!(limits.check(), Ok(()));
-            assert!(databases.log_memtable <= LOG_MEMTABLE_BYTES);
+            assert!(databases.state_memtable <= STATE_MEMTABLE_BYTES);
         }
-        let usual = fit(&limits, 2, 782 << 20);
+        let usual = fit(&limits, 2, 626 << 20);
         assert_eq!((usual.limits, usual.databases), (limits, Databases::default()));
     }
 

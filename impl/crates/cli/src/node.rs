@@ -1,6 +1,6 @@
 //! `roadstead node`: one node, until it is told to stop.
 
-use std::path::PathBuf;
+use std::{num::NonZero, path::PathBuf};
 
 use clap::Args as ClapArgs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -60,6 +60,9 @@ pub(super) struct Args {
     /// Stop when stdin ends: a supervisor's death then stops the node, however it came
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
+    /// How many nodes share the cgroup's memory limit
+    #[arg(long, hide = true)]
+    cgroup_nodes: Option<NonZero<u64>>,
     #[command(flatten)]
     joining: Box<roadstead_join::Flags>,
 }
@@ -78,7 +81,8 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let mut sources = sources.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
     roadstead_join::follow_restore(&mut sources)?;
-    let (config, extras) = roadstead_join::configure(&sources, &args.joining)?;
+    let (config, mut extras) = roadstead_join::configure(&sources, &args.joining)?;
+    extras.cgroup_nodes = args.cgroup_nodes;
     replace_folder(&config, args.replaces)?;
     replace_folder(&config, roadstead_join::missed_restore(&config, &extras))?;
     if let Some(store) = extras.store {

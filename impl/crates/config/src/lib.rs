@@ -7,6 +7,8 @@
 mod backup;
 mod browsers;
 mod catalog;
+#[doc(hidden)]
+pub mod cgroup;
 mod environment;
 mod etcd;
 mod genesis;
@@ -118,6 +120,8 @@ pub struct Extras {
     pub threads: Option<usize>,
     /// What replication and databases may hold, if not the limits decide.
     pub memory_bytes: Option<u64>,
+    /// How many nodes share the cgroup's memory limit; `None` if an application embeds the node.
+    pub cgroup_nodes: Option<std::num::NonZero<u64>>,
     /// What copies to new members may take, if not the default.
     pub copy_bytes_per_second: Option<std::num::NonZero<u64>>,
     /// Further addresses to listen on.

@@ -271,6 +271,9 @@ impl LauncherBuilder {
 
     /// Fits the queues of replication, and the databases' memtables and caches, into so many bytes.
     /// If even their least sizes need more, the node takes those, and warns.
+    ///
+    /// Without it, the node shrinks to half of its cgroup's memory limit, if its defaults need more.
+    /// It does not know about other nodes in the process, so give each of several its own budget.
     pub fn memory_bytes(mut self, bytes: u64) -> Self {
         self.extras.memory_bytes = Some(bytes);
         self
@@ -349,15 +352,7 @@ async fn open(
     LauncherBuilder { mut options, mut extras, nuraft, probe }: LauncherBuilder,
 ) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
     node::offline::use_restored_cluster_id(&mut options);
-    if let Some(bytes) = extras.memory_bytes {
-        let fitted =
-            roadstead_base::memory::fit(&options.limits, options.peers.len() as u64, bytes);
-        if fitted.bytes > bytes {
-            tracing::warn!("memory_bytes is {bytes}, and the node needs {}", fitted.bytes);
-        }
-        options.limits = fitted.limits;
-        options.engines.set_sizes(fitted.databases);
-    }
+    crate::memory::apply_budget(&mut options, &extras);
     let schedule = match extras.backup.take() {
         Some(plan) => Some(node::keep_schedule(plan, &options)?),
         None => None,

@@ -17,5 +17,6 @@ mod front;
 #[cfg(all(feature = "process", feature = "etcd"))]
 mod import;
 pub mod launcher;
+mod memory;
 #[cfg(feature = "process")]
 pub mod process;

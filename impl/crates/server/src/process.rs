@@ -25,6 +25,7 @@ pub fn serve(
     trace: Option<PathBuf>,
     exit_with_stdin: bool,
 ) -> Result<(), Failure> {
+    extras.cgroup_nodes.get_or_insert(std::num::NonZero::<u64>::MIN);
     if let Some(prepare) = prepare {
         let _probes = block_on(serve_probes(config.clone(), extras.clone()))?;
         prepare(&mut config, &mut extras)?;

@@ -41,13 +41,14 @@ pub(super) enum Process {
 impl Process {
     /// Starts a node, its output appended to its log. In a process group of its own: Ctrl-C reaches
     /// us only, and we stop the nodes in order.
-    pub(super) fn start(program: &Path, place: &Place) -> io::Result<Self> {
+    pub(super) fn start(program: &Path, place: &Place, nodes: usize) -> io::Result<Self> {
         let log = OpenOptions::new().create(true).append(true).open(place.log())?;
         let log_start = log.metadata()?.len();
         let child = Command::new(program)
             .args(["node", "--exit-with-stdin", "--config"])
             .arg(place.config())
             .args(place.trace.iter().flat_map(|folder| [OsStr::new("--trace"), folder.as_os_str()]))
+            .arg(format!("--cgroup-nodes={nodes}"))
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -181,7 +182,7 @@ mod tests {
     fn a_process_has_a_pid_file_and_a_log_and_its_end_is_described() {
         let (_dir, program, place) = node("echo \"$@\"; echo bad >&2; exit 2");
         fs::write(place.log(), "words of an earlier process\n").unwrap();
-        let mut process = Process::start(&program, &place).unwrap();
+        let mut process = Process::start(&program, &place, 3).unwrap();
         assert_eq!(
             fs::read_to_string(place.pid()).unwrap().trim(),
             process.pid().unwrap().to_string()
@@ -191,7 +192,10 @@ mod tests {
         assert_eq!(how, "ended with exit code 2");
         assert_eq!(
             log_tail(&place, from),
-            format!("node --exit-with-stdin --config {}\nbad\n", place.config().display())
+            format!(
+                "node --exit-with-stdin --config {} --cgroup-nodes=3\nbad\n",
+                place.config().display()
+            )
         );
     }
 
@@ -206,7 +210,7 @@ mod tests {
     #[test]
     fn a_killed_process_has_no_exit_code() {
         let (_dir, program, place) = node("exec sleep 1000");
-        let mut process = Process::start(&program, &place).unwrap();
+        let mut process = Process::start(&program, &place, 3).unwrap();
         assert_eq!(process.reap(), None, "it runs");
         process.signal(Signal::KILL);
         assert_eq!(end(&mut process), None);
@@ -218,7 +222,7 @@ mod tests {
     #[test]
     fn stdin_closes_with_the_supervisor() {
         let (_dir, program, place) = node("read line; exit 7");
-        let mut process = Process::start(&program, &place).unwrap();
+        let mut process = Process::start(&program, &place, 3).unwrap();
         if let Process::Own { child, .. } = &mut process {
             drop(child.stdin.take());
         }

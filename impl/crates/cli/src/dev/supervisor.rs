@@ -87,8 +87,9 @@ impl Supervisor {
         places: Vec<Place>,
         end: &mut Stop,
     ) -> Result<(), Failure> {
+        let nodes = places.len();
         for place in places {
-            let process = Process::start(program, &place).map_err(|error| {
+            let process = Process::start(program, &place, nodes).map_err(|error| {
                 Failure::failed(format!(
                     "node {} in {} cannot start: {error}",
                     place.id,
