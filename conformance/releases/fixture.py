@@ -72,7 +72,7 @@ class Fixture:
             self.run("group", "remove", group, "--yes")
             self.groups.remove(group)
         self.add(SECOND_LIFE, "1,2,3", "raft", "--generation", 2)
-        # More than a memtable holds, so that both databases have tables.
+        # More than a memtable or a log segment holds, so that both databases have several files.
         self.add(LARGE, "1")
         for number in range(36):
             self.run("kv", "put", f"{number // 6}/{number}", "--group", LARGE, stdin=chr(65 + number) * (1 << 20))

@@ -42,12 +42,6 @@ fn folder() -> (tempfile::TempDir, PathBuf) {
     (dir, data)
 }
 
-/// The log database's journals.
-fn journals(data: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(data.join("log")).unwrap().map(|entry| entry.unwrap().path());
-    entries.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).collect()
-}
-
 #[test]
 fn a_sound_folder_is_reported_with_its_owner() {
     let (_dir, data) = folder();
@@ -55,7 +49,7 @@ fn a_sound_folder_is_reported_with_its_owner() {
         &["check"],
         &data,
         0,
-        &["node 3 of cluster 0x0000000000000000000000000000002a, format 3", "\nsound\n"],
+        &["node 3 of cluster 0x0000000000000000000000000000002a, format 4", "\nsound\n"],
         &[],
     );
     let report: Value =
@@ -86,19 +80,16 @@ fn a_folder_in_use_or_none_at_all_is_refused() {
 #[test]
 fn damage_that_was_acknowledged_is_found_and_never_repaired() {
     let (_dir, data) = folder();
-    let journal = journals(&data)
-        .into_iter()
-        .find(|path| fs::read(path).unwrap().iter().any(|byte| *byte != 0))
-        .unwrap();
-    let mut bytes = fs::read(&journal).unwrap();
+    let segment = data.join("log/0000000001.seg");
+    let mut bytes = fs::read(&segment).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
     bytes[end / 2] ^= 0x10;
-    fs::write(&journal, &bytes).unwrap();
+    fs::write(&segment, &bytes).unwrap();
 
     check(&["check"], &data, 1, &["\n! "], &["1 problem", "lines that begin with !"]);
     let report: Value =
         serde_json::from_slice(&roadstead(&["check", "--json"], &data).stdout).unwrap();
     assert_eq!(report["problems"].as_array().map(Vec::len), Some(1), "{report}");
     check(&["repair", "--yes"], &data, 1, &[], &["error: nothing was changed: "]);
-    assert_eq!(fs::read(&journal).unwrap(), bytes);
+    assert_eq!(fs::read(&segment).unwrap(), bytes);
 }

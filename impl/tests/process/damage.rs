@@ -1,45 +1,31 @@
-//! Damaged journals, as an operator meets them: the node does not start and says why, `check` says
+//! Damaged log files, as an operator meets them: the node does not start and says why, `check` says
 //! where, `repair` cuts what may be cut.
 
 use crate::{
     cluster::{Cluster, Node, roadstead},
     writers::Load,
 };
+use roadstead::store::{
+    engine::{Batch, Durability, Engine, Space},
+    segments::{self, SegmentEngine},
+};
 use std::{fs, path::PathBuf, process::Output, time::Duration};
 
-/// The end of each batch in fjall's journal.
-const TRAILER: &[u8] = b"FJL\x03";
-/// Where a batch has its sequence number.
-const SEQUENCE: std::ops::Range<usize> = 5..13;
-
-/// The journal of the log database, its bytes, and where its last batch ends.
-fn journal(node: &Node) -> (PathBuf, Vec<u8>, usize) {
-    let files = fs::read_dir(node.data().join("log")).unwrap().map(|entry| entry.unwrap().path());
-    let file = files
-        .filter(|path| path.extension().is_some_and(|extension| extension == "jnl"))
-        .max()
-        .unwrap();
-    let bytes = fs::read(&file).unwrap();
-    let end =
-        bytes.windows(TRAILER.len()).rposition(|window| window == TRAILER).unwrap() + TRAILER.len();
-    (file, bytes, end)
+/// The newest segment of the log database, its bytes, and where its last record ends.
+fn segment(node: &Node) -> (PathBuf, Vec<u8>, usize) {
+    let files = segments::files(&node.data().join("log")).unwrap();
+    let file = files.into_iter().rfind(|path| path.extension() == Some("seg".as_ref())).unwrap();
+    let (bytes, last) = (fs::read(&file).unwrap(), segments::records(&file).unwrap().pop());
+    (file, bytes, last.unwrap().end as usize)
 }
 
-/// A batch of which the last page reached the disk and one before it did not: whole in length,
-/// wrong in content.
-fn torn_batch() -> Vec<u8> {
-    let mut batch = vec![1]; // start: one item, a sequence number behind all others
-    batch.extend_from_slice(&1u32.to_le_bytes());
-    batch.extend_from_slice(&(1u64 << 40).to_le_bytes());
-    batch.extend_from_slice(&[2, 0, 0]); // item: a value, not compressed, of keyspace 0
-    batch.extend_from_slice(&0u64.to_le_bytes());
-    batch.extend_from_slice(&1u16.to_le_bytes());
-    batch.extend_from_slice(&[4u32.to_le_bytes(), 4u32.to_le_bytes()].concat());
-    batch.extend_from_slice(b"k\0\0\0\0");
-    batch.push(3); // end: not the checksum of this
-    batch.extend_from_slice(&0x00ba_d5ea_u64.to_le_bytes());
-    batch.extend_from_slice(TRAILER);
-    batch
+/// Appends a record that nobody was told about, and returns its offset.
+fn append_record(node: &Node) -> usize {
+    let (log, mut batch) =
+        (SegmentEngine::open(&node.data().join("log")).unwrap(), Batch::default());
+    batch.put(Space::Meta, "unacknowledged", vec![7; 2000]);
+    log.commit(batch, Durability::Synced).unwrap();
+    log.loaded().end as usize
 }
 
 fn on_data(command: &str, node: &Node, more: &[&str]) -> Output {
@@ -60,7 +46,8 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
     let victim = cluster.follower(1);
     let node = cluster.node(victim);
     node.kill();
-    let (file, good, end) = journal(node);
+    let (file, good, end) = segment(node);
+    let records = segments::records(&file).unwrap();
     let place = end / 4;
     let mut bad = good.clone();
     bad[place] ^= 0x10;
@@ -90,11 +77,8 @@ fn a_flipped_bit_in_an_early_record_keeps_the_node_out_and_the_others_go_on() {
             .parse()
             .unwrap()
     };
-    // No checksum covers a sequence number, so one that has grown shows only in the next batch.
-    let starts = || (0..=end).filter(|at| *at == 0 || good[..*at].ends_with(TRAILER));
-    let (own, next) = (starts().rfind(|at| *at <= place), starts().find(|at| *at > place));
-    let has_grown = SEQUENCE.contains(&(place - own.unwrap())) && bad[place] > good[place];
-    assert_eq!(Some(told), if has_grown { next } else { own }, "byte {place} is damaged");
+    let record = records.iter().find(|it| it.contains(&(place as u64))).unwrap();
+    assert_eq!(told as u64, record.start, "byte {place} is damaged");
     let repair = on_data("repair", node, &["--yes"]);
     assert_eq!(repair.status.code(), Some(1));
     assert!(said(&repair).contains("nothing was changed"), "{}", said(&repair));
@@ -119,26 +103,19 @@ fn a_torn_tail_is_reported_checked_and_cut() {
     let victim = cluster.leader(1);
     let node = cluster.node(victim);
     node.kill();
-    let (file, mut bytes, end) = journal(node);
-    let torn = torn_batch();
-    bytes.truncate(end);
-    bytes.extend_from_slice(&torn);
+    // The last sector of the write has reached the disk, and an earlier one has not.
+    let end = append_record(node);
+    let (file, mut bytes, _) = segment(node);
+    bytes[end + 512..end + 1024].fill(0);
     fs::write(&file, &bytes).unwrap();
 
-    let (code, log) = node.refused();
-    assert_eq!(code, Some(1), "{log}");
-    assert!(
-        log.contains("ERROR")
-            && log.contains(&format!("torn write at byte {end}"))
-            && log.contains("roadstead repair"),
-        "{log}"
-    );
     let check = on_data("check", node, &[]);
-    assert_eq!(check.status.code(), Some(1));
-    assert!(said(&check).contains(&format!("byte {end}")), "{}", said(&check));
+    assert!(check.status.success(), "{}", said(&check));
+    assert!(said(&check).contains(&format!("torn write at byte {end}")), "{}", said(&check));
     let dry = on_data("repair", node, &[]);
     assert!(
-        dry.status.success() && said(&dry).contains(&format!("would cut {} bytes", torn.len())),
+        dry.status.success()
+            && said(&dry).contains(&format!("would cut {} bytes", bytes.len() - end)),
         "{}",
         said(&dry)
     );
@@ -158,8 +135,8 @@ fn a_torn_tail_is_reported_checked_and_cut() {
     load.check_all();
 }
 
-/// What a power cut usually leaves: the last batch breaks off. It was never acknowledged, and fjall
-/// cuts it off by itself.
+/// What a power cut usually leaves: the last batch breaks off. It was never acknowledged, and the
+/// node cuts it off by itself.
 #[test]
 fn a_tail_that_breaks_off_needs_nobody() {
     let mut cluster = Cluster::start(&[1], "");
@@ -169,13 +146,12 @@ fn a_tail_that_breaks_off_needs_nobody() {
     let victim = cluster.follower(1);
     let node = cluster.node(victim);
     node.kill();
-    let (file, mut bytes, end) = journal(node);
-    let torn = torn_batch();
-    bytes.truncate(end);
-    bytes.extend_from_slice(&torn[..torn.len() / 2]);
-    fs::write(&file, &bytes).unwrap();
+    let end = append_record(node);
+    let (file, bytes, _) = segment(node);
+    fs::write(&file, &bytes[..end + 1000]).unwrap();
     node.start();
     node.wait_until_up();
+    assert!(node.log().contains("discarding a torn write"), "{}", node.log());
     load.acknowledged(20);
     load.stop();
     cluster.wait_until_level();

@@ -15,8 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Each database's journal takes up to 64 MiB before it is followed by another, so a smaller disk
-/// would be full of nothing.
+/// A quarter of it is the reserve, which must hold the memtables and a few log segments.
 const DISK_MIB: u64 = 384;
 const VALUE_BYTES: usize = 1 << 20;
 /// Each value is written to the log and to the state, so together they are more than the disk

@@ -111,6 +111,10 @@ fn text(report: &Report) -> String {
         text.push_str(&format!("the next start migrates the folder to format {FORMAT}\n"));
     }
     if report.problems.is_empty() {
+        if let Some(torn) = &report.journal.damage {
+            let (offset, file) = (torn.offset, torn.file.display());
+            text.push_str(&format!("a start discards the torn write at byte {offset} of {file}\n"));
+        }
         text.push_str("sound\n");
     }
     for problem in &report.problems {

@@ -16,7 +16,7 @@ use super::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 The node must be stopped. Without --yes it only says what it would do. It cuts damage at the end \
-of the journal, beyond everything that the witness
+of the log, beyond everything that the witness
 remembers, and keeps the cut bytes in the folder; damage to anything that the node may have \
 acknowledged is refused: start such a node with
 an empty folder and --replaces.

@@ -2,12 +2,14 @@
 //! leaves. A database that cannot open a file fails, and the node with it; a client without a
 //! connection tries again.
 
-use roadstead_store::fjall_engine::FILES_MAX;
+use roadstead_store::{fjall_engine, segments};
 use rustix::process::{Resource, getrlimit};
 
 /// The event loop, the port, standard streams, look-ups of names, records, the witness; and the
 /// connections that the port reserves for this machine and for health checks.
 const OWN: u64 = 104;
+/// The log database and the state database.
+const DATABASES: u64 = (segments::FILES_MAX + fjall_engine::FILES_MAX) as u64;
 /// Connections of two lanes, both ways, each with the one that replaces it.
 const PER_PEER: u64 = 8;
 /// With fewer connections than this a node is of no use.
@@ -43,7 +45,7 @@ pub(super) fn connections_max(asked: usize, peers: usize) -> Result<usize, TooFe
 }
 
 fn room(limit: u64, peers: usize) -> Result<usize, TooFewFiles> {
-    let kept = OWN + FILES_MAX as u64 + PER_PEER * peers as u64;
+    let kept = OWN + DATABASES + PER_PEER * peers as u64;
     let room = limit.saturating_sub(kept);
     if room < CONNECTIONS_MIN {
         return Err(TooFewFiles { limit, needed: kept + CONNECTIONS_MIN });

@@ -183,8 +183,9 @@ pub async fn open_probed(
     let (background, digests) = (background("background")?, background("digests")?);
 
     let seed = random::seed();
-    let port_options =
+    let mut port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
+    port_options.local.features &= !probe.as_ref().map_or(0, |it| it.withheld_features());
     let handlers = serve(&handle, &mut options);
     let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
@@ -457,6 +458,7 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
                 | wire::body::FEATURE_ROUTING
                 | wire::body::FEATURE_RESTORE
                 | wire::body::FEATURE_FORMAT_3
+                | wire::FEATURE_BATCHES
                 | wire::body::FEATURE_REJOIN
                 | wire::body::FEATURE_REACH
                 | wire::body::FEATURE_CONTRACTS

@@ -2,12 +2,10 @@
 //! nothing that a start would not change, and does not migrate an earlier format.
 
 use super::{
-    fjall_engine::{FjallEngine, Kind},
     format::{self, FolderLock, FormatError, Identity},
-    journal::{self, Journal},
-    meta,
-    migration::Preview,
-    open::{self, Folder, OpenError},
+    journal::Journal,
+    meta, migration,
+    open::{Examined, Folder, OpenError},
     recover,
     witness::Mark,
 };
@@ -21,7 +19,7 @@ pub struct Report {
     pub identity: Identity,
     /// How far the log database had come, by the witness.
     pub witness: Mark,
-    /// Its journal.
+    /// Its segments, or the journal of an earlier format.
     pub journal: Journal,
     /// How far it has come, by its own word; `None` if it was not opened, because a problem was
     /// found before.
@@ -75,37 +73,29 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
     let _lock = FolderLock::take(dir)?;
     let witness = folder.open_witness(identity.store)?;
     let newest = witness.newest();
-    let journal = journal::scan(&folder.log(), newest)?;
+    let examined = Examined::read(dir, identity, &witness)?;
     let mut report = Report {
         identity,
         witness: newest,
-        journal,
+        journal: examined.journal.clone(),
         database: None,
         groups: Vec::new(),
         problems: Vec::new(),
     };
-    // What fjall would cut off or refuse it must not see.
-    if let Some(Err(error)) =
-        report.journal.damage.clone().map(|damage| damage.check(newest.batch, dir))
-    {
-        report.problems.push(error.to_string());
-        return Ok(report);
-    }
-    let log = FjallEngine::open(&folder.log(), Kind::Log)?;
-    let questioned = open::question(&log, &identity, &witness).and_then(|mark| {
-        report.database = Some(mark);
-        Preview::of(&log, mark)
+    let opened = examined.open().and_then(|log| {
+        report.database = Some(meta::get_mark(&*log)?);
+        migration::preview(log)
     });
-    let log = match questioned {
+    let log = match opened {
         Ok(log) => log,
         Err(error) => {
             report.problems.push(error.to_string());
             return Ok(report);
         }
     };
-    let (records, _) = meta::get_registry(&log)?;
-    let found = recover::recover(&log, records)?;
-    let mark = meta::get_mark(&log)?;
+    let (records, _) = meta::get_registry(&*log)?;
+    let found = recover::recover(&*log, records)?;
+    let mark = meta::get_mark(&*log)?;
     if found.digest.is_some_and(|digest| digest != mark.digest) {
         report
             .problems
@@ -118,7 +108,7 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
             .map(|healthy| (healthy.log.items() as u64, healthy.log.bytes()));
         // Also of a log that is damaged: who repairs it must know whether there are other members.
         let configs =
-            meta::get_snapshot(&log, &group.record).map(|it| it.configs).unwrap_or_default();
+            meta::get_snapshot(&*log, &group.record).map(|it| it.configs).unwrap_or_default();
         let members =
             configs.newest().map_or(group.record.members, |(_, it)| it.members().collect());
         let log = match group.log {

@@ -4,7 +4,7 @@
 //! DIR/LOCK       locked (flock) while a process uses the folder; holds its process id
 //! DIR/identity   format version, cluster, node, store id; written last, so its presence says
 //!                that the folder is complete
-//! DIR/log/       log database: registry, terms and votes, logs
+//! DIR/log/       log database: segment files with the registry, terms and votes, logs
 //! DIR/state/     state database: data of state machines
 //! DIR/witness    see [`super::witness`]
 //! DIR/dumps/     the last trace records before a failure, see `roadstead_shard::trace`;
@@ -27,7 +27,7 @@ use std::{
 
 /// Format of the data folder that this program writes. It opens all earlier ones, see
 /// `store::migration`.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 /// Whose folder it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
-//! Verifies fjall's journal before fjall opens it: fjall 3.1 silently truncates everything after a
-//! record that it cannot read.
+//! Verifies the journals of formats 1 to 3 before fjall opens them: fjall 3.1 silently truncates
+//! everything after a record that it cannot read. [`Journal`] and [`Damage`] also describe the log
+//! segments of format 4.
 //!
 //! The format, from the source of fjall 3.1.13 (`src/journal/entry.rs`, `writer.rs`,
 //! `batch_reader.rs`), to which `Cargo.toml` pins it; little endian:
@@ -67,8 +68,8 @@ pub struct Journal {
 /// Why a journal must not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// It cannot be read.
-    #[error("journal {}: {source}", path.display())]
+    /// It cannot be read, or a segment is missing or not one of this log.
+    #[error("cannot use {}: {source}", path.display())]
     Io {
         /// The file or folder.
         path: PathBuf,
@@ -94,7 +95,7 @@ pub enum JournalError {
     },
     /// Nobody can say whether synced batches are lost.
     #[error(
-        "journal {} is damaged at byte {}, and no intact batch before it says its number, so \
+        "log file {} is damaged at byte {}, and no intact batch before it says its number, so \
          nobody can say whether the witness remembers what is lost; {REPLACE}",
         damage.file.display(), damage.offset
     )]
@@ -114,9 +115,9 @@ pub enum JournalError {
     },
     /// Synced batches are lost.
     #[error(
-        "journal {} is damaged at byte {}: batches behind {} cannot be read, and {}. Synced data, \
-         perhaps a vote, is lost, so this node may not go on with it; {REPLACE}",
-        damage.file.display(), damage.offset, shown(damage.last_batch), because(damage, *witnessed)
+        "log file {} is damaged at byte {}: {} cannot be read, and {}. Synced data, perhaps a \
+         vote, is lost, so this node may not go on with it; {REPLACE}",
+        damage.file.display(), damage.offset, unreadable(damage), because(damage, *witnessed)
     )]
     Damaged {
         /// Where.
@@ -128,6 +129,10 @@ pub enum JournalError {
 
 fn shown(batch: Option<u64>) -> String {
     batch.map_or_else(|| "(unknown)".to_owned(), |batch| batch.to_string())
+}
+
+fn unreadable(damage: &Damage) -> String {
+    damage.last_batch.map_or_else(|| "a batch".to_owned(), |last| format!("batches behind {last}"))
 }
 
 fn because(damage: &Damage, witnessed: u64) -> String {
@@ -160,8 +165,8 @@ impl Damage {
         }
     }
 
-    /// What an operator must know; nothing if fjall may open the journal: it cuts an unfinished
-    /// batch off, and the witness is asked again when the database is open.
+    /// What an operator must know; nothing if the database may be opened: it cuts an unfinished
+    /// batch off, and is then compared with the witness again.
     pub(crate) fn check(self, witnessed: u64, dir: &Path) -> Result<(), JournalError> {
         match self.verdict(witnessed) {
             Verdict::Lost => Err(JournalError::Damaged { damage: self, witnessed }),
@@ -172,12 +177,6 @@ impl Damage {
             Verdict::TornTail | Verdict::Unknown => Ok(()),
         }
     }
-}
-
-/// Refuses a journal that fjall must not open: one with a loss, and one that fjall would refuse
-/// with a message that helps nobody.
-pub(crate) fn examine(log: &Path, witnessed: Mark, dir: &Path) -> Result<(), JournalError> {
-    scan(log, witnessed)?.damage.map_or(Ok(()), |damage| damage.check(witnessed.batch, dir))
 }
 
 /// Makes the journal of a state database readable. Its batches are not synced one by one, so after

@@ -1,181 +1,188 @@
-//! Brings a data folder of an earlier format to [`FORMAT`], when it is opened.
+//! Brings a data directory of an earlier format to [`FORMAT`].
 //!
-//! Logs and states have the same bytes in all formats, so the time and the room that a
-//! migration takes do not depend on the amount of data. Only small records differ:
+//! Formats 1 to 3 keep the log database in fjall. Its records are copied to [`segments`] in the
+//! same directory, which may be a link to another disk:
 //!
-//! | record | format 1 | format 2 adds |
-//! |---|---|---|
-//! | mark, in the database and in the witness | boot, batch, digest | the start's number |
-//! | term and vote | term, vote | what the member may have held; the digest covers it |
-//! | peer | store id | the start in which it was met |
-//! | starts (`Boots`) | none | the folder's own starts |
+//! 1. Verify both databases as a start would, and check that the copy fits.
+//! 2. Write the segments, open them again, and compare their contents with the original.
+//! 3. Replace the identity file.
+//! 4. Delete fjall's files.
 //!
-//! Format 3 only adds records and commands that release 0.3 would misread, so a migration from
-//! format 2 changes nothing but the number. It cannot wait for the first such record: once a node has
-//! announced the format, its peers may commit one while it is down.
+//! Step 3 is the commit point. Until then the earlier release can still use the directory, so an
+//! interrupted copy may be out of date, and is discarded. Afterwards that release refuses the
+//! directory, and every start completes step 4.
 //!
-//! There are three steps, each atomic and durable before the next: one batch of the log database, a
-//! slot of the witness, the identity file. The identity file says whether the migration is
-//! complete, so after a crash the next start goes on with it. The witness, the journal and the mark
-//! are read in either format until then.
+//! The state database needs no step: its engine reads the files of all formats, and keeps them valid
+//! for the earlier release until the first commit.
+
+pub(crate) mod fjall_log;
+mod records;
+
+pub(crate) use records::preview;
 
 use super::{
-    format,
-    format::{FORMAT, FormatError, Identity},
-    meta,
-    meta::MetaError,
-    open,
-    open::OpenError,
-    prefix, registry,
-    registry::{Boots, GroupRecord, Met},
-    space::{Disk, SpaceError},
-    witness::{Mark, Witness},
+    format::{self, FORMAT, FormatError, Identity},
+    journal, meta,
+    open::{self, Engines, Examined, Folder, OpenError},
+    segments::{self, SegmentEngine},
+    space::{Disk, Reserve, SpaceError},
+    witness::Witness,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit};
-use roadstead_spec::{NodeId, Term, raft::HardState, wire::Start};
-use std::{collections::BTreeMap, io, ops::Range, path::Path};
+use roadstead_base::{
+    engine::{Batch, Durability, Engine, EngineError, Read, Space},
+    env::{self, fs},
+};
+use std::{
+    io, mem,
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Free bytes that a migration asks for. It writes less than 100 bytes per group, to the journal
-/// and later to a table.
-const ROOM_BYTES: u64 = 16 << 20;
+/// The copy holds one batch of this size in memory, plus one item.
+const BATCH_BYTES: usize = 2 << 20;
+/// An upper bound on what a segment stores per item, besides its key and value.
+const ITEM_OVERHEAD_BYTES: usize = 16;
+/// At least this much must remain free beside the copy.
+const HEADROOM_BYTES: u64 = 16 << 20;
 
-/// Refuses a disk on which the migration might not end. Nothing has been written then.
-pub(super) fn check_room(dir: &Path) -> Result<(), FormatError> {
-    let Disk { free, total } = Disk::of(dir).map_err(FormatError::io("measure", dir))?;
-    if total == 0 || free >= ROOM_BYTES {
-        return Ok(());
+/// Carries out steps 1 to 3, if they are needed. The caller holds the directory's lock.
+pub(crate) fn migrate(dir: &Path, old: Identity, witness: &Witness) -> Result<Identity, OpenError> {
+    if old.format == FORMAT {
+        return Ok(old);
     }
-    let short = SpaceError::CannotStart { free, needed: ROOM_BYTES };
-    Err(FormatError::io("migrate", dir)(io::Error::new(io::ErrorKind::StorageFull, short)))
-}
-
-/// Carries out the steps that are left. A folder that a start would refuse is left as it is.
-pub(super) fn migrate(
-    dir: &Path,
-    old: Identity,
-    log: &dyn Engine,
-    witness: &mut Witness,
-) -> Result<Identity, OpenError> {
-    let batch = plan(log, open::question(log, &old, witness)?)?;
-    tracing::warn!(
-        folder = %dir.display(), from = old.format, to = FORMAT, records = batch.changes.len(),
-        "migrating the data folder; the release that wrote it cannot open it afterwards"
-    );
-    log.commit(batch, Durability::Synced)?;
-    // An earlier attempt may have ended between writing the batch and syncing it.
-    log.sync()?;
-    witness.write(meta::get_mark(log)?)?;
+    let source = Examined::read(dir, old, witness)?.open()?;
+    // Otherwise an operator has put back an identity file from before the migration.
+    if meta::get_identity(&*source)?.format < FORMAT {
+        let source = preview(source)?;
+        open::read_groups(&*source)?;
+        let state = Folder(dir).state();
+        journal::cut_state(&state)?;
+        drop(Engines::default().open_state(&state)?);
+        let (log, contents) = (Folder(dir).log(), Contents::of(&*source)?);
+        discard_copy(&log)?;
+        check_free_space(&log, contents.bytes)?;
+        tracing::warn!(
+            folder = %dir.display(), from = old.format, to = FORMAT, bytes = contents.bytes,
+            "migrating the data folder; the release that wrote it cannot open it afterwards"
+        );
+        let copied = copy(&*source, &log).and_then(|()| verify_copy(&log, contents));
+        // Returns the space. If this fails too, the next attempt repeats it.
+        copied.inspect_err(|_| drop(discard_copy(&log)))?;
+    }
     let identity = Identity { format: FORMAT, ..old };
     format::write_identity(dir, &identity)?;
     tracing::info!(format = FORMAT, "migrated the data folder");
     Ok(identity)
 }
 
-/// The batch that gives the log database the current format; empty if it has that already.
-fn plan(log: &dyn Read, mark: Mark) -> Result<Batch, OpenError> {
-    let (identity, mut batch) = (meta::get_identity(log)?, Batch::default());
-    if identity.format == FORMAT {
-        return Ok(batch);
+/// Step 4. Call it once the segments have been verified, and before anything is written to them.
+pub(crate) fn finish(dir: &Path) -> Result<(), FormatError> {
+    let log = Folder(dir).log();
+    let files = fjall_log::files(&log)?;
+    if files.is_empty() {
+        return Ok(());
     }
-    let digest = match identity.format {
-        1 => plan_format_2(log, mark, &mut batch)?,
-        _ => mark.digest,
+    // An earlier process may have died between renaming the identity file and syncing its name.
+    format::sync_folder(dir)?;
+    remove(&log, &files)
+}
+
+fn check_free_space(log: &Path, bytes: u64) -> Result<(), FormatError> {
+    let disk = Disk::of(log).map_err(FormatError::io("measure", log))?;
+    // After a crash, the node must be able to start with both copies on the disk.
+    let to_start = Reserve::choose(None, disk).map_or(0, Reserve::to_start);
+    // Rounded up, because the error prints whole MiB.
+    let needed = (bytes + to_start.max(HEADROOM_BYTES)).next_multiple_of(1 << 20);
+    if disk.total == 0 || disk.free >= needed {
+        return Ok(());
+    }
+    let short = SpaceError::CannotStart { free: disk.free, needed };
+    Err(FormatError::io("migrate", log)(io::Error::new(io::ErrorKind::StorageFull, short)))
+}
+
+fn copy(source: &dyn Read, log: &Path) -> Result<(), OpenError> {
+    let (target, mark_key) = (SegmentEngine::create(log)?, meta::mark_key());
+    let (mut batch, mut bytes) = (Batch::default(), 0);
+    for_each_item(source, |space, key, value| {
+        if space == Space::Meta && key == mark_key {
+            return Ok(());
+        }
+        bytes += stored_size(key, &value);
+        batch.put(space, Bytes::copy_from_slice(key), value);
+        if bytes >= env::batch_size(1 << 10, BATCH_BYTES) {
+            target.commit(mem::take(&mut batch), Durability::Synced)?;
+            bytes = 0;
+        }
+        Ok(())
+    })?;
+    // Last, so that an incomplete copy never opens.
+    meta::put_mark(&mut batch, meta::get_mark(source)?)?;
+    Ok(target.commit(batch, Durability::Synced)?)
+}
+
+fn verify_copy(log: &Path, original: Contents) -> Result<(), OpenError> {
+    let source = match SegmentEngine::open(log) {
+        Ok(copy) if Contents::of(&copy)? == original => return Ok(()),
+        Ok(_) => "the copy differs from the original".into(),
+        Err(error) => error.into(),
     };
-    meta::put_identity(&mut batch, &Identity { format: FORMAT, ..identity })?;
-    meta::put_mark(&mut batch, Mark { batch: mark.batch + 1, digest, ..mark })?;
-    Ok(batch)
+    Err(EngineError { what: "migration", place: log.display().to_string(), source }.into())
 }
 
-/// Rewrites the records of format 1, and returns the new digest of terms and votes.
-fn plan_format_2(log: &dyn Read, mark: Mark, batch: &mut Batch) -> Result<u64, OpenError> {
-    let digest = plan_hard_states(log, mark, batch)?;
-    let mut peers = Vec::new();
-    meta::each(log, prefix::PEERS, "a peer's store id", |rest, store: u128| {
-        let node = rest.try_into().map(|node| NodeId(u32::from_be_bytes(node)));
-        node.map(|node| peers.push((node, store))).is_ok()
-    })?;
-    for (node, store) in peers {
-        let met = Met { store, start: Start::UNCOUNTED, features: 0 };
-        meta::put_change(batch, &registry::Change::Peer { node, met })?;
-    }
-    meta::put_boots(batch, &Boots { boot: mark.boot, ..Boots::default() })?;
-    Ok(digest)
+fn discard_copy(log: &Path) -> Result<(), FormatError> {
+    remove(log, &segments::files(log).map_err(FormatError::io("read", log))?)
 }
 
-/// Rewrites terms and votes, and returns their new digest. The old one is checked first: a new
-/// digest would vouch for whatever is there.
-fn plan_hard_states(log: &dyn Read, mark: Mark, batch: &mut Batch) -> Result<u64, OpenError> {
-    let mut records: Vec<GroupRecord> = Vec::new();
-    meta::each(log, prefix::REGISTRY, "a group record", |_, record| {
-        records.push(record);
-        true
-    })?;
-    let (mut old, mut new, mut is_complete) = (0u64, 0u64, true);
-    for GroupRecord { local, incarnation, .. } in records {
-        let (term, vote): (Term, Option<NodeId>) =
-            match meta::get(log, prefix::hard_state(local).as_slice(), String::new) {
-                Ok(hard) => hard,
-                Err(MetaError::Engine(error)) => return Err(error.into()),
-                // The record stays as it is, and its group fails alone.
-                Err(MetaError::Damaged { .. } | MetaError::Missing { .. }) => {
-                    is_complete = false;
-                    continue;
-                }
-            };
-        let voted = vote.map_or(0, |node| u64::from(node.0) + 1);
-        old = old.wrapping_add(meta::hash(&[local.0.into(), incarnation.0, term.0, voted]));
-        let hard = HardState::new(term, vote);
-        new = new.wrapping_add(meta::fingerprint(local, incarnation, hard));
-        meta::put_hard(batch, local, hard)?;
+fn remove(dir: &Path, entries: &[PathBuf]) -> Result<(), FormatError> {
+    for path in entries {
+        let removed = match fs::kind(path) {
+            Ok(fs::Kind::Directory) => fs::remove_dir_all(path),
+            _ => fs::remove_file(path),
+        };
+        removed.map_err(FormatError::io("remove", path))?;
     }
-    if is_complete && old != mark.digest {
-        return Err(OpenError::OtherVotes { who: "the last batch", batch: mark.batch });
-    }
-    Ok(new)
+    format::sync_folder(dir)
 }
 
-/// A log database as it will read after its migration, for those who must not change it.
-pub(super) struct Preview<'a> {
-    log: &'a dyn Read,
-    records: BTreeMap<Bytes, Bytes>,
+/// The size and checksum of all items in a log database.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Contents {
+    bytes: u64,
+    checksum: u64,
 }
 
-impl<'a> Preview<'a> {
-    pub(super) fn of(log: &'a dyn Read, mark: Mark) -> Result<Self, OpenError> {
-        let puts = plan(log, mark)?.changes.into_iter().filter_map(|change| match change {
-            Change::Put(_, key, value) => Some((key, value)),
-            Change::Delete(..) => None,
-        });
-        Ok(Self { log, records: puts.collect() })
-    }
-
-    fn record(&self, space: Space, key: &[u8]) -> Option<Bytes> {
-        self.records.get(key).filter(|_| space == Space::Meta).cloned()
+impl Contents {
+    fn of(log: &dyn Read) -> Result<Self, EngineError> {
+        let mut contents = Self::default();
+        for_each_item(log, |_, key, value| {
+            contents.bytes += stored_size(key, &value) as u64;
+            contents.checksum =
+                xxh3_64_with_seed(&value, xxh3_64_with_seed(key, contents.checksum));
+            Ok(())
+        })?;
+        Ok(contents)
     }
 }
 
-/// Scans visit the keys that are stored. The one key that a migration adds is read by `get`.
-impl Read for Preview<'_> {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.record(space, key).map_or_else(|| self.log.get(space, key), |value| Ok(Some(value)))
-    }
+fn stored_size(key: &[u8], value: &[u8]) -> usize {
+    key.len() + value.len() + ITEM_OVERHEAD_BYTES
+}
 
-    fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        self.log
-            .scan(space, range, &mut |key, old| visit(key, self.record(space, key).unwrap_or(old)))
-    }
-
-    fn scan_back(
-        &self,
-        space: Space,
-        range: Range<&[u8]>,
-        visit: Visit<'_>,
-    ) -> Result<(), EngineError> {
-        self.log.scan_back(space, range, &mut |key, old| {
-            visit(key, self.record(space, key).unwrap_or(old))
-        })
-    }
+fn for_each_item(
+    log: &dyn Read,
+    mut visit: impl FnMut(Space, &[u8], Bytes) -> Result<(), EngineError>,
+) -> Result<(), EngineError> {
+    [Space::Meta, Space::Log].into_iter().try_for_each(|space| {
+        let mut result = Ok(());
+        // The first byte of every key is a `Purpose`.
+        log.scan(space, &[0]..&[u8::MAX], &mut |key, value| {
+            result = visit(space, key, value);
+            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        result
+    })
 }
 
 #[cfg(test)]

@@ -8,14 +8,13 @@
 //! ```
 
 use super::{
-    fjall_engine::Kind,
     format::{self, Expected, FolderLock, FormatError, Identity},
-    journal, meta,
-    migration::Preview,
-    open::{self, Engines, Folder, OpenError, Store, private_folder},
+    journal, meta, migration,
+    open::{self, Engines, Examined, Folder, OpenError, Store, private_folder},
     overlay::Overlay,
     reader::LogReader,
     recover::{self, OpenedGroup},
+    segments::SegmentEngine,
 };
 use roadstead_base::{
     engine::{Batch, Durability, Engine},
@@ -183,13 +182,19 @@ fn identity(dir: &Path) -> Result<Identity, FormatError> {
 /// repeated after a crash.
 pub fn assign(dir: &Path, node: NodeId) -> Result<(), OpenError> {
     let _lock = FolderLock::take(dir)?;
-    let identity = Identity { node, ..identity(dir)? };
+    let found = identity(dir)?;
     if !is_marked(dir, RESTORED) {
         return Err(refusal("cannot use", dir, "a node has run in this directory").into());
     }
+    let witness = Folder(dir).open_witness(found.store)?;
+    let identity = Identity { node, ..migration::migrate(dir, found, &witness)? };
+    // After a crash the database may name another node than the file. The start verifies it.
+    let path = Folder(dir).log();
+    let log =
+        SegmentEngine::open(&path).map_err(|it| refusal("cannot use", dir, &it.to_string()))?;
     let mut batch = Batch::default();
     meta::put_identity(&mut batch, &identity)?;
-    Engines::default().open(&Folder(dir).log(), Kind::Log)?.commit(batch, Durability::Synced)?;
+    log.commit(batch, Durability::Synced)?;
     Ok(format::write_identity(dir, &identity)?)
 }
 
@@ -216,18 +221,12 @@ impl ReadOnly {
         let (folder, identity) = (Folder(dir), identity(dir)?);
         let lock = FolderLock::take(dir)?;
         let witness = folder.open_witness(identity.store)?;
-        journal::examine(&folder.log(), witness.newest(), dir)?;
+        let log = migration::preview(Examined::read(dir, identity, &witness)?.open()?)?;
         // The data is read in order, so caches would only take memory.
         let mut engines = Engines::default();
-        engines.set_sizes(Databases {
-            log_cache: 1 << 20,
-            state_cache: 1 << 20,
-            ..Databases::default()
-        });
-        let log = engines.open(&folder.log(), Kind::Log)?;
-        let migrated = Preview::of(&*log, open::question(&*log, &identity, &witness)?)?;
-        let (records, stored) = meta::get_registry(&migrated)?;
-        let mut groups = recover::recover(&migrated, records)?.opened;
+        engines.set_sizes(Databases { state_cache: 1 << 20, ..Databases::default() });
+        let (records, stored) = meta::get_registry(&*log)?;
+        let mut groups = recover::recover(&*log, records)?.opened;
         groups.iter_mut().for_each(|group| group.read_kept(&log));
         let is_peer = |node: &NodeId| {
             *node != identity.node
@@ -236,7 +235,7 @@ impl ReadOnly {
         let known = stored.peers.keys().chain(stored.addresses.keys());
         let peers = known.copied().filter(is_peer).collect();
         journal::cut_state(&folder.state())?;
-        let state = engines.open(&folder.state(), Kind::State)?;
+        let state = engines.open_state(&folder.state())?;
         Ok(Self { identity, groups, peers, reader: LogReader::new(log), state, _lock: lock })
     }
 

@@ -1,6 +1,10 @@
 //! Opens a data folder: takes the lock, checks the identity, checks the log database against the
 //! witness file, and rebuilds every group's log.
 
+mod examined;
+
+pub(crate) use examined::Examined;
+
 use super::{
     advice::REPLACE,
     fjall_engine::{FjallEngine, Kind},
@@ -17,15 +21,16 @@ use super::{
     reader::LogReader,
     record::RecordError,
     recover,
-    recover::OpenedGroup,
-    registry::{Boots, Registry},
+    recover::{Found, OpenedGroup},
+    registry::{Boots, Registry, Stored},
     rounds::Rounds,
+    segments::SegmentEngine,
     storage::Storage,
     witness::{Mark, Witness, WitnessError},
     witness_file::{DiskFile, MemoryFile, WitnessFile},
 };
 use roadstead_base::{
-    engine::{Batch, Durability, Engine, EngineError},
+    engine::{Batch, Durability, Engine, EngineError, Read},
     env::{self, fs},
     memory::Databases,
 };
@@ -85,7 +90,7 @@ pub enum OpenError {
         /// The database's.
         found: u128,
     },
-    /// The journal is damaged.
+    /// A log segment or a journal is damaged.
     #[error(transparent)]
     Journal(#[from] JournalError),
     /// A database does not open or fails.
@@ -163,15 +168,19 @@ impl Engines {
         self.sizes = sizes;
     }
 
-    pub(crate) fn open(&self, path: &Path, kind: Kind) -> Result<Arc<dyn Engine>, EngineError> {
+    pub(crate) fn open_state(&self, path: &Path) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = match env::simulator() {
             Some(simulator) => simulator.open_database(path),
-            None => Arc::new(FjallEngine::open_with(path, kind, self.sizes)?),
+            None => Arc::new(FjallEngine::open_with(path, Kind::State, self.sizes)?),
         };
-        Ok(match &self.wrap {
+        Ok(self.wrap(Kind::State, engine))
+    }
+
+    fn wrap(&self, kind: Kind, engine: Arc<dyn Engine>) -> Arc<dyn Engine> {
+        match &self.wrap {
             None => engine,
             Some(wrap) => wrap(kind, engine),
-        })
+        }
     }
 }
 
@@ -249,25 +258,22 @@ impl Store {
         engines: &Engines,
     ) -> Result<Self, OpenError> {
         let folder = Folder(dir);
-        let mut identity = match format::read_identity(dir)? {
+        let identity = match format::read_identity(dir)? {
             Some(identity) => identity,
             None => create(&folder, expected, random()?, false)?,
         };
         identity.check(dir, expected)?;
-        let is_old = identity.format < FORMAT;
-        if is_old {
-            migration::check_room(dir)?;
+        let witness = folder.open_witness(identity.store)?;
+        let identity = migration::migrate(dir, identity, &witness)?;
+        let examined = Examined::read(dir, identity, &witness)?;
+        let torn = examined.journal.damage.clone();
+        let log = engines.wrap(Kind::Log, examined.open()?);
+        if let Some(journal::Damage { file, offset, .. }) = torn {
+            tracing::warn!(file = %file.display(), offset, "discarding a torn write at the end of the log");
         }
-        let mut witness = folder.open_witness(identity.store)?;
-        // Before fjall opens the journal: it would cut off what it cannot read, and with it the
-        // evidence.
-        journal::examine(&folder.log(), witness.newest(), dir)?;
-        let log = engines.open(&folder.log(), Kind::Log)?;
-        if is_old {
-            identity = migration::migrate(dir, identity, &*log, &mut witness)?;
-        }
+        migration::finish(dir)?;
         journal::cut_state(&folder.state())?;
-        let state = engines.open(&folder.state(), Kind::State)?;
+        let state = engines.open_state(&folder.state())?;
         Self::recover(identity, log, state, witness, random()? as u64)
     }
 
@@ -339,6 +345,7 @@ impl Store {
             Ok(identity) => (identity, Witness::open(witness, identity.store)?),
         };
         identity.check(Path::new("(memory)"), expected)?;
+        examined::verify(&*log, &identity, witness.newest())?;
         Self::recover(identity, log, state, witness, start)
     }
 
@@ -349,13 +356,9 @@ impl Store {
         mut witness: Witness,
         start: u64,
     ) -> Result<Self, OpenError> {
-        let mark = question(&*log, &identity, &witness)?;
-        let (records, mut stored) = meta::get_registry(&*log)?;
-        let mut recovered = recover::recover(&*log, records)?;
+        let mark = meta::get_mark(&*log)?;
+        let (mut recovered, mut stored) = read_groups(&*log)?;
         recovered.opened.iter_mut().for_each(|group| group.read_kept(&log));
-        if recovered.digest.is_some_and(|digest| digest != mark.digest) {
-            return Err(OpenError::OtherVotes { who: "the last batch", batch: mark.batch });
-        }
         stored.groups = recovered
             .opened
             .iter()
@@ -404,30 +407,14 @@ impl Store {
     }
 }
 
-/// Compares the log database with the folder and the witness; returns its last batch.
-pub(crate) fn question(
-    log: &dyn Engine,
-    identity: &Identity,
-    witness: &Witness,
-) -> Result<Mark, OpenError> {
-    let witnessed = witness.newest();
-    let missing = |error| match error {
-        MetaError::Missing { .. } => OpenError::Behind { found: 0, witnessed: witnessed.batch },
-        error => error.into(),
-    };
-    let found = meta::get_identity(log).map_err(missing)?;
-    // A migration reaches the database before the identity file.
-    if (Identity { format: identity.format, ..found }) != *identity {
-        return Err(OpenError::OtherDatabase { expected: identity.store, found: found.store });
+/// Reads the registry and every group's log, and verifies the digest of terms and votes.
+pub(crate) fn read_groups(log: &dyn Read) -> Result<(Found, Stored), OpenError> {
+    let (records, stored) = meta::get_registry(log)?;
+    let (found, mark) = (recover::recover(log, records)?, meta::get_mark(log)?);
+    if found.digest.is_some_and(|digest| digest != mark.digest) {
+        return Err(OpenError::OtherVotes { who: "the last batch", batch: mark.batch });
     }
-    let mark = meta::get_mark(log).map_err(missing)?;
-    if mark.batch < witnessed.batch {
-        return Err(OpenError::Behind { found: mark.batch, witnessed: witnessed.batch });
-    }
-    if mark.batch == witnessed.batch && mark.digest != witnessed.digest {
-        return Err(OpenError::OtherVotes { who: "the witness", batch: mark.batch });
-    }
-    Ok(mark)
+    Ok((found, stored))
 }
 
 /// Makes a new folder. The identity file is written last: a folder without one was never used,
@@ -447,10 +434,10 @@ pub(crate) fn create(
     }
     let identity =
         Identity { format: FORMAT, cluster: expected.cluster, node: expected.node, store };
-    let log = Engines::default().open(&folder.log(), Kind::Log)?;
-    drop(Engines::default().open(&folder.state(), Kind::State)?);
+    let log = SegmentEngine::create(&folder.log())?;
+    drop(Engines::default().open_state(&folder.state())?);
     let file = DiskFile::create(&folder.witness()).map_err(WitnessError::from)?;
-    initialise(&*log, Box::new(file), &identity, forgot)?;
+    initialise(&log, Box::new(file), &identity, forgot)?;
     format::sync_folder(folder.0)?;
     format::write_identity(folder.0, &identity)?;
     Ok(identity)

@@ -1,10 +1,10 @@
-//! `roadstead repair DATA`: truncates a torn write at the end of the journal, if and only if the
-//! witness file has recorded nothing of it.
+//! `roadstead repair DATA`: truncates a torn write at the end of the log, if and only if the witness
+//! file has recorded nothing of it, and keeps the bytes.
 //!
-//! fjall refuses to open a journal whose last batch is whole in length but wrong in content: what a
-//! power cut leaves of a batch that was being written. No term or vote in it had been reported as
-//! durable. Everything else is damage, and is refused: data at or below the witness's batch, damage
-//! with good batches behind it, damage of which nobody can say how old it is.
+//! A start discards such a write by itself, except in formats 1 to 3: fjall refuses to open a
+//! journal whose last batch is whole in length but wrong in content. Everything else is damage, and
+//! is refused: data at or below the witness's batch, damage with good batches behind it, damage of
+//! unknown age, a missing segment.
 //!
 //! `roadstead repair DATA --group N`: discards the folder's data of one group, which then catches
 //! up from its other members.
@@ -12,14 +12,14 @@
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "fjall's files are never simulated"
+    reason = "repairs are never simulated"
 )]
 
 use super::{
     check::{GroupReport, Report, check},
     format::{self, Expected, FolderLock, FormatError},
-    journal::{self, Damage, JournalError, Verdict},
-    open::{Folder, OpenError, Store},
+    journal::{Damage, JournalError, Verdict},
+    open::{Examined, Folder, OpenError, Store},
     submission::{Submission, Write},
 };
 use roadstead_spec::{GroupId, Incarnation};
@@ -35,7 +35,7 @@ const COPY_BYTES: usize = 1 << 20;
 /// What a repair would do, or has done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
-    /// The journal to cut.
+    /// The segment or journal to cut.
     pub file: PathBuf,
     /// Where.
     pub offset: u64,
@@ -80,10 +80,15 @@ pub fn repair(dir: &Path, yes: bool) -> Result<Option<Repair>, RepairError> {
         .and_then(|found| found.ok_or_else(|| FormatError::Missing { dir: dir.to_owned() }));
     let identity = identity.map_err(OpenError::from)?;
     let _lock = FolderLock::take(dir).map_err(OpenError::from)?;
-    let newest = folder.open_witness(identity.store).map_err(OpenError::from)?.newest();
-    let witnessed = newest.batch;
-    let journal = journal::scan(&folder.log(), newest).map_err(OpenError::from)?;
-    let Some(damage) = journal.damage else { return Ok(None) };
+    let witness = folder.open_witness(identity.store).map_err(OpenError::from)?;
+    let witnessed = witness.newest().batch;
+    let examined = Examined::read(dir, identity, &witness)?;
+    let damage = examined.journal.damage.clone();
+    // fjall would truncate its journal, even in a dry run.
+    if !examined.is_fjall() {
+        examined.open().map_err(|error| RepairError::Refused(error.to_string()))?;
+    }
+    let Some(damage) = damage else { return Ok(None) };
     let last_batch = match (damage.verdict(witnessed), damage.last_batch) {
         (Verdict::TornTail, Some(last)) => last,
         (Verdict::Lost, _) => {

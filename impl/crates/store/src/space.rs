@@ -22,8 +22,8 @@ use std::{
     time::Duration,
 };
 
-/// The reserve where the configuration names none: two full memtables of each kind, the journals
-/// beside them, what waits for disk and state machines, and a compaction, with as much again.
+/// The reserve where the configuration names none: the full memtables, a few segments of the
+/// log, what waits for disk and state machines, and a compaction, with as much again.
 pub const RESERVE_DEFAULT_BYTES: u64 = 1 << 30;
 /// Without a word in the configuration, the reserve takes at most this part of a small disk.
 const DEFAULT_DISK_SHARE: u64 = 4;
@@ -131,12 +131,17 @@ impl Reserve {
         self.0 + self.0 / 8
     }
 
+    /// Bytes that must be free for the node to start.
+    pub(crate) const fn to_start(self) -> u64 {
+        self.0 / 8
+    }
+
     /// Whether a start can be expected to succeed.
     ///
     /// # Errors
     /// When an eighth of the reserve is not free.
     pub fn check_start(self, disk: Disk) -> Result<(), SpaceError> {
-        let needed = self.0 / 8;
+        let needed = self.to_start();
         if disk.free < needed {
             Err(SpaceError::CannotStart { free: disk.free, needed })
         } else {
@@ -147,7 +152,7 @@ impl Reserve {
     /// What may be written in order to free more: half of what is left above the bytes that a start
     /// needs.
     pub fn spare(self, disk: Disk) -> u64 {
-        disk.free.saturating_sub(self.0 / 8) / 2
+        disk.free.saturating_sub(self.to_start()) / 2
     }
 
     /// What so many free bytes mean, after `before`.

@@ -21,8 +21,14 @@ use std::{
 };
 
 /// Each release with its data format. A `-dev` one is from a build before that release.
-const RELEASES: [(&str, u32); 5] =
-    [("0.1.0", 1), ("0.2.0", 2), ("0.3.0-dev", 2), ("0.3.0", 2), ("0.4.0-dev", 3)];
+const RELEASES: [(&str, u32); 6] = [
+    ("0.1.0", 1),
+    ("0.2.0", 2),
+    ("0.3.0-dev", 2),
+    ("0.3.0", 2),
+    ("0.4.0-dev", 3),
+    ("0.4.0-dev-segments", 4),
+];
 
 #[test]
 #[ignore = "step slow-tests"]
@@ -52,6 +58,12 @@ fn folders_with_changed_pbft_members_open_whole() {
 #[ignore = "long tier"]
 fn folders_of_format_3_open_whole() {
     opens_whole_with_a_derived_key("0.4.0-dev");
+}
+
+#[test]
+#[ignore = "long tier"]
+fn folders_of_format_4_open_whole() {
+    opens_whole_with_a_derived_key("0.4.0-dev-segments");
 }
 
 /// Without node 3 the group needs the vote of node 4, which signs with a derived key.

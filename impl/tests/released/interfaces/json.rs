@@ -213,16 +213,17 @@ fn folder(session: &mut Session, data: &Path) {
     session.run("repair", name);
     session.run("repair", &format!("{name} --group 1"));
     // A torn write behind the last batch.
-    let journal = data.join("log/0.jnl");
-    let mut bytes = fs::read(&journal).unwrap();
-    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1);
+    let segment = data.join("log/0000000001.seg");
+    let mut bytes = fs::read(&segment).unwrap();
+    let last = roadstead::store::segments::records(&segment).unwrap().pop().unwrap();
+    bytes.truncate(last.end as usize);
     bytes.extend([0xff; 64]);
-    fs::write(&journal, &bytes).unwrap();
+    fs::write(&segment, &bytes).unwrap();
     session.run("repair", name);
     // Damage to what was acknowledged.
     let middle = bytes.len() / 2;
     bytes[middle..].fill(0xff);
-    fs::write(&journal, &bytes).unwrap();
+    fs::write(&segment, &bytes).unwrap();
     session.run_failing("check", name);
 }
 

@@ -1,15 +1,30 @@
-use super::*;
+use super::{fjall_log::FjallLog, *};
 use crate::{
-    Expected, NewGroup, Protocol, Store, Submission, Write, check::check, memory::MemoryEngine,
+    Expected, GroupRecord, NewGroup, Protocol, Store, Submission, Write, check::check, prefix,
     record, witness::FILE_BYTES,
 };
-use roadstead_spec::{GroupId, Incarnation};
-use std::ops::ControlFlow;
+use roadstead_spec::{GroupId, Incarnation, NodeId, Term, raft::HardState, wire::Start};
+use std::sync::Arc;
 
 const EXPECTED: Expected = Expected { cluster: 1, node: NodeId(1) };
 
 fn put(batch: &mut Batch, key: Bytes, value: impl serde::Serialize) {
     batch.put(Space::Meta, key.clone(), record::encode(&key, &value).unwrap());
+}
+
+/// Closes the store, and moves its log database to fjall.
+fn move_to_fjall(store: Store, dir: &Path) {
+    let log = Folder(dir).log();
+    let database = fjall::Database::builder(&log).open().unwrap();
+    let [meta, items] = ["meta", "log"].map(|it| database.keyspace(it, Default::default).unwrap());
+    for_each_item(&*store.databases()[0], |space, key, value| {
+        let keyspace = if space == Space::Meta { &meta } else { &items };
+        keyspace.insert(key, value).unwrap();
+        Ok(())
+    })
+    .unwrap();
+    drop(store);
+    discard_copy(&log).unwrap();
 }
 
 /// A directory of format 1 at batch 7, with a group in `term`. Its digest is that of term 3.
@@ -45,6 +60,7 @@ fn format_1(term: u64) -> tempfile::TempDir {
     put(&mut batch, prefix::PEERS.key(&2_u32.to_be_bytes()), 22_u128);
     batch.delete(Space::Meta, prefix::NODE.key(b"lives"));
     store.databases()[0].commit(batch, Durability::Synced).unwrap();
+    move_to_fjall(store, dir.path());
     format::write_identity(dir.path(), &identity).unwrap();
     let mut slot = [
         &b"RSWITN01"[..],
@@ -74,7 +90,7 @@ fn format_1_is_checked_in_place_and_migrated_at_the_start() {
     drop(store);
     assert_eq!(checked(), (FORMAT, 5, 9));
 
-    // As after a crash before the last step.
+    // An operator puts the old identity file back.
     format::write_identity(dir.path(), &old).unwrap();
     assert_eq!(Store::open(dir.path(), EXPECTED).unwrap().identity.format, FORMAT);
 }
@@ -88,9 +104,9 @@ fn format_2_keeps_its_records_and_gets_the_new_number() {
     meta::put_identity(&mut batch, &old).unwrap();
     put(&mut batch, prefix::PEERS.key(&2_u32.to_be_bytes()), (22_u128, start));
     store.databases()[0].commit(batch, Durability::Synced).unwrap();
-    drop(store);
+    move_to_fjall(store, dir.path());
 
-    // The second round is as after a crash before the last step.
+    // In the second round, an operator has put the old identity file back.
     for starts in 1..=2 {
         format::write_identity(dir.path(), &old).unwrap();
         let report = check(dir.path()).unwrap();
@@ -110,18 +126,17 @@ fn an_altered_vote_is_not_migrated() {
 }
 
 #[test]
-fn a_preview_replaces_only_records() {
-    let (log, mut batch, mut seen) = (MemoryEngine::new(), Batch::default(), Vec::new());
-    batch.put(Space::Meta, "a", "old");
-    batch.put(Space::Log, "a", "old");
-    log.commit(batch, Durability::Synced).unwrap();
-    let preview = Preview { log: &log, records: [("a".into(), "new".into())].into() };
-    for space in [Space::Meta, Space::Log] {
-        let mut visit = |_: &[u8], value| {
-            seen.push(value);
-            ControlFlow::Continue(())
-        };
-        preview.scan_back(space, b"a"..b"b", &mut visit).unwrap();
-    }
-    assert_eq!(seen, ["new", "old"]);
+fn a_copy_that_differs_from_its_original_is_refused() {
+    let (dir, log) = (format_1(3), tempfile::tempdir().unwrap());
+    let source = preview(Arc::new(FjallLog::open(&Folder(dir.path()).log()).unwrap())).unwrap();
+    let contents_with = |value: &'static str| {
+        let mut batch = Batch::default();
+        batch.put(Space::Meta, "key", value);
+        source.commit(batch, Durability::Buffered).unwrap();
+        Contents::of(&*source).unwrap()
+    };
+    let original = contents_with("one");
+    copy(&*source, log.path()).unwrap();
+    verify_copy(log.path(), original).unwrap();
+    assert!(verify_copy(log.path(), contents_with("two")).is_err());
 }

@@ -9,15 +9,18 @@ use rand::{
 };
 use roadstead_spec::{EntryId, GroupId, Index, Term, raft::HardState, raft::Run};
 use roadstead_store::{
-    Append, GroupRecord, Kept, Recovered, StorageThread, Store, Write, format::FormatError,
-    open::OpenError,
+    Append, GroupRecord, Kept, Recovered, StorageThread, Store, Write,
+    fjall_engine::Kind,
+    format::FormatError,
+    open::{Engines, OpenError},
+    segments::SegmentEngine,
 };
 use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Lines, Write as _},
     path::Path,
     process::{Child, ChildStdout, Command, Stdio},
-    sync::mpsc::channel,
+    sync::{Arc, mpsc::channel},
 };
 
 /// Set for the child: the folder that it writes to.
@@ -161,7 +164,16 @@ fn payload(group: i32, index: u64, term: u64) -> Vec<u8> {
 /// The body of the child process. It prints the number of each round of which every submission is
 /// reported durable.
 fn child(dir: &Path) {
-    let mut store = Store::open(dir, EXPECTED).unwrap();
+    // With small segments, kills also interrupt rotations and the cleaner.
+    let log = dir.join("log");
+    let engines = Engines::wrapped(move |kind, engine| match kind {
+        Kind::State => engine,
+        Kind::Log => {
+            drop(engine);
+            Arc::new(SegmentEngine::open(&log).unwrap().with_segment_bytes(64 << 10))
+        }
+    });
+    let mut store = Store::open_through(dir, EXPECTED, &engines).unwrap();
     let existing: Vec<GroupRecord> =
         store.groups.iter().map(|group| group.record.clone()).collect();
     let models = existing.iter().map(|record| Model::found(&store, record)).collect();

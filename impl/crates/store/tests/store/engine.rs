@@ -1,4 +1,4 @@
-//! What every engine promises, checked on each of them: the same data cases on memory and on fjall.
+//! What every engine promises, checked on each of them: the same data cases in memory and on disk.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -6,6 +6,7 @@ use roadstead_store::{
     engine::{Batch, Durability, Engine, Read, Space},
     fjall_engine::{FjallEngine, Kind},
     memory::{MemoryEngine, Survivors},
+    segments::SegmentEngine,
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -19,32 +20,40 @@ fn everything(read: &dyn Read, space: Space) -> Vec<(Vec<u8>, Bytes)> {
     items
 }
 
-fn check_engine(engine: &dyn Engine) {
+/// Lies outside [`everything`].
+const LAST: &[u8] = &[0xff];
+
+/// Has the length of a log item's key.
+fn key(name: &str) -> Vec<u8> {
+    format!("{name:13}").into()
+}
+
+fn check_engine(engine: &dyn Engine, space: Space, other: Space) {
     let mut batch = Batch::default();
-    for key in [b"a", b"b", b"c", b"d"] {
-        batch.put(Space::Log, &key[..], &key[..]);
+    for name in ["a", "b", "c", "d"] {
+        batch.put(space, key(name), name);
     }
-    batch.put(Space::Meta, &b"m"[..], &b"1"[..]);
+    batch.put(other, LAST, &b"1"[..]);
     engine.commit(batch, Durability::Synced).unwrap();
     let before = engine.snapshot();
 
     // Later changes of a key win, in both orders; both keyspaces move together.
     let mut batch = Batch::default();
-    batch.delete(Space::Log, &b"a"[..]);
-    batch.put(Space::Log, &b"a"[..], &b"A"[..]);
-    batch.put(Space::Log, &b"b"[..], &b"B"[..]);
-    batch.delete(Space::Log, &b"b"[..]);
-    batch.delete(Space::Log, &b"never there"[..]);
-    batch.put(Space::Meta, &b"m"[..], &b"2"[..]);
-    batch.put(Space::Meta, &b"m"[..], &b"3"[..]);
+    batch.delete(space, key("a"));
+    batch.put(space, key("a"), &b"A"[..]);
+    batch.put(space, key("b"), &b"B"[..]);
+    batch.delete(space, key("b"));
+    batch.delete(space, key("never there"));
+    batch.put(other, LAST, &b"2"[..]);
+    batch.put(other, LAST, &b"3"[..]);
     engine.commit(batch, Durability::Buffered).unwrap();
 
-    assert_eq!(engine.get(Space::Log, b"a").unwrap().unwrap(), "A");
-    assert_eq!(engine.get(Space::Log, b"b").unwrap(), None);
-    assert_eq!(engine.get(Space::Meta, b"m").unwrap().unwrap(), "3");
-    assert_eq!(before.get(Space::Log, b"a").unwrap().unwrap(), "a");
-    assert_eq!(before.get(Space::Meta, b"m").unwrap().unwrap(), "1");
-    assert_eq!(everything(&*before, Space::Log).len(), 4);
+    assert_eq!(engine.get(space, &key("a")).unwrap().unwrap(), "A");
+    assert_eq!(engine.get(space, &key("b")).unwrap(), None);
+    assert_eq!(engine.get(other, LAST).unwrap().unwrap(), "3");
+    assert_eq!(before.get(space, &key("a")).unwrap().unwrap(), "a");
+    assert_eq!(before.get(other, LAST).unwrap().unwrap(), "1");
+    assert_eq!(everything(&*before, space).len(), 4);
 
     // Half-open ranges, both directions, ended by the visitor; an inverted range is empty.
     let mut seen = Vec::new();
@@ -52,37 +61,49 @@ fn check_engine(engine: &dyn Engine) {
         seen.push(key.to_vec());
         if seen.len() == 2 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    before.scan(Space::Log, b"b"..b"z", &mut two).unwrap();
-    assert_eq!(seen, [b"b", b"c"]);
+    before.scan(space, &key("b")..&key("z"), &mut two).unwrap();
+    assert_eq!(seen, ["b", "c"].map(key));
     seen.clear();
     let mut all = |key: &[u8], _: Bytes| {
         seen.push(key.to_vec());
         ControlFlow::Continue(())
     };
-    before.scan_back(Space::Log, b"a"..b"d", &mut all).unwrap();
-    before.scan_back(Space::Log, b"d"..b"a", &mut all).unwrap();
-    before.scan(Space::Log, b"d"..b"a", &mut all).unwrap();
-    assert_eq!(seen, [b"c", b"b", b"a"]);
+    before.scan_back(space, &key("a")..&key("d"), &mut all).unwrap();
+    before.scan_back(space, &key("d")..&key("a"), &mut all).unwrap();
+    before.scan(space, &key("d")..&key("a"), &mut all).unwrap();
+    assert_eq!(seen, ["c", "b", "a"].map(key));
     engine.sync().unwrap();
+}
+
+/// After a restart, the changes of `check_engine` have been replayed in their order.
+fn check_reopened(engine: &dyn Engine, space: Space, foreign: Space) {
+    let expected = [("a", "A"), ("c", "c"), ("d", "d")];
+    assert_eq!(everything(engine, space), expected.map(|(name, it)| (key(name), Bytes::from(it))));
+    assert!(engine.get(foreign, b"x").is_err(), "it belongs to the other database");
 }
 
 #[test]
 fn memory_keeps_the_promises() {
-    check_engine(&MemoryEngine::new());
+    check_engine(&MemoryEngine::new(), Space::Log, Space::Meta);
 }
 
 #[test]
 fn fjall_keeps_the_promises_and_its_data() {
     let dir = tempfile::tempdir().unwrap();
-    check_engine(&FjallEngine::open(dir.path(), Kind::Log).unwrap());
-    // Also after a restart: the journal is replayed in the order of the changes.
-    let engine = FjallEngine::open(dir.path(), Kind::Log).unwrap();
-    let expected = [("a", "A"), ("c", "c"), ("d", "d")]
-        .map(|(key, value)| (key.as_bytes().to_vec(), Bytes::from(value)));
-    assert_eq!(everything(&engine, Space::Log), expected);
-    assert!(engine.get(Space::State, b"x").is_err(), "the log database has no state");
-    let locked = FjallEngine::open(dir.path(), Kind::Log).unwrap_err();
-    assert!(locked.to_string().contains("Locked"), "{locked}");
+    let open = || FjallEngine::open(dir.path(), Kind::State);
+    check_engine(&open().unwrap(), Space::State, Space::State);
+    let engine = open().unwrap();
+    check_reopened(&engine, Space::State, Space::Log);
+    assert!(open().is_err(), "it is locked");
+}
+
+#[test]
+fn segments_keep_the_promises_and_their_data() {
+    let dir = tempfile::tempdir().unwrap();
+    check_engine(&SegmentEngine::create(dir.path()).unwrap(), Space::Log, Space::Meta);
+    let engine = SegmentEngine::open(dir.path()).unwrap();
+    check_reopened(&engine, Space::Log, Space::State);
+    assert!(SegmentEngine::open(dir.path()).is_err(), "it is locked");
 }
 
 #[test]

@@ -233,7 +233,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
     #[test]
-    fn a_log_on_fjall_is_what_was_submitted(rounds in any_rounds(8)) {
+    fn a_log_on_disk_is_what_was_submitted(rounds in any_rounds(8)) {
         let dir = tempfile::tempdir().unwrap();
         run(Storage::Disk(dir.path().to_owned()), rounds);
     }
@@ -404,10 +404,9 @@ fn a_damaged_item_fails_its_group_only() {
     assert_eq!(log.get(Space::Log, &key).unwrap(), None, "items without an owner are deleted");
 }
 
-/// More than the journal and the memtables hold: fjall flushes, rotates and evicts journals, and
-/// the folder opens with all that was kept.
+/// Segments are started, cleaned and recycled, and the directory opens with all that was kept.
 #[test]
-fn a_store_of_many_journals_opens() {
+fn a_store_of_many_segments_opens() {
     const ENTRIES: u64 = 180;
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::Disk(dir.path().to_owned());
@@ -424,11 +423,8 @@ fn a_store_of_many_journals_opens() {
         store.storage.turn(&mut round).unwrap();
     }
     store.storage.turn(&mut vec![submit(&record, 0, vote(ENTRIES, 3))]).unwrap();
+    store.databases()[0].tidy(u64::MAX).unwrap();
     drop(store);
-    assert!(
-        !dir.path().join("log/0.jnl").exists() || dir.path().join("log/1.jnl").exists(),
-        "the journal was rotated"
-    );
     let store = storage.open().unwrap();
     let log = store.groups[0].log.as_ref().unwrap();
     assert_eq!(
@@ -437,12 +433,9 @@ fn a_store_of_many_journals_opens() {
     );
     let entries = store.reader.read(record.local, Index(ENTRIES - 19), 100, usize::MAX).unwrap();
     assert!(entries.len() == 20 && entries.iter().all(|entry| entry.payload == payload));
-    // An open database deletes journals as it flushes them.
     drop(store);
-    assert_eq!(
-        roadstead_store::journal::scan(&dir.path().join("log"), Default::default()).unwrap().damage,
-        None
-    );
+    assert!(!dir.path().join(crate::fixture::SEGMENT).exists(), "the first segment is gone");
+    assert_eq!(roadstead_store::check::check(dir.path()).unwrap().journal.damage, None);
 }
 
 #[test]

@@ -10,7 +10,11 @@
 mod crash;
 mod damage;
 mod engine;
+mod failing_disk;
+mod fixture;
 mod log;
+mod migration;
+mod old_journal;
 mod open;
 mod records;
 mod registry;

@@ -72,7 +72,7 @@ fn a_lost_identity_is_refused_and_an_interrupted_creation_is_not() {
 
     for edited in [
         text.replace("node = 1", "node = 2"),
-        text.replace("format = 3", "format = 4"),
+        text.replace("format = 4", "format = 5"),
         text[..40].to_owned(),
         "\u{fe}".to_owned(),
     ] {
@@ -94,6 +94,7 @@ fn a_lost_identity_is_refused_and_an_interrupted_creation_is_not() {
     let fresh = tempfile::tempdir().unwrap();
     fs::create_dir_all(fresh.path().join("log/keyspaces")).unwrap();
     fs::write(fresh.path().join("log/0.jnl"), b"half").unwrap();
+    fs::write(fresh.path().join(crate::fixture::SEGMENT), b"half").unwrap();
     assert_eq!(Store::open(fresh.path(), EXPECTED).unwrap().boot, 1);
 }
 
