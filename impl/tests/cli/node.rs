@@ -327,6 +327,32 @@ fn another_nodes_folder_ends_with_2() {
     assert!(Path::new(&node.config).exists() && log.contains("node"), "{log}");
 }
 
+/// The load exceeds the burst that the state database writes to its journal.
+#[test]
+fn a_kill_under_heavy_load_loses_nothing_acknowledged() {
+    let (node, value) = (node(GROUP), "v".repeat(1_400_000));
+    let (mut child, file) = (node.start(&[]), node.config.with_file_name("value"));
+    fs::write(&file, &value).unwrap();
+    let puts = [(); 12].map(|()| {
+        let mut put = Command::new(env!("CARGO_BIN_EXE_roadstead"));
+        put.args(["kv", "put", "key", "--endpoints", &node.endpoint, "--timeout", "30"]);
+        put.stdin(fs::File::open(&file).unwrap()).stdout(Stdio::null()).spawn().unwrap()
+    });
+    let acknowledged = puts.map(|mut put| put.wait().unwrap().success());
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(acknowledged, [true; 12]);
+
+    let mut child = node.start(&[]);
+    let range = node.kv(&["range", "--json"]);
+    let stored = node.kv(&["get", "key", "--value-only"]);
+    terminate(&child);
+    child.wait().unwrap();
+    let range: serde_json::Value = serde_json::from_str(&stdout(&range)).unwrap();
+    assert_eq!(range["kvs"][0]["version"], 12);
+    assert!(stdout(&stored).trim_end() == value);
+}
+
 /// Goal: what the database says only through the crate `log` reaches the operator. Method: a stray
 /// file among its tables; the error that it returns does not name the file.
 #[test]
