@@ -57,11 +57,13 @@ fn nothing_is_allocated_per_entry() {
 /// Every group commits two entries, sends a commit notice, and gets a tick with a heartbeat.
 fn nothing_is_allocated_per_group() {
     const PARTS: [Part; 3] = [Part::EventLoop, Part::Storage, Part::Applier];
-    const ROUNDS: usize = 12;
+    const ROUNDS: usize = 6;
+    // The lists of a log's items have just doubled then.
+    const WARM_UP: usize = 8;
     let [few, many] = [64, 256].map(|groups| {
-        let mut nodes = Nodes::elected(groups, Log::Memory);
-        let [warm, total] = [(); 2].map(|()| {
-            for _ in 0..ROUNDS {
+        let mut nodes = Nodes::elected(groups, Log::Segments);
+        let [warm, total] = [WARM_UP, ROUNDS].map(|rounds| {
+            for _ in 0..rounds {
                 nodes.commit(2);
                 nodes.pass(100);
             }
@@ -74,10 +76,13 @@ fn nothing_is_allocated_per_group() {
         println!("three nodes, {part:?}: {:.2} allocations per further group", per_group(part));
     }
     assert!(per_group(Part::EventLoop) < PER_GROUP_MAX);
+    assert!(per_group(Part::Storage) < PER_GROUP_MAX);
+    // The state machine allocates the value that it stores, once on each node.
+    assert!(per_group(Part::Applier) < 3.0 + PER_GROUP_MAX);
 }
 
 /// One allocation per group on a single node would add 1. The rest is from vectors that double.
-const PER_GROUP_MAX: f64 = 0.6;
+const PER_GROUP_MAX: f64 = 0.3;
 
 /// Vectors that double take a few more allocations for a larger batch.
 const PER_ENTRY_MAX: f64 = 0.1;

@@ -16,7 +16,8 @@ use roadstead::{
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
     store::{
         Backlog, Change, Expected, GroupRecord, NewGroup, Protocol, Recovered, Seams, Storage,
-        Store, Submission, Write, memory::MemoryEngine, witness_file::MemoryFile,
+        Store, Submission, Write, memory::MemoryEngine, segments::SegmentEngine,
+        witness_file::MemoryFile,
     },
 };
 use roadstead_spec::{
@@ -28,6 +29,7 @@ use roadstead_spec::{
 };
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tempfile::TempDir;
 
 /// Bytes of a command.
 const PAYLOAD_BYTES: usize = 128;
@@ -48,6 +50,8 @@ pub(crate) enum Log {
     /// The storage machine over a store in memory: entries are packed, summed and inserted,
     /// compacted ones deleted.
     Memory,
+    /// The same over segment files in a temporary directory.
+    Segments,
 }
 
 /// What is a thread in a real node.
@@ -105,6 +109,7 @@ struct Node {
     committed: u64,
     /// By [`Part`].
     allocations: [usize; 3],
+    _dir: Option<TempDir>,
 }
 
 /// A cluster of three with some groups.
@@ -217,8 +222,14 @@ impl Nodes {
 
 impl Node {
     fn new(id: NodeId, groups: &[GroupId], log: Log) -> Self {
+        let dir = (log == Log::Segments).then(|| TempDir::new().expect("a directory"));
         let seams = Seams {
-            log: Arc::new(MemoryEngine::new()),
+            log: match &dir {
+                Some(dir) => {
+                    Arc::new(SegmentEngine::create(&dir.path().join("log")).expect("a new log"))
+                }
+                None => Arc::new(MemoryEngine::new()),
+            },
             state: Arc::new(MemoryEngine::new()),
             witness: Box::new(MemoryFile::default()),
             fresh_store: id.0.into(),
@@ -244,7 +255,7 @@ impl Node {
         Self {
             id,
             shard,
-            storage: (log == Log::Memory).then_some(store.storage),
+            storage: (log != Log::Nothing).then_some(store.storage),
             applier: Applier::new(store.state),
             links: peers().map(|peer| Link::between(peer, id)).collect(),
             inbox: peers()
@@ -253,6 +264,7 @@ impl Node {
                 })
                 .collect(),
             allocations: [0; 3],
+            _dir: dir,
             committed: 0,
         }
     }

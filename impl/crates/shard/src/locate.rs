@@ -120,19 +120,17 @@ impl Shard {
 
     /// The nodes that a group needs, does not reach, and may learn the address of.
     fn missing(&self, group: Local) -> Vec<NodeId> {
-        let mut nodes = match self.running_at(group) {
-            Some(Running::Raft(replica)) => {
-                let mut nodes = replica.membership.needed(&replica.core);
-                nodes.retain(|it| {
-                    self.address_version(*it).is_none() && !self.ctx.peers.may_lie.contains(it)
-                });
-                nodes
-            }
-            Some(pbft) => pbft.member().others(),
+        let is_unreached =
+            |node: &NodeId| *node != self.ctx.options.node && !self.ctx.peers.links.contains(node);
+        match self.running_at(group) {
+            Some(Running::Raft(replica)) => replica.membership.needed(&replica.core, |it| {
+                is_unreached(it)
+                    && self.address_version(*it).is_none()
+                    && !self.ctx.peers.may_lie.contains(it)
+            }),
+            Some(pbft) => pbft.member().others().into_iter().filter(is_unreached).collect(),
             None => Vec::new(),
-        };
-        nodes.retain(|node| *node != self.ctx.options.node && !self.ctx.peers.links.contains(node));
-        nodes
+        }
     }
 
     /// The version of a node's address, also if the node was forgotten; 0 for one from a file.

@@ -163,11 +163,12 @@ impl Membership {
         self.referral.trusts(&core.params, &core.state, sender(&ctx.peers, peer))
     }
 
-    /// The nodes that this member needs to reach. Its log may not name all of them yet.
-    pub(crate) fn needed(&self, core: &Core) -> Vec<NodeId> {
-        let mut nodes = Vec::from_iter(core.config().members().chain(self.referral.leader()));
+    /// Such nodes that this member needs to reach. Its log may not name all of them yet.
+    pub(crate) fn needed(&self, core: &Core, is_such: impl Fn(&NodeId) -> bool) -> Vec<NodeId> {
+        let mut nodes =
+            Vec::from_iter(core.config().members().chain(self.referral.leader()).filter(&is_such));
         if let Role::Recovering(recovering) = &core.state.role {
-            nodes.extend(recovering.silent(&core.params, core.state.id).iter());
+            nodes.extend(recovering.silent(&core.params, core.state.id).iter().filter(is_such));
         }
         nodes
     }
