@@ -327,19 +327,19 @@ impl Shared {
             }
             _ => None,
         };
-        let why = match self.route(asked, group, operation).await {
+        let why = match self.submit(asked, group, operation).await {
             Ok(answered) => return Ok(answered),
             Err(why) => why,
         };
         // A replica that lags may not know a tenant's new certificate yet.
         let answered = match stale.filter(|_| error::is_denial(&why)) {
-            Some(bytes) => self.route(asked, group, query(bytes, false)).await,
+            Some(bytes) => self.submit(asked, group, query(bytes, false)).await,
             None => Err(why),
         };
         answered.map_err(|why| self.redact(why))
     }
 
-    async fn route(
+    async fn submit(
         &self,
         asked: &Asked,
         group: GroupId,
