@@ -9,7 +9,10 @@ use roadstead_base::{
 use roadstead_spec::tenant::{Fingerprint, Policy, TenantId, TenantName, TenantState};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 use tokio::sync::{Semaphore, watch};
 
@@ -38,6 +41,7 @@ pub struct Allowance {
     /// For the others.
     pub guest_logins: LoginQueue,
     requests: Throttle,
+    last_scan_cost: AtomicU64,
     open: Mutex<Open>,
     counters: Mutex<Counters>,
 }
@@ -139,6 +143,7 @@ impl Allowance {
             logins: LoginQueue::default(),
             guest_logins: LoginQueue::default(),
             requests: Throttle::default(),
+            last_scan_cost: AtomicU64::new(0),
             open: Mutex::default(),
             counters: Mutex::new(Counters::new(Instant::now())),
         }
@@ -159,10 +164,21 @@ impl Allowance {
         self.count(1, cost);
     }
 
-    /// Waits until the rate limit admits more work for a request that has begun.
-    pub async fn proceed(&self) {
+    /// Waits until the rate limit admits the scan of a request that has begun. It prepays the cost of
+    /// the last scan, up to `estimate_max`, and returns that amount. Otherwise all waiting scans would
+    /// start together, and occupy several cores.
+    pub async fn begin_scan(&self, estimate_max: u64) -> u64 {
+        let estimate = self.last_scan_cost.load(Relaxed).min(estimate_max);
         // Its own admission may have taken the last token, so it does not queue a second time.
-        self.requests.repaid(|| self.rate()).await;
+        self.requests.prepay(|| self.rate(), estimate).await;
+        estimate
+    }
+
+    /// Replaces what a scan has prepaid by its cost.
+    pub fn end_scan(&self, prepaid: u64, cost: u64) {
+        self.last_scan_cost.store(cost, Relaxed);
+        self.charge(cost);
+        self.requests.refund(self.rate(), prepaid);
     }
 
     /// Adds to the cost of a request that has begun.

@@ -35,11 +35,12 @@ impl Throttle {
         }
     }
 
-    /// Waits until the bucket is out of debt. That is ahead of the queue, which needs a token more.
-    pub(super) async fn repaid(&self, rate: impl Fn() -> Option<u64>) {
+    /// Waits until the bucket is out of debt, and takes `estimate`. That is ahead of the queue, which
+    /// needs a token more.
+    pub(super) async fn prepay(&self, rate: impl Fn() -> Option<u64>, estimate: u64) {
         loop {
             match self.with_bucket(rate(), |bucket, now| bucket.debt(now)) {
-                Duration::ZERO => return,
+                Duration::ZERO => return self.charge(rate(), estimate),
                 debt => roadstead_rt::time::sleep(debt.min(RECHECK_INTERVAL)).await,
             }
         }
@@ -82,5 +83,20 @@ impl Throttle {
         let (mut bucket, now) = (lock(&self.bucket), Instant::now());
         bucket.take_if(|it| it.rate() != rate);
         change(bucket.get_or_insert_with(|| TokenBucket::new(rate, now)), now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+
+    #[tokio::test]
+    async fn an_estimate_holds_back_further_work_until_it_is_refunded() {
+        let (throttle, rate) = (Throttle::default(), Some(1));
+        let begins = || throttle.prepay(|| rate, 12).now_or_never().is_some();
+        assert_eq!([begins(), begins()], [true, false]);
+        throttle.refund(rate, 12);
+        assert!(begins());
     }
 }
