@@ -73,24 +73,35 @@ async fn closed<S: Sessions>(
     let mut seeds = StdRng::seed_from_u64(workload.seed);
     let value = value(workload, &mut seeds);
     let local = LocalSet::new();
+    // A multiple of the groups, so that all are equally likely.
+    let all: Option<Rc<[_]>> = workload.random_group.then(|| {
+        (0..clients.next_multiple_of(workload.groups))
+            .map(|it| sessions.session(it.into()))
+            .collect()
+    });
     for number in 0..u64::from(clients) {
+        let own = all.clone().unwrap_or_else(|| Rc::new([sessions.session(number)]));
         let requests = Requests::new(workload, value.clone(), seeds.random());
-        local.spawn_local(one_client(
-            sessions.session(number),
-            requests,
-            Rc::clone(recorder),
-            times.end,
-        ));
+        local.spawn_local(one_client(own, requests, Rc::clone(recorder), times.end));
     }
     local.await;
 }
 
-async fn one_client<A: Ask>(session: A, mut requests: Requests, recorder: Shared, end: Instant) {
+async fn one_client<A: Ask>(
+    sessions: Rc<[A]>,
+    mut requests: Requests,
+    recorder: Shared,
+    end: Instant,
+) {
     loop {
         let begun = Instant::now();
         if begun >= end {
             return;
         }
+        let session = match &*sessions {
+            [only] => only,
+            all => &all[requests.rng.random_range(..all.len())],
+        };
         let outcome = session.ask(requests.next()).await;
         let now = Instant::now();
         match outcome {
@@ -130,7 +141,7 @@ async fn open<S: Sessions>(
             recorder.borrow_mut().started(intended, Instant::now());
             let (session, request, recorder) =
                 (sessions.session(number), requests.next(), Rc::clone(recorder));
-            number += 1;
+            number = if workload.random_group { seeds.random() } else { number + 1 };
             tokio::task::spawn_local(async move {
                 let outcome = session.ask(request).await;
                 let now = Instant::now();
@@ -358,6 +369,49 @@ mod tests {
             "{:?}",
             measured.latency
         );
+    }
+
+    /// Reports the number of the session that each request uses.
+    #[derive(Clone)]
+    struct Reporter(u64, mpsc::Sender<u64>);
+
+    impl Sessions for Reporter {
+        type Session = Self;
+
+        fn session(&self, number: u64) -> Self {
+            Self(number, self.1.clone())
+        }
+    }
+
+    impl Ask for Reporter {
+        async fn ask(&self, _: Request) -> Result<(), Failed> {
+            self.1.send(self.0).await.unwrap();
+            Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn with_a_random_group_few_clients_reach_all_groups() {
+        for (random_group, expected) in [(None, 2), (Some(true), 20)] {
+            let (clients, groups) = (Some(vec![2]), Some(20));
+            let options = Options { clients, groups, random_group, ..Options::default() };
+            let workload = Workload::all(&options, Protocol::Native).unwrap().remove(0);
+            let times = Times::of(Duration::ZERO, Duration::from_secs(600));
+            let recorder = Rc::new(RefCell::new(Recorder::new(times, false).unwrap()));
+            let (sender, mut numbers) = mpsc::channel(1);
+            let (sessions, mut reached) = (Reporter(0, sender), std::collections::BTreeSet::new());
+            let count = async {
+                for _ in 0..500 {
+                    reached.insert(numbers.recv().await.unwrap() % 20);
+                }
+            };
+            tokio::select! {
+                biased;
+                () = count => {}
+                _ = run(&sessions, &workload, times, &recorder) => {}
+            }
+            assert_eq!(reached.len(), expected);
+        }
     }
 
     #[test]

@@ -49,6 +49,10 @@ pub(super) struct Options {
     /// How many groups, from --group on; the clients are spread over them [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub groups: Option<u32>,
+    /// Send each request to a random one of --groups, instead of giving each client one group
+    /// [default: false]
+    #[arg(long, value_name = "BOOL")]
+    pub(super) random_group: Option<bool>,
     /// The groups' service; all but kv are asked for signed transfers [default: kv]
     #[arg(long, value_parser = roadstead_command::service::name)]
     pub(super) service: Option<&'static str>,

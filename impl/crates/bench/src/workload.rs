@@ -25,6 +25,9 @@ pub(super) struct Workload {
     pub(super) group: Option<i32>,
     /// Groups from there on.
     pub(super) groups: u32,
+    /// Whether each request goes to a random one of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) random_group: bool,
     /// Their service, unless it is `kv`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) service: Option<String>,
@@ -141,6 +144,7 @@ impl Workload {
             endpoint_mode,
             group,
             groups,
+            random_group: options.random_group.unwrap_or(false),
             service: options
                 .service
                 .filter(|it| *it != roadstead_services::DEFAULT)
@@ -180,7 +184,9 @@ impl Workload {
             None => "no group named".to_owned(),
             Some(group) if self.groups == 1 => format!("group {group}"),
             Some(group) => {
-                format!("groups {group} to {}", i64::from(group) + i64::from(self.groups) - 1)
+                let last = i64::from(group) + i64::from(self.groups) - 1;
+                let drawn = if self.random_group { " at random" } else { "" };
+                format!("groups {group} to {last}{drawn}")
             }
         };
         let sizes = match self.service {

@@ -23,6 +23,9 @@ impl<S> Signers<S> {
         let (Pace::Closed { clients }, 0.0) = (workload.pace, workload.read_share) else {
             return Err(Failure::Usage("--rate and --read-share are for the service kv".into()));
         };
+        if workload.random_group {
+            return Err(Failure::Usage("--random-group works only with the kv service".into()));
+        }
         let mut signers = Vec::new();
         for number in 0..clients {
             signers.push(Rc::new(open(sessions.client(number.into())).await?));
