@@ -206,11 +206,7 @@ ALWAYS = [
     Step(
         "sim-short",
         "some seeds of the simulation",
-        f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}; "
-        + "; ".join(
-            simulate(DEBUG, it, 1, 1)
-            for it in ("--etcd", "--library", "--restore", "--admin", "--controller", "--tenants")
-        ),
+        f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}",
         10,
         BUILT,
         beside=True,
@@ -234,6 +230,20 @@ ALWAYS = [
 
 # Steps of the long tier that the short tier runs, too, if they fit; with the seconds that each takes on two slow cores.
 IF_TIME = [
+    (
+        Step(
+            "sim-workloads",
+            "one seed of each other workload of the simulation",
+            "; ".join(
+                simulate(DEBUG, it, 1, 1)
+                for it in ("--etcd", "--library", "--restore", "--admin", "--controller", "--tenants")
+            ),
+            10,
+            BUILT,
+            beside=True,
+        ),
+        90,
+    ),
     (tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS), 110),
     (tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS), 220),
     (
@@ -466,7 +476,8 @@ PARTS = {
             f"export {COMPARE} BENCH_OPTIONS=--allow-load; {CHECKED}/embedded --writers 8 --seconds 1; "
             f"python3 conformance/releases/catch_up.py {CHECKED}/roadstead --groups 16 --rates 12 --seconds 2; "
             "cd benches/compare; ./etcd; ./port-sharing; ./protocols; ./numbers; KEYS=1000 ./epochs; "
-            "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams; KEYS=10000 ./backup numbers",
+            "CLIENTS=4 ./services; RATES=100 LEASES=100 TTL=10 ./streams; KEYS=10000 ./backup numbers; "
+            "RELEASE= MANY=100 KEYS=1000 ./scale",
             15,
             OPTIMIZED,
         ),
