@@ -1,6 +1,6 @@
 """Builds the program of a release from git history, and prints its path.
 
-python3 conformance/releases/build.py RELEASE
+python3 conformance/releases/build.py [--optimized] RELEASE
 """
 
 import os
@@ -19,9 +19,9 @@ RELEASES = {
 }
 
 
-def program(release: str, name: str = "roadstead") -> Path:
-    """Unoptimized, which builds fastest; kept below `target/releases`."""
-    kept = ROOT / "target/releases" / release / name
+def program(release: str, name: str = "roadstead", optimized: bool = False) -> Path:
+    """By default unoptimized, which builds fastest. It is kept below `target/releases`."""
+    kept = ROOT / "target/releases" / release / (f"{name}-optimized" if optimized else name)
     if kept.exists():
         return kept
     commit = RELEASES[release]
@@ -31,16 +31,16 @@ def program(release: str, name: str = "roadstead") -> Path:
     with tempfile.TemporaryDirectory() as source:
         subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
         settings = ["opt-level=0", "debug=false", "incremental=false", 'package."*".opt-level=0']
-        options = [f"--config=profile.dev.{setting}" for setting in settings]
+        options = ["--release"] if optimized else [f"--config=profile.dev.{setting}" for setting in settings]
         target = {"CARGO_TARGET_DIR": f"{source}/target"}
         build = ["cargo", "build", "--locked", "--package", name, *options]
         subprocess.run(build, cwd=source, env=os.environ | target, check=True)
         kept.parent.mkdir(parents=True, exist_ok=True)
-        shutil.move(f"{source}/target/debug/{name}", kept.with_suffix(".new"))
+        shutil.move(Path(source, "target", "release" if optimized else "debug", name), kept.with_suffix(".new"))
     return kept.with_suffix(".new").rename(kept)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or sys.argv[1] not in RELEASES:
+    if sys.argv[1:-1] not in ([], ["--optimized"]) or sys.argv[-1] not in RELEASES:
         sys.exit(f"name one release of {', '.join(RELEASES)}")
-    print(program(sys.argv[1]))
+    print(program(sys.argv[-1], optimized="--optimized" in sys.argv))
