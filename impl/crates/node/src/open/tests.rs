@@ -12,7 +12,7 @@ fn the_port_gets_the_configured_limits_and_all_features() {
         port_options(&options, &Registry::default(), 1, 7);
     assert_eq!(
         local.features,
-        1 << 30 | 1 << 28 | 1 << 27 | 1 << 25 | 1 << 20 | 0b1111_1111_1111_1001
+        1 << 31 | 1 << 30 | 1 << 28 | 1 << 27 | 1 << 25 | 1 << 20 | 0b1111_1111_1111_1001
     );
     assert_eq!(
         (limits.client_frames.frame_bytes_max, limits.client_frames.entry_bytes_max),
