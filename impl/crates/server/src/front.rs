@@ -5,6 +5,7 @@ mod audit;
 mod cork;
 mod glue;
 mod pool;
+mod preface;
 #[cfg(feature = "etcd")]
 mod tenant;
 #[cfg(feature = "etcd")]
@@ -20,6 +21,7 @@ use cork::Corked;
 use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
+use preface::WholePreface;
 use roadstead_base::{env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
@@ -145,7 +147,7 @@ async fn serve_connection(
         return;
     }
     let (stream, is_http2) = (Corked::new(stream), || visited.is_http2.get());
-    let io = TokioIo::new(stream.clone());
+    let io = TokioIo::new(tokio::io::join(WholePreface::new(stream.clone()), stream.clone()));
     let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
     let ended = tokio::select! {
         biased;
