@@ -1,7 +1,7 @@
 //! Adapts timers to the load of the event loop.
 //!
 //! A node whose ticks come late cannot tell a silent leader from its own lateness, so its election
-//! timeouts grow. A node that leads thousands of groups sends the idle ones fewer heartbeats.
+//! timeouts grow. A node that leads hundreds of groups sends the idle ones fewer heartbeats.
 
 use super::timers::Millis;
 use roadstead_base::{env::batch_size, settings::Timers as Timeouts};
@@ -10,7 +10,7 @@ use roadstead_base::{env::batch_size, settings::Timers as Timeouts};
 const WAITS_PER_LATENESS: u64 = 4;
 /// Groups that a node leads with a heartbeat each at every tick; with twice as many an idle group
 /// gets every second one, and so on.
-const BEATS_PER_TICK: usize = 1_000;
+const BEATS_PER_TICK: usize = 100;
 /// Heartbeats that an idle group's followers get within an election timeout, however many groups
 /// there are.
 const BEATS_PER_TIMEOUT: u64 = 3;
@@ -103,7 +103,7 @@ mod tests {
     /// Method: count them over the ticks of some timeouts.
     #[test]
     fn idle_groups_take_turns_when_there_are_many() {
-        for (leading, beats) in [(1, 30), (1_999, 30), (2_000, 15), (3_500, 10), (100_000, 10)] {
+        for (leading, beats) in [(1, 30), (199, 30), (200, 15), (350, 10), (100_000, 10)] {
             let mut pace = Pace::default();
             let mut counts = [0; 4];
             for _ in 0..30 {

@@ -56,13 +56,9 @@ fn a_heartbeat_with_both_a_commit_and_a_read_is_answered() {
 
 #[test]
 fn an_append_replaces_a_heartbeat_only_where_those_are_many() {
-    for (leading, age_ms, replaces) in [
-        (1, 0, false),
-        (2_000, 99, true),
-        (2_000, 100, false),
-        (9_000, 199, true),
-        (9_000, 200, false),
-    ] {
+    for (leading, age_ms, replaces) in
+        [(1, 0, false), (200, 99, true), (200, 100, false), (9_000, 199, true), (9_000, 200, false)]
+    {
         let (mut pace, timers) = (Pace::default(), Timers::default());
         pace.tick(Millis(0), Millis(0), leading, &timers);
         assert_eq!(pace.replaces_beat(age_ms, &timers), replaces, "{leading}, {age_ms} ms");
