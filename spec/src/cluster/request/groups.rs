@@ -2,7 +2,7 @@
 
 use super::{Cluster, Decision, GROUPS_MAX, NewGroups};
 use crate::{
-    GroupId, Incarnation,
+    GroupId, Incarnation, NodeId,
     cluster::{
         Group, GroupState, Production, Record, Refusal, leaders,
         placement::{Draft, Planner},
@@ -56,6 +56,13 @@ impl Cluster<'_> {
         unlisted.collect()
     }
 
+    /// The nodes that can create a replica once they have recovered.
+    fn late_founders(self) -> Vec<NodeId> {
+        let is_full = |node| self.observed.nodes().get(&node).is_some_and(|it| it.is_full);
+        let nodes = self.intent.nodes().keys().copied();
+        nodes.filter(|it| !self.intent.is_leaving(*it) && !is_full(*it)).collect()
+    }
+
     pub(super) fn add_groups(self, new: &NewGroups) -> Decision {
         let (ids, is_pinned) = (ids((new.first, new.last))?, !new.members.is_empty());
         let replicas = if is_pinned { new.members.len() } else { new.replicas };
@@ -83,6 +90,12 @@ impl Cluster<'_> {
             }
             let goal = Goal { voters: new.members.clone(), ..Goal::default() };
             let mut draft = Draft { id, goal, allowed: founders.clone() };
+            let has_all = planner.grow(&mut draft, replicas);
+            // A minority that is down must not stop provisioning. It votes from the start, or the
+            // group would depend on every other founder even after its return.
+            if !has_all && new.service == TENANT && !new.is_pbft && founders.len() > replicas / 2 {
+                draft.allowed = self.late_founders();
+            }
             if !planner.grow(&mut draft, replicas) {
                 return Err(Refusal::TooFewNodes { replicas, nodes: founders.len() });
             }

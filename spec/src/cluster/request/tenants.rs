@@ -112,20 +112,10 @@ impl Cluster<'_> {
             is_public: false,
             salt,
         };
-        let mut records = match self.add_groups(&new) {
-            // A minority that is down must not stop provisioning. The controller adds it later.
-            Err(Refusal::TooFewNodes { nodes: up, .. })
-                if !is_pbft && up > replicas / 2 && replicas <= nodes().count() =>
-            {
-                self.add_groups(&NewGroups { replicas: up, ..new })?
-            }
-            records => records?,
-        };
-        let Some(Record::Group(_, group)) = records.pop() else {
+        let Some(Record::Group(_, group)) = self.add_groups(&new)?.pop() else {
             return Err(TenantRefusal::NoGroupId.into());
         };
-        let replicas = if group.is_pinned { group.replicas } else { replicas };
-        Ok((id, Group { replicas, tenant: Some(Box::new(tenant)), ..group }))
+        Ok((id, Group { tenant: Some(Box::new(tenant)), ..group }))
     }
 
     /// Ids only grow, so the newest tenant of a name is known even after the catalog was lost.

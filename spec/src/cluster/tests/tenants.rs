@@ -114,7 +114,8 @@ fn a_majority_of_the_replicas_can_found_a_tenant() {
     it.set_up(2);
     let id = it.apply(create());
     let group = &it.intent.groups()[&id];
-    assert_eq!((&group.members.voters, group.replicas), (&set(1..=2), 3));
+    assert!(set(1..=2).iter().all(|it| group.members.voters.contains(it)));
+    assert_eq!((group.members.voters.len(), group.replicas), (3, 3), "two would tolerate no fault");
 }
 
 #[test]
