@@ -60,6 +60,8 @@ impl Handle {
                 }
                 // Without a reason code, this may also mean that the replica is not ready.
                 Some(Rejection::Busy(_)) if !has_routing => {}
+                // Any PBFT member with space can take the write.
+                Some(&Rejection::NoSpace { node }) if node == host.peer => {}
                 _ if is_about_the_replica(&outcome) => {}
                 _ => {
                     if outcome.is_done() {
@@ -131,6 +133,7 @@ fn significance(outcome: &Outcome) -> u8 {
         Some(Rejection::NotLeader { leader: None }) => 2,
         Some(Rejection::NotLeader { leader: Some(_) }) => 3,
         Some(Rejection::Busy(_)) => 4,
+        Some(Rejection::NoSpace { .. }) => 5,
         _ if outcome.reason() == Some(Reason::AwaitsUsers) => 2,
         _ => 1,
     }

@@ -65,6 +65,19 @@ fn a_write_goes_to_another_replica_only_if_that_is_safe_and_useful() {
 }
 
 #[test]
+fn a_write_passes_over_a_replica_with_a_full_disk() {
+    run(async {
+        let full = || Outcome::from(Rejection::NoSpace { node: NodeId(2) });
+        let follower = Outcome::from(Rejection::NotLeader { leader: Some(NodeId(2)) });
+        for (second, expected) in [(done(), done()), (follower, full())] {
+            let (node, sent) = node(ROUTING, vec![full(), second]);
+            assert_eq!(write(&node, DEADLINE).await, expected);
+            assert_eq!(sent.borrow().len(), 2);
+        }
+    });
+}
+
+#[test]
 fn a_follower_forwards_only_to_a_leader_that_is_out_of_reach() {
     run(async {
         for (leader, next) in [(3, hop(3)), (4, hop(2).with(Purpose::Forward))] {
