@@ -123,7 +123,7 @@ fn a_restored_group_is_not_empty_after_a_power_cut() {
 #[test]
 #[ignore = "step sim-tests"]
 fn aimed_faults_meet_their_moments() {
-    let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(4), None);
+    let report = sim::run(&Mix { aimed: true, ..Mix::default() }.plan(6), None);
     assert!(report.violation.is_none() && report.struck >= 3, "{report:#?}");
 }
 

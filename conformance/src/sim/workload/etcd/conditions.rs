@@ -2,11 +2,12 @@
 
 use super::Etcd;
 use crate::sim::{
+    liveness::FOREVER,
     plan::{Fault, FaultKind, MILLI, Micros},
     workload::{now, with_cluster},
 };
 use roadstead_spec::NodeId;
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
 /// By then, a new cluster without faults has its leaders, routes and users.
 pub(super) const STARTED: Micros = 2_500 * MILLI;
@@ -30,6 +31,20 @@ pub(super) fn jumps(period: RangeInclusive<Micros>) -> Micros {
 
 pub(super) fn disk_was_full() -> bool {
     faults().iter().any(|it| it.kind == FaultKind::DiskFull)
+}
+
+pub(super) fn disk_stays_full(node: NodeId) -> bool {
+    faults().iter().any(|it| (it.node, it.kind, it.lasts) == (node, FaultKind::DiskFull, FOREVER))
+}
+
+/// The most that a permanently slow link adds to a write or a linearizable read. The node behind it
+/// may keep leading, which costs one round trip to reach it and one to its quorum.
+pub(super) fn added_latency() -> Duration {
+    let one_way = faults().into_iter().filter_map(|it| match it.kind {
+        FaultKind::SlowNetwork { by_ms } if it.lasts == FOREVER => Some(by_ms),
+        _ => None,
+    });
+    Duration::from_millis(4 * one_way.max().unwrap_or(0))
 }
 
 /// Whether a connection to a node that was opened then may have died silently.

@@ -109,9 +109,9 @@ impl Session<'_> {
         expected: &[Error],
         call: impl AsyncFnOnce(Channel) -> tonic::Result<tonic::Response<T>>,
     ) -> Result<T, Error> {
-        let begun = now();
+        let (begun, patience) = (now(), self.patience + conditions::added_latency());
         let result = match self.channel().await {
-            Some(channel) => timeout(self.patience, Box::pin(call(channel))).await.ok(),
+            Some(channel) => timeout(patience, Box::pin(call(channel))).await.ok(),
             None => Some(Err(Status::unavailable("not connected"))),
         };
         let result = result.unwrap_or_else(|| Err(Status::deadline_exceeded("no response")));
@@ -152,6 +152,8 @@ impl Session<'_> {
         // A node that is cut off for good never hears that a tenant was resumed.
         if matches!(error, Error::Unknown | Error::Unserved | Error::Unauthenticated)
             || (error == Error::TenantClosed && chance(4))
+            // A PBFT member with a full disk rejects writes, although its group could take them.
+            || (error == Error::NoSpace && conditions::disk_stays_full(node))
         {
             self.disconnect();
         }
@@ -170,7 +172,9 @@ impl Session<'_> {
     fn channel(&mut self) -> LocalBoxFuture<'_, Option<Channel>> {
         Box::pin(async {
             if self.channel.is_none() {
-                self.channel = timeout(PATIENCE, self.connect()).await.ok()?;
+                // A tenant's client is admitted, logs in and reads. Each needs the leader.
+                let patience = PATIENCE + 3 * conditions::added_latency();
+                self.channel = timeout(patience, self.connect()).await.ok()?;
             }
             let mut channel = self.channel.clone()?;
             let timeout = (self.is_hasty && !self.etcd.is_calm(now()) && chance(8))

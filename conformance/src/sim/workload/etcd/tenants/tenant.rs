@@ -8,6 +8,7 @@ use crate::sim::{
     workload::{
         check,
         etcd::{
+            conditions::disk_was_full,
             connection::authenticate,
             error::Error,
             keys::call,
@@ -71,7 +72,9 @@ impl Tenant {
             let error = Error::of(status);
             tracing::debug!(%status, "cannot enter {self}");
             self.note_failure(status);
-            let is_fault = matches!(error, Error::Unknown | Error::Unserved);
+            // The first login after a restore writes a new key for tokens.
+            let is_fault = matches!(error, Error::Unknown | Error::Unserved)
+                || (error == Error::NoSpace && self.has_users && disk_was_full());
             check(Check::EtcdError, is_fault || self.explains(error, begun), || {
                 format!("nothing explains why a client cannot enter {self}: {status}")
             });
