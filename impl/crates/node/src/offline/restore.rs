@@ -89,11 +89,7 @@ pub fn restore(
     let cluster = layout.cluster;
     // The data is written once and read once, in order, so caches would only take memory.
     let mut engines = node.engines.clone();
-    engines.set_sizes(Databases {
-        state_memtable: 8 << 20,
-        state_cache: 1 << 20,
-        ..Databases::default()
-    });
+    engines.set_sizes(Databases { state_memtable: 8 << 20, state_cache: 1 << 20 });
     let store = dir.create(Expected { cluster, node: node.node }, options.store, &engines);
     let store = store.map_err(Error::of_write)?;
     let mut builder = Builder { dir: dir.path(), node, cluster, store, writes: Vec::new() };
