@@ -4,7 +4,8 @@
 /// For a folder of which nobody can say what it has forgotten.
 pub(super) const REPLACE: &str = "move the folder away, keep it, and start the node with \
                                   `--replaces ID`, ID being the `store` that the folder's file \
-                                  `identity` names: its groups come back from their other members \
+                                  `identity` names: its groups come back from their other members, \
+                                  PBFT groups after `roadstead node rekey NODE` \
                                   (docs/operate/disks.md, Lost and damaged disks)";
 
 /// For one group of a folder.

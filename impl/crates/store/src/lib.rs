@@ -56,6 +56,7 @@ pub mod segments;
 mod share;
 pub mod space;
 mod sparse;
+mod state_engine;
 pub mod stats;
 pub mod storage;
 pub mod submission;

@@ -7,7 +7,7 @@ pub(crate) use examined::Examined;
 
 use super::{
     advice::REPLACE,
-    fjall_engine::{FjallEngine, Kind},
+    fjall_engine::Kind,
     format,
     format::{Expected, FORMAT, FolderLock, FormatError, Identity},
     journal,
@@ -25,6 +25,7 @@ use super::{
     registry::{Boots, Registry, Stored},
     rounds::Rounds,
     segments::SegmentEngine,
+    state_engine::StateEngine,
     storage::Storage,
     witness::{Mark, Witness, WitnessError},
     witness_file::{DiskFile, MemoryFile, WitnessFile},
@@ -171,7 +172,7 @@ impl Engines {
     pub(crate) fn open_state(&self, path: &Path) -> Result<Arc<dyn Engine>, EngineError> {
         let engine = match env::simulator() {
             Some(simulator) => simulator.open_database(path),
-            None => Arc::new(FjallEngine::open_with(path, Kind::State, self.sizes)?),
+            None => Arc::new(StateEngine::open(path, self.sizes)?),
         };
         Ok(self.wrap(Kind::State, engine))
     }

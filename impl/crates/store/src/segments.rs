@@ -126,6 +126,11 @@ impl SegmentEngine {
         &self.loaded
     }
 
+    /// The size of the records in all segments that are still needed.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        self.shared.index().total().written
+    }
+
     fn wake_cleaner(&self) -> io::Result<()> {
         let mut worker = lock(&self.worker);
         let (wake, _) = match &mut *worker {

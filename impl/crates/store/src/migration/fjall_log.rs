@@ -2,9 +2,9 @@
 
 use crate::format::FormatError;
 use bytes::Bytes;
-use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions};
+use fjall::{Database, Guard, Keyspace, KeyspaceCreateOptions, PersistMode, Readable, Snapshot};
 use roadstead_base::{
-    engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
+    engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
     env::fs,
 };
 use std::{
@@ -35,28 +35,44 @@ pub(super) fn files(log: &Path) -> Result<Vec<PathBuf>, FormatError> {
     Ok(files)
 }
 
-/// A read-only engine.
+/// A node only reads it. [`FjallEngine`](crate::fjall_engine::FjallEngine) also writes.
 #[derive(Clone)]
 pub(crate) struct FjallLog {
     meta: Keyspace,
     log: Keyspace,
     path: PathBuf,
-    _database: Database,
+    is_writable: bool,
+    /// Set in a view.
+    pinned: Option<Snapshot>,
+    database: Database,
 }
 
 impl FjallLog {
     /// Verify the [journal](crate::journal) first: fjall truncates it at the first bad batch.
     pub(crate) fn open(path: &Path) -> Result<Self, EngineError> {
+        Self::open_as(path, false)
+    }
+
+    /// Creates the database if there is none.
+    pub(crate) fn open_writable(path: &Path) -> Result<Self, EngineError> {
+        Self::open_as(path, true)
+    }
+
+    pub(crate) fn disk_bytes(&self) -> Result<u64, EngineError> {
+        self.database.disk_space().map_err(|it| error("measure", &self.path, it))
+    }
+
+    fn open_as(path: &Path, is_writable: bool) -> Result<Self, EngineError> {
         // Without workers, no flush or compaction competes with the migration for free space.
         let database = Database::builder(path)
             .cache_size(CACHE_BYTES)
             .max_cached_files(Some(OPEN_TABLES))
-            .worker_threads_unchecked(0)
+            .worker_threads_unchecked(is_writable.into())
             .open()
             .map_err(|source| error("open", path, source))?;
         let keyspace = |name| {
             // An empty one in its place would pass for logs without entries.
-            if !database.keyspace_exists(name) {
+            if !is_writable && !database.keyspace_exists(name) {
                 return Err(error("open", path, format!("the keyspace `{name}` is missing")));
             }
             database
@@ -64,7 +80,11 @@ impl FjallLog {
                 .map_err(|source| error("open", path, source))
         };
         let (meta, log) = (keyspace("meta")?, keyspace("log")?);
-        Ok(Self { meta, log, path: path.to_owned(), _database: database })
+        Ok(Self { meta, log, path: path.to_owned(), is_writable, pinned: None, database })
+    }
+
+    fn view(&self) -> Snapshot {
+        self.pinned.clone().unwrap_or_else(|| self.database.snapshot())
     }
 
     fn keyspace(&self, space: Space) -> Result<&Keyspace, EngineError> {
@@ -76,7 +96,7 @@ impl FjallLog {
     }
 
     fn range(&self, space: Space, range: Range<&[u8]>) -> Result<fjall::Iter, EngineError> {
-        Ok(self.keyspace(space)?.range(range.start..range.end.max(range.start)))
+        Ok(self.view().range(self.keyspace(space)?, range.start..range.end.max(range.start)))
     }
 
     fn visit(
@@ -96,7 +116,10 @@ impl FjallLog {
 
 impl Read for FjallLog {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let value = self.keyspace(space)?.get(key).map_err(|it| error("read", &self.path, it))?;
+        let value = self
+            .view()
+            .get(self.keyspace(space)?, key)
+            .map_err(|it| error("read", &self.path, it))?;
         Ok(value.map(Bytes::from))
     }
 
@@ -115,16 +138,29 @@ impl Read for FjallLog {
 }
 
 impl Engine for FjallLog {
-    fn commit(&self, _: Batch, _: Durability) -> Result<(), EngineError> {
-        Err(error("commit", &self.path, "a log database of an earlier format is read-only"))
+    fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
+        if !self.is_writable {
+            return Err(error("commit", &self.path, "the database was opened for reading"));
+        }
+        let mut write = self.database.batch().durability(Some(match durability {
+            Durability::Buffered => PersistMode::Buffer,
+            Durability::Synced => PersistMode::SyncData,
+        }));
+        for change in batch.changes {
+            match change {
+                Change::Put(space, key, value) => write.insert(self.keyspace(space)?, key, value),
+                Change::Delete(space, key) => write.remove(self.keyspace(space)?, key),
+            }
+        }
+        write.commit().map_err(|it| error("commit", &self.path, it))
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        Ok(())
+        self.database.persist(PersistMode::SyncData).map_err(|it| error("sync", &self.path, it))
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
-        Box::new(self.clone())
+        Box::new(Self { pinned: Some(self.view()), ..self.clone() })
     }
 }
 

@@ -171,3 +171,21 @@ proptest! {
         prop_assert_eq!(&everything(&memory, Space::State), &expected);
     }
 }
+
+#[test]
+fn the_released_interface_opens_log_databases_of_both_layouts() {
+    for has_segments in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        if has_segments {
+            SegmentEngine::create(dir.path()).unwrap();
+        }
+        let engine = FjallEngine::open(dir.path(), Kind::Log).unwrap();
+        check_engine(&engine, Space::Log, Space::Meta);
+        assert!(engine.disk_bytes().unwrap() > 0);
+        let written = everything(&engine, Space::Log);
+        drop(engine);
+        let reopened = FjallEngine::open(dir.path(), Kind::Log).unwrap();
+        assert_eq!(everything(&reopened, Space::Log), written);
+        assert_eq!(dir.path().join("version").exists(), !has_segments);
+    }
+}

@@ -1,6 +1,6 @@
 use super::{
     super::{
-        FjallEngine,
+        StateEngine,
         tests::{commit, open},
     },
     *,
@@ -19,7 +19,7 @@ fn used(path: &Path) -> u64 {
 }
 
 /// A database with values under the keys from 0 on, flushed after every `per_flush`.
-fn filled(values: u32, value_bytes: usize, per_flush: u32) -> (TempDir, FjallEngine) {
+fn filled(values: u32, value_bytes: usize, per_flush: u32) -> (TempDir, StateEngine) {
     let dir = tempfile::tempdir().unwrap();
     let (engine, value) = (open(dir.path()), Bytes::from(vec![7; value_bytes]));
     for key in 0..values {
@@ -32,16 +32,16 @@ fn filled(values: u32, value_bytes: usize, per_flush: u32) -> (TempDir, FjallEng
 }
 
 /// Also waits for the compactions, which hold on to files.
-fn flush(engine: &FjallEngine) {
+fn flush(engine: &StateEngine) {
     engine.shared.flush(u64::MAX).unwrap();
     drop(engine.shared.wait_while(|it| it.is_compaction_due).unwrap());
 }
 
-fn delete(engine: &FjallEngine, keys: impl Iterator<Item = u32>) {
+fn delete(engine: &StateEngine, keys: impl Iterator<Item = u32>) {
     commit(engine, keys.map(|key| (key.to_be_bytes(), None)));
 }
 
-fn tidy_quietly(engine: &FjallEngine) -> Option<u64> {
+fn tidy_quietly(engine: &StateEngine) -> Option<u64> {
     lock(&engine.shared.writer).written.bytes = 0;
     engine.tidy(u64::MAX).unwrap()
 }

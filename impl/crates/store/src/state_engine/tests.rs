@@ -5,13 +5,13 @@ use roadstead_base::memory::SEALED_MEMTABLES_MAX;
 use std::{collections::BTreeMap, fs, ops::ControlFlow, time::Instant};
 use tempfile::{TempDir, tempdir};
 
-pub(super) fn open(dir: &Path) -> FjallEngine {
-    FjallEngine::open(dir, Kind::State).unwrap()
+pub(super) fn open(dir: &Path) -> StateEngine {
+    StateEngine::open(dir, Databases::default()).unwrap()
 }
 
-fn open_small(dir: &Path) -> FjallEngine {
+fn open_small(dir: &Path) -> StateEngine {
     let sizes = Databases { state_memtable: 32 << 10, state_cache: 32 << 10 };
-    FjallEngine::open_with(dir, Kind::State, sizes).unwrap()
+    StateEngine::open(dir, sizes).unwrap()
 }
 
 fn batch(changes: impl IntoIterator<Item = (impl AsRef<[u8]>, Option<Bytes>)>) -> Batch {
@@ -26,19 +26,19 @@ fn batch(changes: impl IntoIterator<Item = (impl AsRef<[u8]>, Option<Bytes>)>) -
 }
 
 pub(super) fn commit(
-    engine: &FjallEngine,
+    engine: &StateEngine,
     changes: impl IntoIterator<Item = (impl AsRef<[u8]>, Option<Bytes>)>,
 ) {
     engine.commit(batch(changes), Durability::Buffered).unwrap();
 }
 
 /// One batch, with a key for each letter.
-fn put(engine: &FjallEngine, keys: &str) {
+fn put(engine: &StateEngine, keys: &str) {
     commit(engine, keys.bytes().map(|key| ([key], Some("value".into()))));
 }
 
 /// A batch that is too large for the journal, and leaves a small value.
-fn put_unjournaled(engine: &FjallEngine, key: &str) {
+fn put_unjournaled(engine: &StateEngine, key: &str) {
     commit(engine, [JOURNAL_BURST as usize, 1].map(|size| (key, Some(vec![0; size].into()))));
 }
 
@@ -263,7 +263,7 @@ fn a_damaged_blob_or_manifest_is_an_error() {
     flip("blobs/0");
     let error = open(dir.path()).get(Space::State, b"a").unwrap_err();
     assert!(error.to_string().contains("blobs/0 has a wrong checksum"), "{error}");
-    let refusal = || FjallEngine::open(dir.path(), Kind::State).unwrap_err().to_string();
+    let refusal = || StateEngine::open(dir.path(), Databases::default()).unwrap_err().to_string();
     flip(&format!("v{}", fs::read(tree.join("current")).unwrap()[0]));
     assert!(refusal().contains("list of tables"));
     fs::remove_file(tree.join("current")).unwrap();
