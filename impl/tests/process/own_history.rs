@@ -18,9 +18,8 @@ use std::{
 /// A quarter of it is the reserve, which must hold the memtables and a few log segments.
 const DISK_MIB: u64 = 384;
 const VALUE_BYTES: usize = 1 << 20;
-/// Each value is written to the log and to the state, so together they are more than the disk
-/// holds.
-const WRITES: usize = 256;
+/// The values alone are more than the disk holds.
+const WRITES: usize = ((DISK_MIB as usize) << 20) / VALUE_BYTES;
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Time between two looks whether writes are taken again.
 const LOOK: Duration = Duration::from_millis(100);
