@@ -6,6 +6,7 @@ use super::{
     condition::Trouble,
     intake::Intake,
     meter::Load,
+    pbft::epochs::rekey_advice,
     slot::{Phase, Slot},
     timers::Millis,
 };
@@ -84,9 +85,19 @@ impl Summary {
         it.leader = self.leader.map(NodeId);
         (it.term, it.commit) = (Term(self.epoch), Index(self.commit));
         it.fault = self.lacks_space.then_some(Fault::NoSpace).or(self.trouble.map(Trouble::fault));
-        it.reason = self.trouble.map(|trouble| trouble.to_string());
+        it.reason = self.trouble.map(|trouble| self.explain(node, trouble));
         it.has_equivocation = self.has_liar;
         it
+    }
+
+    fn explain(&self, node: NodeId, trouble: Trouble) -> String {
+        // A replica that is still opening its data reports no view.
+        let is_pbft_voter = self.is_pbft && self.epoch > 0 && self.voters.contains(&node.0);
+        if is_pbft_voter && trouble == Trouble::Recovering {
+            rekey_advice(node)
+        } else {
+            trouble.to_string()
+        }
     }
 
     pub(crate) fn set_load(&mut self, intake: &Intake, now: Millis) {

@@ -273,7 +273,13 @@ impl<'a> Explainer<'a> {
                         "repeat the `roadstead group add` or `group remove` that was interrupted"
                     }
                 };
-                say!("node {node} lacks its copy of {groups}", "{advice}")
+                let mut replicas = self.survey.replicas.get(&first).into_iter().flatten();
+                let rekey = if replicas.any(|it| it.is_pbft) {
+                    format!("after a lost disk, run `roadstead node rekey {node}`; otherwise, ")
+                } else {
+                    String::new()
+                };
+                say!("node {node} lacks its copy of {groups}", "{rekey}{advice}")
             }
             Cause::MemberDown => say!(
                 "a member is down in {groups}",

@@ -102,6 +102,25 @@ fn a_group_without_a_quorum_has_no_leader_and_its_own_advice() {
 }
 
 #[test]
+fn only_a_pbft_member_that_may_have_lost_data_is_advised_to_rekey() {
+    for is_pbft in [false, true] {
+        let healthy = || Summary { is_pbft, ..member(7, &[1, 2, 3, 4], 1) };
+        let recovering = |epoch| Summary { epoch, trouble: Some(Trouble::Recovering), ..healthy() };
+        for (case, replicas, expected) in [
+            ("fenced", vec![recovering(1)], is_pbft),
+            ("absent", Vec::new(), is_pbft),
+            ("opening", vec![recovering(0)], false),
+            ("lagging", vec![Summary { trouble: Some(Trouble::Lag), ..healthy() }], false),
+        ] {
+            let mut nodes = Vec::from_iter((1..=3).map(|id| up(id, vec![healthy()])));
+            nodes.push(up(4, replicas));
+            let advice = overview(1, &nodes).problems.remove(0).advice;
+            assert_eq!(advice.contains("`roadstead node rekey 4`"), expected, "{case}: {advice}");
+        }
+    }
+}
+
+#[test]
 fn rates_add_up_and_the_slowest_member_gives_the_lag() {
     let mut nodes = three();
     let writes = &mut on(&mut nodes, 1).writes;

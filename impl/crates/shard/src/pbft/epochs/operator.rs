@@ -235,12 +235,7 @@ impl Replica {
             Some(next) if *next == own => {
                 "this node gets the data, and then its vote; wait".to_owned()
             }
-            _ if self.core.is_member() => format!(
-                "this node has lost data or has a new key, and has no vote until the others \
-                 approve its key; run `roadstead node rekey {0}`, or among different owners \
-                 `roadstead group members ID rekey {0} --own`",
-                own.node
-            ),
+            _ if self.core.is_member() => rekey_advice(own.node),
             Some(_) => {
                 "another key is approved for this node; repeat the command that adds it".to_owned()
             }
@@ -248,4 +243,13 @@ impl Replica {
                 .to_owned(),
         })
     }
+}
+
+/// What to do for a member whose current key the group has not approved.
+pub(crate) fn rekey_advice(node: NodeId) -> String {
+    format!(
+        "this node has lost data or has a new key, and has no vote until the others approve its \
+         key; run `roadstead node rekey {node}`, or among different owners `roadstead group \
+         members ID rekey {node} --own`"
+    )
 }
