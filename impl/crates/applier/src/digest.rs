@@ -13,11 +13,11 @@ use super::{
 use roadstead_base::{
     engine::{Durability, EngineError, Read, Space},
     env::batch_size,
+    sha256::Sha256,
     state_machine::KEY_BYTES_MAX,
 };
 use roadstead_spec::{Index, wire::body::DigestRequest};
 use roadstead_store::{prefix, prefix::Local};
-use sha2::{Digest, Sha256};
 use std::ops::ControlFlow;
 
 /// A slice ends with the item that brings its cost to this. It is read within milliseconds, which
@@ -53,7 +53,7 @@ pub fn digest(
 
 pub(super) fn hash_item(hash: &mut Sha256, key: &[u8], value: &[u8]) {
     for part in [key, value] {
-        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(&(part.len() as u64).to_be_bytes());
         hash.update(part);
     }
 }
@@ -81,7 +81,7 @@ fn slice(
         next = [key, &[0]].concat();
         ControlFlow::Break(())
     })?;
-    Ok(SliceDigest { hash: hash.finalize().into(), next, cost })
+    Ok(SliceDigest { hash: hash.finish(), next, cost })
 }
 
 /// A slice that is to be read, on any thread.

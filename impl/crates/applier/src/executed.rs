@@ -12,7 +12,7 @@ use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
     env::batch_size,
-    signing,
+    sha256, signing,
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -20,7 +20,6 @@ use roadstead_spec::{
     wire::body::{Bundle, Numbered, Receipt},
 };
 use roadstead_store::{prefix, prefix::Local, record, record::RecordError};
-use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::ControlFlow,
@@ -170,7 +169,7 @@ impl Executed {
             answer(Receipt::Expired);
             return Ok(());
         };
-        let command = Sha256::digest(numbered.command).first_chunk().copied().unwrap_or_default();
+        let command = sha256::digest(numbered.command).first_chunk().copied().unwrap_or_default();
         match self.clients.judge(&numbered.stamp, command, at.index) {
             Verdict::New if self.verifier.is_authentic(&numbered, path) => {
                 let bytes = execute(payload.slice_ref(numbered.command))?;
@@ -251,7 +250,7 @@ fn kept(answer: &[u8]) -> Kept {
     if answer.len() <= ANSWER_BYTES_MAX {
         Kept::Whole(answer.to_vec())
     } else {
-        Kept::Digest(Sha256::digest(answer).into())
+        Kept::Digest(sha256::digest(answer))
     }
 }
 

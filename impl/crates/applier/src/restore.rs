@@ -19,6 +19,7 @@ use roadstead_base::{
     env::batch_size,
     nuraft::{Answer, Following, Step},
     restore::{Begin, Body, Closure, Hash, Message, Order, Origin, Progress, Status, link},
+    sha256,
     state_machine::{Command, StateMachineError, StateRead, StateWrite},
 };
 use roadstead_spec::{
@@ -27,7 +28,6 @@ use roadstead_spec::{
 };
 use roadstead_store::prefix::Local;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, ops::ControlFlow};
 
 /// Members of a PBFT group that must send the same order. Of seven, the most that a group has,
@@ -172,7 +172,7 @@ impl Restore {
                 return self.status(id, at.machine, at.state, at.entry);
             }
             Some(Message::Order { order, founding }) => {
-                self.order(&order, founding, Sha256::digest(command).into(), at)?;
+                self.order(&order, founding, sha256::digest(command), at)?;
                 let id = order.begin().map(Begin::id).unwrap_or_default();
                 return self.status(id, at.machine, at.state, at.entry);
             }
@@ -279,9 +279,7 @@ impl Restore {
             return Ok(());
         };
         let Stage::Loading { pieces, next: wanted } = *stage else { return Ok(()) };
-        if self.replacement.stage.work().is_some()
-            || link(&Sha256::digest(body).into(), &next) != wanted
-        {
+        if self.replacement.stage.work().is_some() || link(&sha256::digest(body), &next) != wanted {
             return Ok(());
         }
         match postcard::from_bytes(body) {

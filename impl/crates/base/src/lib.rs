@@ -34,6 +34,7 @@ pub mod response;
 pub mod restore;
 pub mod sessions;
 pub mod settings;
+pub mod sha256;
 pub mod signing;
 pub mod state_machine;
 pub mod sync;

@@ -9,10 +9,10 @@ use bytes::{Buf, Bytes};
 use roadstead_base::{
     env::batch_size,
     restore::Origin,
+    sha256::Sha256,
     state_machine::{StateRead, StateWrite},
 };
 use roadstead_spec::Index;
-use sha2::{Digest, Sha256};
 use std::{
     io::{self, BufRead, Read, Write},
     panic::{AssertUnwindSafe, catch_unwind},
@@ -172,6 +172,6 @@ impl Export {
             hash_item(&mut hash, key, value);
             Ok(())
         });
-        scanned.map_err(|error| error.to_string())?.map(|()| hash.finalize().into())
+        scanned.map_err(|error| error.to_string())?.map(|()| hash.finish())
     }
 }

@@ -8,9 +8,9 @@
 //! Whether a batch is valid depends on its bytes alone, not on a clock and not on a state: members
 //! must not disagree about it after a view change.
 
-use super::sha256::Sha256;
 use super::signer::{Signer, Statement};
 use bytes::Bytes;
+use roadstead_base::sha256::Sha256;
 use roadstead_spec::{
     Index, NodeId, Term,
     pbft::{ChainDigest, Position, View},

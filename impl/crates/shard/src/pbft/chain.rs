@@ -4,7 +4,7 @@
 //! digest(0) = 0      digest(i) = SHA-256(digest(i-1) · view 8 · kind 1 · length 8 · payload)
 //! ```
 
-use super::sha256::Sha256;
+use roadstead_base::sha256::Sha256;
 use roadstead_spec::{
     Index, Term,
     pbft::{ChainDigest, Position},

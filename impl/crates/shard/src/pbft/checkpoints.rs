@@ -8,12 +8,12 @@
 use super::{
     core::{Core, timeout_ms},
     log::Log,
-    sha256::Sha256,
     signer::Statement,
     state_transfer::Snapshot,
 };
 use crate::{comparisons, context::Context, timers::Millis, transfers::retention::Retained};
 use roadstead_applier::Chunk;
+use roadstead_base::sha256::Sha256;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     pbft::{Position, StateVotes, View},

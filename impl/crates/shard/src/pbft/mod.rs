@@ -36,7 +36,6 @@ mod record;
 #[doc(hidden)]
 pub mod restored;
 mod send;
-mod sha256;
 pub mod signer;
 mod slow_primary;
 mod sources;
