@@ -13,10 +13,11 @@ use super::{
     failure::Failure,
     job::{Done, GroupKey, JobName, Outcome, StateEpoch},
     machine::Fenced,
+    overlay::Overlay,
     queries::Query,
     run::{Run, Scratch},
     staging::Staging,
-    transaction::{Keys, Overlay, Transaction, View},
+    transaction::{Keys, Transaction, View},
 };
 use roadstead_base::{
     answer_limit::{self, AnswerBatch},

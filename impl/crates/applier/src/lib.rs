@@ -43,6 +43,7 @@ mod job;
 mod kept;
 mod machine;
 mod nuraft;
+mod overlay;
 mod queries;
 mod recent;
 mod replacement;

@@ -9,7 +9,8 @@ use super::{
     executed::Executed,
     job::{GroupKey, Refusal, StateEpoch, TransferId},
     kept::is_page,
-    transaction::{Overlay, fits},
+    overlay::Overlay,
+    transaction::fits,
 };
 use roadstead_base::engine::Batch;
 use roadstead_store::prefix;

@@ -1,19 +1,18 @@
 //! The transaction through which a state machine reads and writes: only its own keys, with the
 //! uncommitted writes of the current batch on top.
 //!
-//! Costs per written key: one copy into the arena (a full key, prefix included), one B-tree insert,
-//! one move into the engine's batch. Values are moved, never copied.
+//! Costs per written key: one copy into the arena (a full key, prefix included), one insert into
+//! the overlay, one move into the engine's batch. Values are moved, never copied.
 
 use bytes::Bytes;
 use std::{
-    collections::{BTreeMap, btree_map},
     iter::Peekable,
-    ops::{Bound, ControlFlow, Range},
+    ops::{ControlFlow, Range},
 };
 
-use super::arena::Arena;
+use super::overlay::Overlay;
 use roadstead_base::{
-    engine::{Change, EngineError, Read, Space},
+    engine::{EngineError, Read, Space},
     state_machine::{
         KEY_BYTES_MAX, StateMachineError, StateRead, StateWrite, VALUE_BYTES_MAX, VisitState,
     },
@@ -65,40 +64,6 @@ impl Keys {
 pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
     key.len() <= KEY_BYTES_MAX && value.len() <= VALUE_BYTES_MAX
 }
-
-/// Full keys and their new values (`None`: removed), not yet given to the engine.
-#[derive(Debug, Default)]
-pub(super) struct Overlay {
-    changes: BTreeMap<Bytes, Option<Bytes>>,
-    arena: Arena,
-}
-
-impl Overlay {
-    pub(super) fn put(&mut self, prefix: &[u8], key: &[u8], value: Option<Bytes>) {
-        let key = self.arena.concat(prefix, key);
-        self.changes.insert(key, value);
-    }
-
-    /// Moves everything into a batch.
-    pub(super) fn drain_into(&mut self, changes: &mut Vec<Change>) {
-        // Unlike taking the map, this keeps its root node for the next group.
-        let drained = std::iter::from_fn(|| self.changes.pop_first());
-        changes.extend(drained.map(|(key, value)| match value {
-            Some(value) => Change::Put(Space::State, key, value),
-            None => Change::Delete(Space::State, key),
-        }));
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.changes.clear();
-    }
-
-    fn range(&self, start: &Bytes, end: &Bytes) -> Overlaid<'_> {
-        self.changes.range::<Bytes, _>((Bound::Included(start), Bound::Excluded(end))).peekable()
-    }
-}
-
-type Overlaid<'a> = Peekable<btree_map::Range<'a, Bytes, Option<Bytes>>>;
 
 /// Shows `read` what a group's state machine would see in this view of the state database.
 #[doc(hidden)]
@@ -196,7 +161,7 @@ impl<'a> Transaction<'a> {
 
     /// Also reads keys that no state machine can have.
     pub(super) fn get_unchecked(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.view.with_full_key(key, |full| match self.overlay.changes.get(full) {
+        self.view.with_full_key(key, |full| match self.overlay.get(full) {
             Some(change) => Ok(change.clone()),
             None => self.view.read.get(Space::State, full),
         })
@@ -217,14 +182,14 @@ impl StateRead for Transaction<'_> {
     }
 
     fn scan(&self, range: Range<&[u8]>, visit: VisitState<'_>) -> Result<(), StateMachineError> {
-        if self.overlay.changes.is_empty() {
+        if self.overlay.is_empty() {
             return self.view.scan(range, visit);
         }
         let Some((start, end)) = self.view.keys.bounds(&range) else { return Ok(()) };
         let prefix_bytes = self.view.keys.prefix().len();
         let mut outcome = Ok(());
         let mut stopped = false;
-        let mut over = self.overlay.range(&start, &end);
+        let mut over = self.overlay.range(&start, &end).peekable();
         let mut emit = |key: &[u8], value: Bytes| {
             visit_relative(prefix_bytes, key, value, visit, &mut outcome)
         };
@@ -249,8 +214,8 @@ impl StateRead for Transaction<'_> {
 
 /// Visits the overlay's items before the engine's next one, then that one unless the overlay covers
 /// it.
-fn emit_merged(
-    over: &mut Overlaid<'_>,
+fn emit_merged<'a>(
+    over: &mut Peekable<impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>>,
     key: &[u8],
     value: Bytes,
     emit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
@@ -291,6 +256,7 @@ mod tests {
     use proptest::prelude::*;
     use roadstead_base::engine::{Batch, Durability, Engine};
     use roadstead_store::{memory::MemoryEngine, prefix, prefix::Local};
+    use std::collections::BTreeMap;
 
     type Items = BTreeMap<Vec<u8>, Vec<u8>>;
 
