@@ -3,7 +3,7 @@
 //! A value is overwritten in place, unless a view may still read it. A group's applied index and
 //! sessions change with every write, but take one entry each.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use roadstead_base::engine::Change;
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -40,10 +40,15 @@ impl Key {
         Self { head: head.map(u64::from_be_bytes), tail, len: key.len() }
     }
 
-    fn to_bytes(&self) -> Bytes {
+    /// Short keys are cut from `buffer`, which saves a flush two allocations per key.
+    fn to_bytes(&self, buffer: &mut BytesMut) -> Bytes {
         let head = self.head.map(u64::to_be_bytes);
         let first = &head.as_flattened()[..self.len.min(HEAD_BYTES)];
-        [first, self.tail.as_deref().unwrap_or_default()].concat().into()
+        if let Some(tail) = self.tail.as_deref() {
+            return [first, tail].concat().into();
+        }
+        buffer.extend_from_slice(first);
+        buffer.split().freeze()
     }
 }
 
@@ -147,9 +152,11 @@ impl Memtable {
             let items = self.read();
             let mut rest = items.newest.range((start.as_ref(), end.as_ref()));
             let next = || if is_reverse { rest.next_back() } else { rest.next() };
-            let (mut chunk, mut last) = (Vec::new(), None);
+            let (mut chunk, mut last) = (Vec::with_capacity(count), None);
+            let mut keys = BytesMut::with_capacity(count * HEAD_BYTES);
             for (key, slot) in std::iter::from_fn(next).take(count) {
-                chunk.extend(items.value_at(key, slot, at).map(|value| (key.to_bytes(), value)));
+                let value = items.value_at(key, slot, at);
+                chunk.extend(value.map(|value| (key.to_bytes(&mut keys), value)));
                 last = Some(key);
             }
             *(if is_reverse { &mut end } else { &mut start }) = Bound::Excluded(last?.clone());
