@@ -63,6 +63,15 @@ pub struct Execution {
     pub answer: Kept,
 }
 
+impl Execution {
+    fn bytes(&self) -> usize {
+        match &self.answer {
+            Kept::Whole(answer) => OVERHEAD_BYTES + answer.len(),
+            Kept::Digest(digest) => OVERHEAD_BYTES + digest.len(),
+        }
+    }
+}
+
 /// What to do with a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict<'a> {
@@ -87,10 +96,7 @@ pub struct Session {
 
 impl Session {
     fn bytes(&self) -> usize {
-        let answers = self.slots.iter().map(|(.., execution)| match &execution.answer {
-            Kept::Whole(answer) => OVERHEAD_BYTES + answer.len(),
-            Kept::Digest(digest) => OVERHEAD_BYTES + digest.len(),
-        });
+        let answers = self.slots.iter().map(|(.., execution)| execution.bytes());
         OVERHEAD_BYTES + answers.sum::<usize>()
     }
 }
@@ -142,15 +148,17 @@ impl Table {
             self.bytes += OVERHEAD_BYTES;
             Session { since: self.horizon, used, slots: Vec::with_capacity(1) }
         });
-        self.bytes -= session.bytes();
+        self.bytes += execution.bytes();
         self.by_use.remove(&session.used);
         match session.slots.iter_mut().find(|(slot, ..)| *slot == stamp.slot) {
-            Some(slot) => *slot = (stamp.slot, stamp.number, execution),
+            Some((_, number, last)) => {
+                self.bytes -= last.bytes();
+                (*number, *last) = (stamp.number, execution);
+            }
             None => session.slots.push((stamp.slot, stamp.number, execution)),
         }
         session.used = used;
         self.by_use.insert(used, stamp.client);
-        self.bytes += session.bytes();
     }
 
     /// Forgets one session if the table has more than so many bytes, and says whose.
