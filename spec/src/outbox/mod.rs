@@ -217,7 +217,7 @@ impl<M> Outbox<M> {
     }
 
     /// Gated sends that wait, in order of emission: after how many more durable writes each leaves,
-    /// and to whom. For a model; a driver needs none of it.
+    /// and to whom.
     pub fn waiting_sends(&self) -> impl Iterator<Item = (u64, NodeId, &M)> {
         self.held.iter().filter_map(|held| match &held.what {
             Waiting::Send { to, message } => Some((held.after.since(self.durable), *to, message)),
