@@ -111,7 +111,13 @@ impl Slot {
     fn step_quiet(&mut self, ctx: &mut Context, event: Event) {
         let (group, key) = (self.record.group, self.key);
         let Some(running) = self.phase.running() else { return };
+        let is_raft = running.raft().is_some();
         let member = running.member_mut();
+        // An append comes from a leader that is awake, and wakes the followers.
+        let is_woken_by_append = is_raft
+            && self.sleep.quiet.rest().is_some_and(|rest| {
+                member.extent().last > rest.last && member.leader() == Some(rest.leader)
+            });
         let situation = Situation {
             rest: member.rest(ctx),
             others: member
@@ -123,6 +129,9 @@ impl Slot {
         };
         let slept = self.sleep.is_asleep();
         for (to, message) in self.sleep.quiet.step(&ctx.peers.nodes.liveness, &situation, event) {
+            if is_woken_by_append && message == Message::Wake {
+                continue;
+            }
             let route = Route { from: ctx.options.node, to, group, incarnation: key.incarnation };
             ctx.reports.counters.messages_sent += 1;
             ctx.send_quiet(&route, Some(message));

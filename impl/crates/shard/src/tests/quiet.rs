@@ -63,6 +63,14 @@ fn the_first_write_takes_no_longer(kind: Kind) {
     }
 }
 
+#[test]
+fn an_append_wakes_the_group_without_further_messages() {
+    let mut group = sleeping(Kind::Raft);
+    group.fill(1, 10);
+    assert!(group.hosts.values().all(|host| asleep(&host.shard) == 0));
+    assert!(group.sent("Wake").is_empty());
+}
+
 fn a_stale_read_wakes_nobody(kind: Kind) {
     let mut group = sleeping(kind);
     let read = group.read(group.follower, Consistency::Stale);
