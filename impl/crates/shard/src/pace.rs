@@ -69,6 +69,11 @@ impl Pace {
         self.beat_every.max(1)
     }
 
+    /// Whether idle groups get fewer heartbeats, to reduce the node's load.
+    pub(crate) const fn limits_beats(&self) -> bool {
+        self.beat_every > 1
+    }
+
     /// True at one of `period` ticks, which differs between groups.
     pub(crate) fn is_turn_of(&self, local: u32, period: u64) -> bool {
         (self.ticks + u64::from(local)).is_multiple_of(period)

@@ -4,7 +4,9 @@
 //! After each call the member's [rest](crate::member::Member::rest) is compared with the one that it
 //! sleeps at, so no caller has to know what must wake a group.
 
-use crate::{LOOKS_MAX, Shard, context::Context, member::Member, slot::Slot};
+use crate::{
+    LOOKS_MAX, Shard, context::Context, member::Member, slot::Slot, ticks::Activity, timers::Timers,
+};
 use roadstead_base::env::batch_size;
 use roadstead_spec::{
     NodeId,
@@ -51,6 +53,8 @@ impl Sleep {
 pub(crate) struct Sleepers {
     /// The groups that run and do not sleep.
     pub(crate) awake: BTreeSet<Local>,
+    /// Leaders that do not expect another write soon, and when they ask their followers to sleep.
+    pub(crate) early: Timers,
     /// The groups that know no leader.
     leaderless: BTreeSet<Local>,
     /// The last of those that has got a tick.
@@ -104,6 +108,14 @@ impl Slot {
         let ticks = before.map_or(0, |(_, ticks)| ticks + period);
         self.sleep.idle = rest.map(|rest| (rest, ticks % IDLE_TICKS));
         if ticks >= IDLE_TICKS {
+            self.step_quiet(ctx, Event::Idle);
+        }
+    }
+
+    /// Asks the followers to sleep, if they have all entries. It does not replace a heartbeat, so a
+    /// follower that declines loses nothing.
+    pub(crate) fn sleep_early(&mut self, ctx: &mut Context) {
+        if self.running().is_some_and(|it| it.member().activity(ctx) == Activity::IdleLeader) {
             self.step_quiet(ctx, Event::Idle);
         }
     }

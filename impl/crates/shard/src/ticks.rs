@@ -1,8 +1,8 @@
 //! The tick: periodic work of the node and of its awake groups, once per heartbeat interval.
 //!
-//! Groups that are written to every second never [sleep](crate::quiet), yet have nothing to do at
-//! most ticks. Visiting thousands of them would cost more than their writes, so on such a node an
-//! idle leader is visited only for its heartbeats, and an idle follower even less often.
+//! Groups that are used a few times per second never [sleep](crate::quiet), yet have nothing to do
+//! at most ticks. Visiting thousands of them would cost more than their writes, so on such a node
+//! an idle leader is visited only for its heartbeats, and an idle follower even less often.
 
 use crate::{Shard, pace::Pace};
 use roadstead_base::env::batch_size;
@@ -81,10 +81,14 @@ impl Shard {
         let tracked = if groups.len() > batch_size(1, FEW_GROUPS) { self.slots.len() } else { 0 };
         self.activities.0.resize(tracked, Activity::Busy);
         let (pace, mut long_log, mut leading) = (self.ctx.leadership.pace, false, 0);
+        let now = self.ctx.now;
+        let mut early = Vec::from_iter(std::iter::from_fn(|| self.ctx.sleepers.early.pop_due(now)));
+        early.sort_unstable();
         groups.retain(|&local| {
             let activity = self.activities.of(local);
             let period = activity.period(&pace);
-            if !pace.is_turn_of(local.0, period) {
+            let sleeps_early = early.binary_search(&local.0).is_ok();
+            if !sleeps_early && !pace.is_turn_of(local.0, period) {
                 leading += u64::from(activity == Activity::IdleLeader);
                 return false;
             }
@@ -96,6 +100,9 @@ impl Shard {
             });
             if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
                 slot.count_idle(&mut self.ctx, period);
+                if sleeps_early {
+                    slot.sleep_early(&mut self.ctx);
+                }
             }
             true
         });

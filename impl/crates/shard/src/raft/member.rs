@@ -149,7 +149,7 @@ impl Member for Replica {
     }
 
     fn on_tick(&mut self, ctx: &mut Context) {
-        if self.leads() && (self.is_busy() || self.owes_heartbeat(ctx)) {
+        if self.leads() && self.owes_heartbeat(ctx) {
             self.step(ctx, Event::HeartbeatTimeout);
         }
         let stall = ctx.options.timers.disk_stall.as_millis() as u64;
@@ -395,10 +395,15 @@ impl Replica {
     }
 
     fn owes_heartbeat(&self, ctx: &Context) -> bool {
-        let (pace, age_ms) = (&ctx.leadership.pace, ctx.now.since(self.commit_notice.broadcast()));
-        pace.beats(self.core.key.local.0)
-            && !(pace.replaces_beat(age_ms, &ctx.options.timers)
-                && self.activity(ctx) == Activity::IdleLeader)
+        let (pace, broadcast) = (&ctx.leadership.pace, self.commit_notice.broadcast());
+        if self.cadence.skips_first_beat(ctx, broadcast) {
+            return false;
+        }
+        let is_replaced = || {
+            pace.replaces_beat(ctx.now.since(broadcast), &ctx.options.timers)
+                && self.activity(ctx) == Activity::IdleLeader
+        };
+        self.is_busy() || (pace.beats(self.core.key.local.0) && !is_replaced())
     }
 
     /// Asks for a read index on behalf of all reads that have none.
@@ -435,6 +440,9 @@ impl Replica {
         self.apply.done(ctx, through);
         if ctx.reports.tells_applied {
             ctx.out.applied.push((self.core.group, through.index));
+        }
+        if self.proposals.len() > 0 {
+            self.cadence.on_write(ctx, self.core.key.local);
         }
         if let Some(index) = self.proposals.answer(ctx, &self.core, &mut self.intake, answers) {
             self.commit_notice.hurry(ctx, &self.core, index);

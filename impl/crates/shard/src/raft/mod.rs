@@ -6,6 +6,7 @@
 
 mod admission;
 mod apply;
+mod cadence;
 mod catch_up;
 mod commit_notice;
 pub(crate) mod copies;
@@ -39,6 +40,7 @@ use crate::{
 };
 use admission::Admission;
 use apply::Applying;
+use cadence::Cadence;
 use commit_notice::{CommitNotice, LastResponse};
 use copies::Copies;
 use election::ElectionTimer;
@@ -76,6 +78,7 @@ pub(crate) struct Replica {
     pub(crate) membership: Membership,
     histories: Histories,
     election: ElectionTimer,
+    cadence: Cadence,
     commit_notice: CommitNotice,
     last_response: LastResponse,
     slow_leader: SlowLeader,
@@ -122,6 +125,7 @@ impl Replica {
             membership: Membership::default(),
             histories: Histories::new(history),
             election: ElectionTimer::new(state.hard.term),
+            cadence: Cadence::default(),
             commit_notice: CommitNotice::default(),
             last_response: LastResponse::default(),
             rejoining: Default::default(),

@@ -1,7 +1,7 @@
 //! Tests of groups that sleep.
 
 use super::{
-    Cluster,
+    Cluster, STEP_MS,
     group::{GROUP, Group, Kind, between, on},
 };
 use crate::{Input, Shard};
@@ -159,6 +159,53 @@ fn lost_questions_and_answers_only_delay_sleep(kind: Kind) {
         group.lose(|_| false);
         group.within(1_500, all_sleep);
     }
+}
+
+/// Lets time pass as if the leader's node led many awake groups.
+fn pass_among_many(group: &mut Group, ms: u64) {
+    for _ in 0..ms / STEP_MS {
+        group.host(group.leader).shard.leading = 1_000;
+        group.pass(STEP_MS);
+    }
+}
+
+fn write_among_many(group: &mut Group, writes: usize, gap_ms: u64) {
+    for _ in 0..writes {
+        group.write(group.leader, "a");
+        pass_among_many(group, gap_ms);
+    }
+}
+
+#[test]
+fn among_many_groups_one_sleeps_between_writes_unless_they_are_frequent() {
+    let mut group = sleeping(Kind::Raft);
+    pass_among_many(&mut group, 200);
+    // The writes fall on every part of a tick.
+    write_among_many(&mut group, 10, 610);
+    assert!(all_sleep(&group));
+    assert_eq!(group.sent("Asleep").len(), 20);
+    assert_eq!(group.sent("Heartbeat").len(), 20, "only commit notices");
+    assert_eq!(group.host(group.leader).shard.ctx.quotas.tail_bytes, 0);
+
+    write_among_many(&mut group, 5, 250);
+    group.sent.clear();
+    write_among_many(&mut group, 5, 250);
+    assert!(group.sent("Sleep").is_empty());
+    group.rests_with(21);
+}
+
+#[test]
+fn a_follower_that_declines_an_early_sleep_keeps_its_leader() {
+    let mut group = sleeping(Kind::Raft);
+    pass_among_many(&mut group, 200);
+    group.host(group.third).applier_stalls = true;
+    write_among_many(&mut group, 1, 300);
+    assert_eq!(["Sleep", "Asleep"].map(|name| group.sent(name).len()), [2, 1]);
+    pass_among_many(&mut group, 3_000);
+    assert!(group.sent("PreVote").is_empty());
+    group.host(group.third).applier_stalls = false;
+    group.within(2_500, all_sleep);
+    group.rests_with(2);
 }
 
 #[test]
