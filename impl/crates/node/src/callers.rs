@@ -2,6 +2,7 @@
 
 use super::{
     batches::Outcomes,
+    coalescer::{Coalescer, Kind},
     reply::{Prepared, Reply},
     watch::Listeners,
 };
@@ -17,8 +18,9 @@ pub(crate) struct Thread(usize);
 #[derive(Default)]
 pub(crate) struct Callers {
     /// Pending requests, by token.
-    local: BTreeMap<u64, (Reply, Option<Thread>)>,
+    local: BTreeMap<u64, (Reply, Option<Thread>, Option<Kind>)>,
     last_token: u64,
+    pub(crate) coalescer: Coalescer,
     /// The threads that batch, with their outcomes of this turn. They live as long as the node.
     threads: Vec<(Outcomes, Vec<Prepared>)>,
     /// Who wants to know what groups have applied.
@@ -35,19 +37,28 @@ impl Callers {
         }))
     }
 
-    /// Returns the token under which the shard responds.
-    pub(super) fn register(&mut self, reply: Reply, thread: Option<Thread>) -> u64 {
+    /// Returns the token under which the shard responds. A request with a `kind` must go through
+    /// the coalescer.
+    pub(super) fn register(
+        &mut self,
+        reply: Reply,
+        thread: Option<Thread>,
+        kind: Option<Kind>,
+    ) -> u64 {
         self.last_token += 1;
-        self.local.insert(self.last_token, (reply, thread));
+        self.local.insert(self.last_token, (reply, thread, kind));
         self.last_token
     }
 
     /// Must be followed by [`Self::flush`].
     pub(super) fn respond(&mut self, token: u64, outcome: Outcome) {
-        match self.local.remove(&token) {
-            Some((reply, Some(Thread(at)))) => self.threads[at].1.push(reply.prepare(outcome)),
-            Some((reply, None)) => _ = reply.send(outcome),
-            None => {}
+        let Some((reply, thread, kind)) = self.local.remove(&token) else { return };
+        if let Some(kind) = kind {
+            self.coalescer.finish(kind);
+        }
+        match thread {
+            Some(Thread(at)) => self.threads[at].1.push(reply.prepare(outcome)),
+            None => _ = reply.send(outcome),
         }
     }
 

@@ -22,6 +22,7 @@ mod calls;
 mod census;
 mod changes;
 mod cluster;
+mod coalescer;
 mod conditions;
 mod control;
 mod data_dir;
