@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, Request, Response, Version, header::CONTENT_TYPE, re
 use bytes::Bytes;
 use futures_util::stream;
 use prost_reflect::prost::Message;
-use roadstead_base::flow::Permit;
+use roadstead_base::{flow::Permit, memory::ETCD_CALLS_BYTES_MAX};
 use roadstead_kv as kv;
 use roadstead_proto::etcdserverpb::{self as pb, response_op};
 use roadstead_rt::time::Instant;
@@ -27,6 +27,10 @@ use tonic::{
     codec::{BufferSettings, EncodeBody, EncodeBuf, Encoder},
     metadata::GRPC_CONTENT_TYPE,
 };
+
+/// Messages stay in their frames only while all calls together hold less than this. A copy takes
+/// less memory, which matters more once calls pile up.
+const BORROWING_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Method {
@@ -134,7 +138,11 @@ async fn serve(
     let (shared, limiter) = (&etcd.0, share.charged().cloned());
     let call = share.calls.acquire(head.call_bytes).map_err(error::exceeded)?;
     let bytes_max = shared.message_bytes_max();
-    let read = Messages::new(&mut head.headers, body, &share.calls, bytes_max)?.only().await;
+    let has_room = shared.calls.available() > ETCD_CALLS_BYTES_MAX - BORROWING_BYTES_MAX;
+    let read = Messages::new(&mut head.headers, body, &share.calls, bytes_max)?
+        .borrowing(head.is_grpc && has_room)
+        .only()
+        .await;
     let read = read.and_then(|(message, mut held)| {
         if head.method == Method::Txn {
             txn::admit(&message, &mut held, shared.limits.txn_ops())?;

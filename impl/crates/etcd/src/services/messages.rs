@@ -24,6 +24,11 @@ const ACCEPTED_KEY: &str = "grpc-accept-encoding";
 const STEP_BYTES: usize = 64 << 10;
 /// Memory of a decoder: its window and its tables.
 const DECODER_BYTES: usize = 64 << 10;
+/// A slice of a DATA frame keeps h2's whole read buffer. That has 8 KiB at first, and doubles only
+/// while it cannot hold two frames of 16 KiB.
+const READ_BUFFER_BYTES_MAX: usize = 65 << 10;
+/// A shorter message is cheaper to copy than it is for h2 to replace that buffer.
+const BORROWED_BYTES_MIN: usize = 1 << 10;
 
 /// The body of a request.
 pub(super) struct Messages {
@@ -34,6 +39,7 @@ pub(super) struct Messages {
     held: Permit,
     bytes_max: usize,
     is_gzip: bool,
+    may_borrow: bool,
     /// Bytes inflated since the thread did something else.
     since_pause: usize,
 }
@@ -58,7 +64,13 @@ impl Messages {
             }
         };
         let (unread, held) = (Bytes::new(), account.permit());
-        Ok(Self { body, unread, held, bytes_max, is_gzip, since_pause: 0 })
+        Ok(Self { body, unread, held, bytes_max, is_gzip, may_borrow: false, since_pause: 0 })
+    }
+
+    /// Sets whether a message that lies within one HTTP/2 frame may stay there. It is then charged
+    /// for the connection's read buffer.
+    pub(super) fn borrowing(self, may_borrow: bool) -> Self {
+        Self { may_borrow: may_borrow && !self.is_gzip, ..self }
     }
 
     /// The body for a generated service, without compression and without trailers. tonic would
@@ -91,13 +103,19 @@ impl Messages {
         Ok((message, self.held))
     }
 
-    /// The next one with its head; `None` at the end. It is a copy, since a part of a frame would
-    /// keep the connection's whole read buffer, which is not charged.
+    /// The next one with its head; `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let mut message = Vec::new();
         while self.receive().await? {
             let head = if message.is_empty() { &self.unread[..] } else { &message[..] };
             let size = self.size(head)?;
+            if self.may_borrow
+                && message.is_empty()
+                && (BORROWED_BYTES_MIN..=self.unread.len()).contains(&size)
+                && self.held.add_fairly(READ_BUFFER_BYTES_MAX).is_ok()
+            {
+                return Ok(Some(self.unread.split_to(size)));
+            }
             let count = self.unread.len().min(size - message.len());
             self.held.add_fairly(allocated(count)).map_err(error::exceeded)?;
             if message.capacity() - message.len() < count {
@@ -189,6 +207,28 @@ mod tests {
         let messages = Messages::new(&mut HeaderMap::new(), body, &account, 3).unwrap();
         let (message, _held) = messages.only().now_or_never().unwrap().map_err(|it| it.code())?;
         Ok((message, account.held()))
+    }
+
+    #[test]
+    fn a_message_stays_in_its_frame_only_if_the_read_buffer_is_charged() {
+        let sent = Bytes::from([&b"\0\0\0\x10\0"[..], &[7; 4096][..]].concat());
+        for (may_borrow, cut, quota, is_borrowed) in [
+            (true, sent.len(), 1 << 20, true),
+            (false, sent.len(), 1 << 20, false),
+            (true, sent.len() - 1, 1 << 20, false),
+            (true, sent.len(), READ_BUFFER_BYTES_MAX, false),
+        ] {
+            let frames = [sent.slice(..cut), sent.slice(cut..)];
+            let frames = frames.map(|it| Ok::<_, Status>(Frame::data(it)));
+            let body = Body::new(StreamBody::new(stream::iter(frames)));
+            let account = AtomicQuota::new(quota).account();
+            let messages = Messages::new(&mut HeaderMap::new(), body, &account, 4096).unwrap();
+            let only = messages.borrowing(may_borrow).only();
+            let (message, held) = only.now_or_never().unwrap().unwrap();
+            assert_eq!(message, sent.slice(HEAD_BYTES..));
+            assert_eq!(sent.as_ptr_range().contains(&message.as_ptr()), is_borrowed);
+            assert_eq!(held.bytes() >= READ_BUFFER_BYTES_MAX, is_borrowed);
+        }
     }
 
     #[test]
