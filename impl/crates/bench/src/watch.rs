@@ -15,12 +15,11 @@ use super::{
 };
 use roadstead_command::admin::Admin;
 
-/// Counters of syncs of the log, as the nodes' metrics call them: ours, with the witness, and
-/// etcd's. What of these a node has is added up.
-const SYNC_COUNTERS: [&str; 3] = [
-    "roadstead_storage_rounds_total",
-    "roadstead_storage_witness_syncs_total",
-    "etcd_disk_wal_fsync_duration_seconds_count",
+/// Counters of syncs of the log: ours, with the witness, and etcd's. Only the first set that a node
+/// has counts, because Roadstead also exports its syncs under etcd's name.
+const SYNC_COUNTERS: [&[&str]; 2] = [
+    &["roadstead_storage_rounds_total", "roadstead_storage_witness_syncs_total"],
+    &["etcd_disk_wal_fsync_duration_seconds_count"],
 ];
 
 /// How long the processors are watched before a run.
@@ -86,14 +85,18 @@ impl Watch {
 
 /// The sum of the counters of syncs in an exposition; `None` if it has none of them.
 fn sum_of_syncs(exposition: &str) -> Option<f64> {
-    let of_syncs = exposition.lines().filter_map(|line| {
+    SYNC_COUNTERS.into_iter().find_map(|names| sum_of(names, exposition))
+}
+
+fn sum_of(names: &[&str], exposition: &str) -> Option<f64> {
+    let values = exposition.lines().filter_map(|line| {
         let (name, value) = line.split_once(' ')?;
         // Our encoder writes braces behind names without labels.
-        SYNC_COUNTERS
+        names
             .contains(&name.trim_end_matches("{}"))
             .then(|| value.split_whitespace().next()?.parse::<f64>().ok())?
     });
-    of_syncs.reduce(|sum, value| sum + value)
+    values.reduce(|sum, value| sum + value)
 }
 
 fn cost(pids: &[u32], before: &Reading, after: &Reading, operations: u64) -> Cost {
@@ -146,6 +149,7 @@ mod tests {
         let etcd = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 3\n\
                     etcd_disk_wal_fsync_duration_seconds_count 7\n";
         assert_eq!(sum_of_syncs(etcd), Some(7.0));
+        assert_eq!(sum_of_syncs(&[etcd, ours].concat()), Some(42.0));
         assert_eq!(sum_of_syncs("up 1\n"), None);
     }
 }
