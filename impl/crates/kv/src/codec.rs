@@ -5,7 +5,7 @@ use roadstead_spec::{
     tenant::Caller,
     wire::{
         FEATURE_NUMBERS,
-        body::{FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
+        body::{self, FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
     },
 };
 use serde::{
@@ -92,10 +92,10 @@ pub(super) fn encode_as<T: Serialize>(format: u8, message: &T) -> Bytes {
 /// Allocates once, and exactly. A buffer that grew would be copied, and be up to twice as large as
 /// what quotas charge for it.
 fn to_bytes<T: Serialize>(value: &T) -> Bytes {
-    let buffer = Append(Vec::with_capacity(size(value)));
+    let mut buffer = Vec::with_capacity(size(value));
     // A vector takes everything, and all our sequences know their length, so there is nothing that
     // could fail; if there were, the empty message is one that every reader refuses.
-    postcard::serialize_with_flavor(value, buffer).unwrap_or_default()
+    body::put(value, &mut buffer).map(|()| Bytes::from(buffer)).unwrap_or_default()
 }
 
 /// Encodes as the value, or as no bytes at all.
@@ -107,33 +107,6 @@ impl<T: Serialize> Serialize for Untagged<T> {
             Some(value) => value.serialize(to),
             None => to.serialize_unit(),
         }
-    }
-}
-
-/// Appends whole slices, where `postcard::to_extend` iterates over their bytes.
-struct Append(Vec<u8>);
-
-impl postcard::ser_flavors::Flavor for Append {
-    type Output = Bytes;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        match bytes {
-            // Most numbers are one byte, which is not worth a call of `memcpy`.
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Bytes> {
-        Ok(self.0.into())
     }
 }
 

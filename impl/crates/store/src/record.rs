@@ -5,6 +5,7 @@
 
 use super::advice::REPLACE;
 use bytes::Bytes;
+use roadstead_spec::wire::body;
 use serde::{Deserializer, Serialize, de::DeserializeOwned};
 
 /// The checksum and the version.
@@ -66,7 +67,7 @@ fn fill(
 ) -> Result<Vec<u8>, RecordError> {
     value.clear();
     value.extend([0, 0, 0, 0, version]);
-    let mut value = postcard::to_extend(record, value).map_err(|_| RecordError::Content)?;
+    body::put(record, &mut value).map_err(|_| RecordError::Content)?;
     let crc = checksum(key, value.get(4..).unwrap_or_default());
     value.iter_mut().zip(crc.to_le_bytes()).for_each(|(to, from)| *to = from);
     Ok(value)

@@ -138,7 +138,12 @@ impl postcard::ser_flavors::Flavor for Appender<'_> {
     }
 }
 
-fn put<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), BodyError> {
+/// Appends a value in postcard. It is faster than `postcard::to_extend`.
+///
+/// # Errors
+/// When the value has no such encoding.
+#[doc(hidden)]
+pub fn put<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), BodyError> {
     postcard::serialize_with_flavor(value, Appender(out)).map_err(BodyError::from)
 }
 
