@@ -178,6 +178,13 @@ impl Quiet {
         }
     }
 
+    /// Whether a Raft member with this leader and last entry may omit the [`Message::Wake`] of its
+    /// next step. Only a leader that is awake appends, and the append wakes its followers. I-Q1 to
+    /// I-Q3 hold even if neither message arrives.
+    pub fn is_woken_by_append(&self, leader: Option<NodeId>, last: Index) -> bool {
+        self.rest().is_some_and(|rest| leader == Some(rest.leader) && last > rest.last)
+    }
+
     /// Takes one step, and returns the messages to send.
     pub fn step(
         &mut self,

@@ -125,11 +125,8 @@ impl Slot {
         let Some(running) = self.phase.running() else { return };
         let is_raft = running.raft().is_some();
         let member = running.member_mut();
-        // An append comes from a leader that is awake, and wakes the followers.
-        let is_woken_by_append = is_raft
-            && self.sleep.quiet.rest().is_some_and(|rest| {
-                member.extent().last > rest.last && member.leader() == Some(rest.leader)
-            });
+        let is_woken_by_append =
+            is_raft && self.sleep.quiet.is_woken_by_append(member.leader(), member.extent().last);
         let situation = Situation {
             rest: member.rest(ctx),
             others: member

@@ -71,6 +71,25 @@ fn an_append_wakes_the_group_without_further_messages() {
     assert!(group.sent("Wake").is_empty());
 }
 
+#[test]
+fn followers_that_miss_the_append_wake_when_its_leader_stops_or_steps_down() {
+    for stops in [true, false] {
+        let mut group = sleeping(Kind::Raft);
+        let (leader, term) = (group.leader, group.status(group.leader).epoch);
+        group.lose(move |it| {
+            it.from == leader && ["AppendEntries", "Heartbeat"].contains(&&*it.name)
+        });
+        group.write(leader, "a");
+        group.pass(200);
+        assert_eq!(asleep(&group.hosts[&group.follower].shard), 1);
+        if stops {
+            let now = group.now;
+            group.host(leader).shard.remove(now, GROUP);
+        }
+        group.within(10_000, |it| it.status(it.follower).epoch > term);
+    }
+}
+
 fn a_stale_read_wakes_nobody(kind: Kind) {
     let mut group = sleeping(kind);
     let read = group.read(group.follower, Consistency::Stale);
