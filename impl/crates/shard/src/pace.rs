@@ -14,6 +14,8 @@ const BEATS_PER_TICK: usize = 100;
 /// Heartbeats that an idle group's followers get within an election timeout, however many groups
 /// there are.
 const BEATS_PER_TIMEOUT: u64 = 3;
+/// Awake groups that a node must lead before any of them sleeps early.
+const EARLY_SLEEP_GROUPS_MIN: usize = 50;
 
 /// How a node keeps up with its ticks.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +25,8 @@ pub(crate) struct Pace {
     /// How late ticks come at least. One late tick is a pause, two in a row are too much work.
     lateness: u64,
     ticks: u64,
+    /// Awake groups that the node led at the last tick.
+    leading: u64,
     /// Idle groups get a heartbeat at one of so many ticks.
     beat_every: u64,
     /// Commits of the groups that this node leads: between the last two ticks, and since.
@@ -36,6 +40,7 @@ impl Pace {
         self.lateness = if late.min(self.last) >= heartbeat { late.min(self.last) } else { 0 };
         self.last = late;
         self.ticks += 1;
+        self.leading = leading;
         self.commits = (self.commits.1, 0);
         self.beat_seldom(timers);
         self.beat_every =
@@ -67,6 +72,11 @@ impl Pace {
     /// Ticks between two heartbeats of an idle group.
     pub(crate) fn beat_period(&self) -> u64 {
         self.beat_every.max(1)
+    }
+
+    /// Whether groups with infrequent writes should sleep between them.
+    pub(crate) fn wants_early_sleep(&self) -> bool {
+        self.leading >= batch_size(0, EARLY_SLEEP_GROUPS_MIN) as u64
     }
 
     /// Whether idle groups get fewer heartbeats, to reduce the node's load.

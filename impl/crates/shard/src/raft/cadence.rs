@@ -4,10 +4,11 @@
 //! only matters on a node that leads many awake groups, so other nodes are not affected.
 
 use crate::{context::Context, timers::Millis};
+use roadstead_base::env::batch_size;
 use roadstead_store::prefix::Local;
 
 /// The mean gap between writes, in ticks, from which sleeping and waking cost less than heartbeats.
-const GAP_TICKS_MIN: u64 = 4;
+const GAP_TICKS_MIN: usize = 4;
 /// A longer gap counts as this many ticks, so that the mean falls quickly when a group gets busy.
 const GAP_TICKS_MAX: u64 = 20;
 
@@ -28,8 +29,8 @@ impl Cadence {
         (self.written, self.gap_ms) = (ctx.now, (3 * self.gap_ms + gap_ms) / 4);
         ctx.sleepers.early.cancel(local.0);
         // Offers of priority are not acknowledged, and need the usual ticks to be repeated.
-        if self.gap_ms >= GAP_TICKS_MIN * tick_ms
-            && ctx.leadership.pace.limits_beats()
+        if self.gap_ms >= batch_size(0, GAP_TICKS_MIN) as u64 * tick_ms
+            && ctx.leadership.pace.wants_early_sleep()
             && !ctx.leadership.priorities.are_used
         {
             // Followers only agree once they have applied the writes, too.
