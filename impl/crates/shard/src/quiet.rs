@@ -150,6 +150,10 @@ impl Slot {
                 ctx.reports.counters.sleeps += 1;
                 ctx.sleepers.awake.remove(&key.local);
                 member.shrink_to(0);
+                if is_raft {
+                    // Waking arms it again. After a short sleep, it would expire for nothing.
+                    ctx.timers.cancel(key.local.0);
+                }
             }
             (true, false) => {
                 self.sleep.idle = None;
