@@ -193,16 +193,7 @@ ALWAYS = [
         beside=True,
     ),
     Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 35),
-    # In the build's directory, which has the macros and the C libraries already.
-    Step("lints", "clippy finds nothing", "cargo clippy --workspace --all-targets -- -D warnings", 20, ("build",)),
-    Step(
-        "model-quick",
-        "the model's quick configuration holds",
-        f"{DEBUG}/roadstead-model check --config quick",
-        10,
-        BUILT,
-        beside=True,
-    ),
+    Step("lints", "clippy finds nothing", ".ci/warnings", 20, ("build",)),
     Step(
         "sim-short",
         "some seeds of the simulation",
@@ -230,6 +221,17 @@ ALWAYS = [
 
 # Steps of the long tier that the short tier runs, too, if they fit; with the seconds that each takes on two slow cores.
 IF_TIME = [
+    (
+        Step(
+            "model-quick",
+            "the model's quick configuration holds",
+            f"{DEBUG}/roadstead-model check --config quick",
+            10,
+            BUILT,
+            beside=True,
+        ),
+        60,
+    ),
     (
         Step(
             "sim-workloads",
