@@ -54,7 +54,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
     /// The data folder with this id is lost: begin an empty one in its place; the groups come back
-    /// from their other members, all of which must run
+    /// from their other members
     #[arg(long, value_name = "ID", value_parser = store_id)]
     replaces: Option<u128>,
     /// Stop when stdin ends: a supervisor's death then stops the node, however it came

@@ -22,7 +22,7 @@ acknowledged is refused: start such a node with
 an empty folder and --replaces.
 
 With --group it gives up what the folder holds of that group, healthy or not: the group comes back \
-from its other members, all of which must run then.
+from its other members, which need a quorum and a leader.
 
 Examples:
   roadstead repair roadstead-dev/n1/data
@@ -90,7 +90,7 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
     let (verb, rest) = if done {
         (
             "gave up",
-            "start the node: the group comes back from its other members, all of which must run; \
+            "start the node: the group comes back from its other members, which need a leader; \
              a pbft group also needs `roadstead node rekey`",
         )
     } else {
