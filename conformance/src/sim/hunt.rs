@@ -105,7 +105,7 @@ pub fn hunt(all: &[&Injected], threads: usize, tell: impl Fn(&Hunted) + Sync) ->
 const HEAD: &str = "\
 # Mutants of the runtime: bugs around the core, and who notices them
 
-Written by `cargo run --release -p roadstead-conformance -- mutants --markdown \
+Written by `cargo run --profile checked -p roadstead-conformance -- mutants --markdown \
 target/mutants-of-the-runtime.md`.
 
 The mutants of the model put bugs of real systems back into the functions that \

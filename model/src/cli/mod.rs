@@ -38,7 +38,7 @@ Examples:
   roadstead-model replay target/model/raft.json     print a counterexample again
   roadstead-model explore raft --port 3000          look at states in a browser
 
-From the repository: cargo run --release -p roadstead-model -- list
+From the repository: cargo run --profile checked -p roadstead-model -- list
 
 Exit codes: 0 all is as it must be, 1 an invariant is violated, a golden count differs or a mutant \
 survives, 2 wrong usage.";

@@ -5,7 +5,7 @@ use super::{Hunted, Style, Verdict, property};
 const HEAD: &str = "\
 # Mutants: bugs of real systems, and who catches them
 
-Written by `cargo run --release -p roadstead-model -- mutants --markdown target/mutants.md`.
+Written by `cargo run --profile checked -p roadstead-model -- mutants --markdown target/mutants.md`.
 
 Each row is a bug that a real system made, injected into the functions that production runs, from \
 outside. A mutant is killed when a search finds a

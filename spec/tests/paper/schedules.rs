@@ -1,7 +1,7 @@
 //! Random schedules under every invariant: the papers' rules keep them all (`mutants.rs` shows that
 //! bugs do not).
 //!
-//! More of them: `SCHEDULES=20 cargo test --release -p roadstead-spec --test paper schedules` runs
+//! More of them: `SCHEDULES=20 cargo test --profile checked -p roadstead-spec --test paper schedules` runs
 //! twenty times as many seeds.
 
 use crate::cluster::random::run;
