@@ -131,18 +131,18 @@ def roadstead(stack: ExitStack, program: str, groups: int, pbft: bool = False, s
     return cluster
 
 
-def etcd(stack: ExitStack) -> Cluster:
+def etcd(stack: ExitStack, size: int = 3, *options: str) -> Cluster:
     program = os.environ.get("ETCD", "etcd")
     if not shutil.which(program):
         sys.exit(f"error: {program} was not found; install etcd, or set ETCD=/path/to/etcd")
-    cluster = Cluster(stack, 3)
+    cluster = Cluster(stack, size)
     peers = [f"http://127.0.0.1:{next(PORTS)}" for _ in cluster.addresses]
     members = ",".join(f"m{it}={peer}" for it, peer in enumerate(peers))
     for it, (address, peer) in enumerate(zip(cluster.addresses, peers, strict=True)):
         flags = [f"name=m{it}", f"data-dir={cluster.directory}/{it}", f"initial-cluster={members}", "log-level=error"]
         flags += [f"listen-client-urls=http://{address}", f"advertise-client-urls=http://{address}"]
         flags += [f"listen-peer-urls={peer}", f"initial-advertise-peer-urls={peer}", f"quota-backend-bytes={8 << 30}"]
-        cluster.start(program, *(f"--{flag}" for flag in flags))
+        cluster.start(program, *(f"--{flag}" for flag in flags), *options)
     cluster.wait_until(lambda: all(post(it, "kv/range", {"key": "AA=="}) for it in cluster.addresses))
     return cluster
 

@@ -13,7 +13,10 @@ from servers import Cluster
 INTERVALS, SECONDS = int(os.environ["ROUNDS"]), int(os.environ["SECONDS_EACH"])
 KEYS = int(os.environ.get("KEYS", 500_000))
 RATE = int(os.environ.get("RATE", 1000))
+ETCD_MEMBERS = int(os.environ.get("ETCD_MEMBERS", 3))
 VALUE_BYTES = 4096
+# The default of the Kubernetes API server. Without a limit, a server that falls behind only works on expired requests.
+IN_FLIGHT_MAX = 200
 FIGURES = ("updates per second", "p99 (ms)", "resident memory per node (MB)", "disk per node (MB)")
 
 
@@ -36,10 +39,15 @@ class Series:
         self.revision = servers.post(self.address, "kv/range", {"key": "AA=="})["header"]["revision"]
 
     def run_interval(self) -> None:
-        self.compact()
+        try:
+            self.compact()
+        except OSError as error:
+            print(f"warning: {self.name}: {error}", file=sys.stderr)
+            self.failed += 1
         number = len(self.rows) + 1
         load = f"--group 1 --conditional true --value-size {VALUE_BYTES} --keys {KEYS} --rate {RATE} --connections 8"
-        result = self.cluster.bench("etcd", f"{load} --seconds {SECONDS} --warmup 0 --seed {number}")["result"]
+        load += f" --in-flight-max {IN_FLIGHT_MAX} --seconds {SECONDS} --warmup 0 --seed {number}"
+        result = self.cluster.bench("etcd", load)["result"]
         self.failed += result["failed"]
         sizes = (self.cluster.mean("resident") / 1e6, self.cluster.disk_bytes() / 1e6)
         self.rows.append((number * SECONDS / 60, result["per_second"], 1e3 * result["latency"]["p99_seconds"], *sizes))
@@ -63,7 +71,8 @@ def main() -> None:
     with ThreadPoolExecutor() as pool, ExitStack() as stack:
         series = [Series("Roadstead", servers.roadstead(stack, os.environ["ROADSTEAD"], 1))]
         if os.environ.get("ETCD") != "":
-            series.append(Series("etcd", servers.etcd(stack)))
+            # etcd 3.5 would keep ten times as many entries in memory. This is the default of 3.6.
+            series.append(Series("etcd", servers.etcd(stack, ETCD_MEMBERS, "--snapshot-count=10000")))
         list(pool.map(Series.fill, series))
         print(f"| server | minute | {' | '.join(FIGURES)} | failures so far |\n|{'---|' * (len(FIGURES) + 3)}")
         for _ in range(INTERVALS):
@@ -72,7 +81,7 @@ def main() -> None:
                 print(f"| {it.name} | {' | '.join(f'{x:,.1f}' for x in it.rows[-1])} | {it.failed} |", flush=True)
     plot(series)
     if series[0].failed:
-        sys.exit(f"error: {series[0].failed} of Roadstead's updates failed")
+        sys.exit(f"error: {series[0].failed} of Roadstead's requests failed")
 
 
 if __name__ == "__main__":
