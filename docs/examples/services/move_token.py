@@ -1,4 +1,4 @@
-"""Deploys the token and moves it, with web3.py: python move_token.py URL KEY-FILE"""
+"""Deploys the contract and transfers tokens with web3.py: python move_token.py URL KEY-FILE"""
 
 import json
 import sys

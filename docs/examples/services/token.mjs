@@ -1,10 +1,10 @@
-// Deploys the token and moves it, with ethers: node token.mjs URL KEY-FILE
+// Deploys the contract and transfers tokens with ethers: node token.mjs URL KEY-FILE
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { ContractFactory, JsonRpcProvider, Wallet } from "ethers";
 
 const [url, keyFile] = process.argv.slice(2);
-// By default ethers remembers a nonce for 250 ms, which is longer than a transaction takes here.
+// By default, ethers caches a nonce for 250 ms, which is longer than a transaction takes here.
 const provider = new JsonRpcProvider(url, undefined, { cacheTimeout: -1 });
 const alice = new Wallet(readFileSync(keyFile, "utf8").trim(), provider);
 const bob = Wallet.createRandom();
