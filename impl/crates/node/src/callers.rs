@@ -2,7 +2,6 @@
 
 use super::{
     batches::Outcomes,
-    coalescer::{Coalescer, Kind},
     reply::{Prepared, Reply},
     watch::Listeners,
 };
@@ -18,9 +17,8 @@ pub(crate) struct Thread(usize);
 #[derive(Default)]
 pub(crate) struct Callers {
     /// Pending requests, by token.
-    local: BTreeMap<u64, (Reply, Option<Thread>, Option<Kind>)>,
+    local: BTreeMap<u64, (Reply, Option<Thread>)>,
     last_token: u64,
-    pub(crate) coalescer: Coalescer,
     /// The threads that batch, with their outcomes of this turn. They live as long as the node.
     threads: Vec<(Outcomes, Vec<Prepared>)>,
     /// Who wants to know what groups have applied.
@@ -37,28 +35,19 @@ impl Callers {
         }))
     }
 
-    /// Returns the token under which the shard responds. A request with a `kind` must go through
-    /// the coalescer.
-    pub(super) fn register(
-        &mut self,
-        reply: Reply,
-        thread: Option<Thread>,
-        kind: Option<Kind>,
-    ) -> u64 {
+    /// Returns the token under which the shard responds.
+    pub(super) fn register(&mut self, reply: Reply, thread: Option<Thread>) -> u64 {
         self.last_token += 1;
-        self.local.insert(self.last_token, (reply, thread, kind));
+        self.local.insert(self.last_token, (reply, thread));
         self.last_token
     }
 
     /// Must be followed by [`Self::flush`].
     pub(super) fn respond(&mut self, token: u64, outcome: Outcome) {
-        let Some((reply, thread, kind)) = self.local.remove(&token) else { return };
-        if let Some(kind) = kind {
-            self.coalescer.finish(kind);
-        }
-        match thread {
-            Some(Thread(at)) => self.threads[at].1.push(reply.prepare(outcome)),
-            None => _ = reply.send(outcome),
+        match self.local.remove(&token) {
+            Some((reply, Some(Thread(at)))) => self.threads[at].1.push(reply.prepare(outcome)),
+            Some((reply, None)) => _ = reply.send(outcome),
+            None => {}
         }
     }
 

@@ -2,10 +2,8 @@
 
 use super::{
     callers::Thread,
-    coalescer::Kind,
     event_loop::{Ending, EventLoop},
     handle::Command,
-    reply::Reply,
 };
 use roadstead_shard::{Input, Operation, ReplyTo, Request};
 use roadstead_spec::GroupId;
@@ -21,7 +19,8 @@ impl EventLoop {
     fn command_of(&mut self, thread: Option<Thread>, command: Command) {
         match command {
             Command::Request { group, operation, timeout, answer_bytes_max, reply } => {
-                self.request(group, operation, timeout, answer_bytes_max, (reply, thread))
+                let token = self.callers.register(reply, thread);
+                self.request(group, operation, timeout, answer_bytes_max, token)
             }
             Command::Batch(all, outcomes) => {
                 let thread = Some(self.callers.thread(outcomes));
@@ -114,20 +113,16 @@ impl EventLoop {
         operation: Operation,
         timeout: Duration,
         answer_bytes_max: Option<usize>,
-        (reply, thread): (Reply, Option<Thread>),
+        token: u64,
     ) {
-        let kind = Kind::of(group, &operation);
-        let token = self.callers.register(reply, thread, kind);
         if let Some(bytes_max) = answer_bytes_max {
             self.shard.limit_answer(token, bytes_max as u64);
         }
         let deadline = self.now().plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
-        let request = Request { operation, deadline, reply: ReplyTo::Local(token) };
-        let input = Input::Local { group, request };
-        match kind {
-            Some(kind) => self.callers.coalescer.push(kind, input),
-            None => self.inbox.push(input),
-        }
+        self.inbox.push(Input::Local {
+            group,
+            request: Request { operation, deadline, reply: ReplyTo::Local(token) },
+        });
     }
 
     fn shutdown(&mut self, deadline: Duration, reply: oneshot::Sender<()>) {

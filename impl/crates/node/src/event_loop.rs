@@ -262,8 +262,7 @@ impl EventLoop {
 
     fn next_wake(&self) -> Instant {
         let wake = self.started + Duration::from_millis(self.next_deadline().0.min(FAR_AHEAD_MS));
-        let others = [self.workers.applying.due(), self.callers.coalescer.due()];
-        others.into_iter().flatten().fold(wake, Ord::min)
+        self.workers.applying.due().map_or(wake, |due| due.min(wake))
     }
 
     fn next_deadline(&self) -> Millis {
@@ -279,15 +278,13 @@ impl EventLoop {
 
     pub(super) fn turn(&mut self) {
         loop {
-            let is_ending = self.ending.is_some();
-            self.callers.coalescer.release(Instant::now(), is_ending, &mut self.inbox);
             self.update_links();
             let (now, mut backlog) = (self.now(), self.workers.durability.backlog());
             let Self { port, shard, calls, registry, probe, .. } = self;
             if let Some(space) = &self.data_dir.space {
                 shard.set_spare_space(space.disk().free.saturating_sub(space.reserve().bytes()));
             }
-            if is_ending {
+            if self.ending.is_some() {
                 shard.set_has_calls(calls.are_under_way());
             }
             port.bulk_room(|peer, bytes| shard.set_bulk_room(peer, bytes));
@@ -306,10 +303,7 @@ impl EventLoop {
             self.carry_out(outputs);
             self.workers.save_watermarks_if_idle(now);
             let has_answered = self.serve_surveys(now);
-            let has_more = has_answered
-                || !self.workers.at_once.is_empty()
-                || self.callers.coalescer.is_ready();
-            if !has_more || self.workers.fatal.is_some() {
+            if (self.workers.at_once.is_empty() && !has_answered) || self.workers.fatal.is_some() {
                 return;
             }
             std::mem::take(&mut self.workers.at_once)

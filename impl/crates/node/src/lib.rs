@@ -22,7 +22,6 @@ mod calls;
 mod census;
 mod changes;
 mod cluster;
-mod coalescer;
 mod conditions;
 mod control;
 mod data_dir;

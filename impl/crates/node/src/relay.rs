@@ -107,7 +107,7 @@ impl EventLoop {
     pub(super) fn relay(&mut self, command: RelayCommand) {
         match command {
             RelayCommand::Request { via, group, operation, timeout, reply } => {
-                let token = self.callers.register(reply, None, None);
+                let token = self.callers.register(reply, None);
                 let (now, reply) = (self.now(), ReplyTo::Local(token));
                 let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
                 let request = Request { operation, deadline, reply };

@@ -84,7 +84,7 @@ fn requests_that_arrive_together_are_one_batch() {
             let (size, thread) = (all.len().to_string(), callers.thread(outcomes));
             for command in all {
                 if let Command::Request { reply, .. } = command {
-                    let token = callers.register(reply, Some(thread), None);
+                    let token = callers.register(reply, Some(thread));
                     callers.respond(token, committed(size.clone()).into());
                 }
             }
