@@ -57,7 +57,7 @@ class Tiers(unittest.TestCase):
         runner = Run(ends_at_failure=True)
         with patch.object(runner, "seconds", return_value=19 * 60), redirect_stdout(io.StringIO()):
             added = [it.name for it in runner.short_tier() if it not in ALWAYS]
-        self.assertEqual(added, ["sim-workloads", "tool-tests", "program"])
+        self.assertEqual(added, ["model-quick", "sim-workloads", "tool-tests", "program"])
         self.assertEqual((runner.results[0].name, runner.results[0].verdict), ("slow-tests", "no time left"))
 
     def test_a_part_ends_before_the_next_begins_and_no_step_runs_twice(self):
