@@ -204,6 +204,42 @@ async fn calls_that_require_a_leader_end_without_one(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
+/// Stops all nodes, and starts the first one again.
+async fn restart_alone(cluster: &mut Cluster) -> Channel {
+    for id in cluster.ids() {
+        cluster.settled(id).await;
+    }
+    for id in cluster.ids() {
+        cluster.stop_node(id).await;
+    }
+    cluster.start_node(NodeId(1)).await;
+    cluster.channel(NodeId(1)).await
+}
+
+#[tokio::test]
+async fn calls_that_require_a_leader_wait_for_the_first_one_after_a_restart() {
+    let mut cluster = Cluster::start().await;
+    let channel = restart_alone(&mut cluster).await;
+    let (mut kv, mut watches) = (KvClient::new(channel.clone()), WatchClient::new(channel));
+    let (read, watching, ()) = tokio::join!(
+        kv.range(with("hasleader", "true", stale(ROUTED))),
+        watches.watch(with("hasleader", "true", open(watch("key")))),
+        cluster.start_node(NodeId(2)),
+    );
+    assert_eq!(read.unwrap().get_ref().count, 0);
+    assert!(watching.unwrap().get_mut().message().await.unwrap().unwrap().created);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_wait_for_a_first_leader_ends_with_the_request_timeout() {
+    let mut cluster = Cluster::with(Protocol::Raft, Duration::from_secs(2)).await;
+    let mut kv = KvClient::new(restart_alone(&mut cluster).await);
+    let read = timeout(DEADLINE, kv.range(with("hasleader", "true", get("key")))).await;
+    assert_eq!(read.unwrap().unwrap_err().code(), Code::Unavailable);
+    cluster.shutdown().await;
+}
+
 async fn a_member_whose_disk_stalls_steps_aside(protocol: Protocol) {
     let cluster = Sick::start(protocol).await;
     let (leader, sick) = (cluster.nodes.leader(1).await, cluster.nodes.follower(1).await);

@@ -51,6 +51,7 @@ mod routed;
 mod services;
 mod shared;
 mod snapshot;
+mod startup;
 mod tenant;
 mod translate;
 mod unrouted;
@@ -158,6 +159,7 @@ impl Etcd {
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {
             handle,
+            started: roadstead_rt::time::Instant::now(),
             calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
             passwords: Arc::new(passwords::Passwords::new(extras.bcrypt_cost)),
             feeds: Arc::default(),

@@ -10,7 +10,7 @@ mod txn;
 use self::{counted::Counted, messages::Messages};
 use super::{
     ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, SERVED,
-    asked::client_timeout,
+    asked::{Asked, client_timeout},
     error,
     memory::{self, Call, Share},
     watch,
@@ -191,6 +191,14 @@ impl Services {
         if let Some(limiter) = share.charged() {
             let throttled = Self::throttled(limiter, (method, &share.calls), request, bytes_max);
             request = Box::pin(throttled).await?;
+        }
+        let (shared, now) = (&self.0.etcd.0, Instant::now());
+        if shared.is_starting(now) {
+            // The service reports invalid metadata.
+            let asked = Asked::of_headers(request.headers(), None, &shared.policy, now);
+            if let Ok(asked) = asked {
+                Box::pin(shared.wait_for_first_leaders(&asked)).await;
+            }
         }
         request.extensions_mut().insert(share);
         let mut response = match service {

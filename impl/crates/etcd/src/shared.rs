@@ -25,6 +25,7 @@ use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
 use roadstead_kv::{KvError, RangeRequest, Request, RequestLimits, tenant::Refusal};
 use roadstead_node::{Handle, router::Scope};
+use roadstead_rt::time::Instant;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, tenant::TENANT, wire::body::Consistency};
 use serde::Deserialize;
@@ -42,6 +43,8 @@ use tonic::Status;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) handle: Handle,
+    /// When the node began to serve.
+    pub(super) started: Instant,
     /// Memory of all calls.
     pub(super) calls: AtomicQuota,
     pub(super) passwords: Arc<Passwords>,

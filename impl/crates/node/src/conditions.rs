@@ -11,7 +11,7 @@ use roadstead_shard::{Condition, Millis, Shard, Trouble};
 use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
 use roadstead_store::Registry;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -19,6 +19,8 @@ use std::{
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
     groups: BTreeMap<GroupId, Condition>,
+    /// The groups whose replica has not known a leader since it was opened.
+    never_led: BTreeSet<GroupId>,
     /// The groups that keys are routed to, the default group first.
     routed: Vec<GroupId>,
     leader_changes: u64,
@@ -79,6 +81,11 @@ impl Conditions {
         let before = self.groups.get(&group).and_then(|it| it.leader);
         let elected = condition.and_then(|it| it.leader).filter(|now| Some(*now) != before);
         self.leader_changes += u64::from(elected.is_some() && self.default_group() == Some(group));
+        if condition.is_none_or(|it| it.leader.is_some() || it.trouble == Some(Trouble::Removed)) {
+            self.never_led.remove(&group);
+        } else if !self.groups.contains_key(&group) {
+            self.never_led.insert(group);
+        }
         // A node does not become ready by deleting the data of a group that it was removed from.
         let stays = self.routed.contains(&group)
             && self.groups.get(&group).is_some_and(|it| it.trouble == Some(Trouble::Removed));
@@ -116,6 +123,12 @@ impl Handle {
     #[doc(hidden)]
     pub fn condition(&self, group: GroupId) -> Option<Condition> {
         self.conditions.lock().groups.get(&group).copied()
+    }
+
+    /// Whether this node has a replica of the group that has not known a leader yet.
+    #[doc(hidden)]
+    pub fn awaits_first_leader(&self, group: GroupId) -> bool {
+        self.conditions.lock().never_led.contains(&group)
     }
 
     /// Whether [`Conditions::unready`] finds nothing, or the node is a spare.
@@ -303,6 +316,15 @@ mod tests {
             assert_eq!(node(members).unready().is_none(), is_ready, "{members:?}");
         }
         assert_eq!(Conditions::default().unready(), None, "groups may be added");
+    }
+
+    #[test]
+    fn a_replica_that_has_lost_its_leader_no_longer_awaits_the_first_one() {
+        let mut node = node(&[(1, None), (LEADERLESS, None)]);
+        node.set(id(1), Some(Condition::default()));
+        assert_eq!(node.never_led, BTreeSet::from([id(LEADERLESS)]));
+        node.set(id(LEADERLESS), None);
+        assert!(node.never_led.is_empty());
     }
 
     #[test]

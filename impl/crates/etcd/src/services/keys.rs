@@ -160,6 +160,9 @@ async fn serve(
     shared.meter.received(HEAD_BYTES + message.len());
     let (request, serializable) = head.method.decode(message)?;
     let asked = Asked::of_headers(&head.headers, Some(share), &shared.policy, head.arrived)?;
+    if shared.is_starting(head.arrived) {
+        Box::pin(shared.wait_for_first_leaders(&asked)).await;
+    }
     let (response, answer) = etcd.keys(&asked, &request, serializable).await?;
     let mut body = encode(response);
     if let (Some(limiter), Some(answer)) = (&limiter, &answer) {

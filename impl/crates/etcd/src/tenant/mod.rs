@@ -143,6 +143,7 @@ impl Tenancy {
         Etcd(Arc::new(Shared {
             // The node's resources and settings.
             handle: node.handle.clone(),
+            started: node.started,
             calls: node.calls.clone(),
             watches: node.watches.clone(),
             passwords: Arc::clone(&node.passwords),
