@@ -17,7 +17,8 @@ ETCD_MEMBERS = int(os.environ.get("ETCD_MEMBERS", 3))
 VALUE_BYTES = 4096
 # The default of the Kubernetes API server. Without a limit, a server that falls behind only works on expired requests.
 IN_FLIGHT_MAX = 200
-FIGURES = ("updates per second", "p99 (ms)", "resident memory per node (MB)", "disk per node (MB)")
+P99 = "p99 (ms)"
+FIGURES = ("updates per second", P99, "resident memory per node (MB)", "disk per node (MB)")
 
 
 class Series:
@@ -55,12 +56,13 @@ class Series:
 
 def plot(series: list[Series]) -> None:
     script = ['set terminal svg size 900,560 background "white"', "set multiplot layout 2,2", "set grid"]
-    script += ['set xlabel "minute"', "set xrange [0:*]", "set yrange [0:*]", "set key below"]
+    script += ['set xlabel "minute"', "set xrange [0:*]", "set key below"]
     script += ["set offsets 0, 0, graph 0.1, 0"]
     for it in series:
         script += [f"${it.name} << END", *(" ".join(map(str, row)) for row in it.rows), "END"]
     for column, figure in enumerate(FIGURES, 2):
         lines = (f'${it.name} using 1:{column} with lines linewidth 2 title "{it.name}"' for it in series)
+        script += ["set logscale y; set yrange [1:*]" if figure == P99 else "unset logscale y; set yrange [0:*]"]
         script += [f'set title "{figure}"', f"plot {', '.join(lines)}"]
     image = subprocess.check_output(["gnuplot"], input="\n".join([*script, "unset multiplot\n"]), text=True)
     Path(os.environ["OUT"], "soak.svg").write_text(image)
