@@ -6,6 +6,7 @@
 
 use super::{asked::Asked, shared::Shared};
 use roadstead_rt::time::{Instant, sleep};
+use roadstead_spec::GroupId;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -16,7 +17,15 @@ impl Shared {
         now.saturating_duration_since(self.started) < self.policy.timeout
     }
 
-    /// Waits until the local replicas that the call may need have each found a leader, the node is
+    /// A routed group also needs the users before it serves.
+    fn is_opening(&self, group: GroupId) -> bool {
+        self.handle.awaits_first_leader(group)
+            || (self.keyspace.is_routed(group)
+                && self.gates.is_closed(group)
+                && self.member(group).is_some())
+    }
+
+    /// Waits until the local replicas that the call may need are ready, the node is
     /// no longer [starting](Self::is_starting), or the client's deadline has passed.
     pub(super) async fn wait_for_first_leaders(&self, asked: &Asked) {
         if !asked.require_leader {
@@ -27,7 +36,7 @@ impl Shared {
         groups.extend(self.first_group().ok());
         while self.is_starting(Instant::now())
             && !asked.left().is_zero()
-            && groups.iter().any(|group| self.handle.awaits_first_leader(*group))
+            && groups.iter().any(|it| self.is_opening(*it))
         {
             sleep(POLL_INTERVAL.min(asked.left())).await;
         }
