@@ -21,10 +21,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from process import Result, Running
-from steps import ALWAYS, IF_TIME, PARTS, ROOT, Step, lines
+from steps import ALWAYS, IF_TIME, PARTS, ROOT, UNLESS_LATE, Step, lines
 
 STEPS = {step.name: step for part in PARTS.values() for step in part}
 SHORT_MINUTES = 22
+# No step of UNLESS_LATE begins after this time.
+LATE_MINUTES = 27
 # The short tier runs one piece each of so many steps of the long tier.
 SHARE = 4
 PIECE_MINUTES = 6
@@ -101,8 +103,10 @@ class Run:
 
     def short_tier(self) -> Iterator[Step]:
         yield from ALWAYS
-        for step, seconds in IF_TIME:
-            if self.seconds() + seconds < 60 * SHORT_MINUTES:
+        latest_starts = [(step, 60 * LATE_MINUTES) for step in UNLESS_LATE]
+        latest_starts += [(step, 60 * SHORT_MINUTES - seconds) for step, seconds in IF_TIME]
+        for step, latest_start in latest_starts:
+            if self.seconds() < latest_start:
                 yield step
             else:
                 self.results.append(Result(step.name, "no time left"))

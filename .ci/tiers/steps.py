@@ -194,6 +194,11 @@ ALWAYS = [
     ),
     Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 35),
     Step("lints", "clippy finds nothing", ".ci/warnings", 20, ("build",)),
+    Step("tests", "the README's test command", readme_tests(), 20, BUILT),
+]
+
+# These follow, except on a machine so slow that they would take the run past half an hour.
+UNLESS_LATE = [
     Step(
         "sim-short",
         "some seeds of the simulation",
@@ -202,7 +207,6 @@ ALWAYS = [
         BUILT,
         beside=True,
     ),
-    Step("tests", "the README's test command", readme_tests(), 20, BUILT),
     Step(
         "readme",
         "README and tutorial print what they show: model checker, counterexample, trace replay",
@@ -262,7 +266,7 @@ IF_TIME = [
 
 # The long tier, in parts that run side by side. On two slow cores `seeds` takes 85 minutes from a clean clone.
 PARTS = {
-    "short": [*ALWAYS, *(step for step, _ in IF_TIME)],
+    "short": [*ALWAYS, *UNLESS_LATE, *(step for step, _ in IF_TIME)],
     "systems": [
         Step(
             "tla",
