@@ -10,12 +10,16 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-22.04
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
       - run: rustup default 1.95
       - name: Debian package
-        run: packaging/build && mkdir files && cp target/debian/*.deb files
+        run: |
+          rustup component add llvm-tools
+          program=$(packaging/pgo)
+          ROADSTEAD=$program packaging/build
+          mkdir files && cp target/debian/*.deb files
       - name: Container image
         run: |
           docker build --file Containerfile --tag "roadstead:${GITHUB_REF_NAME#v}" .
