@@ -120,15 +120,16 @@ impl Asked {
         let group = group.map(|value| {
             if !policy.may_name_group {
                 return Err(Status::permission_denied(format!(
-                    "roadstead: a tenant cannot name a group; leave {GROUP_KEY} out"
+                    "roadstead: a tenant cannot select a group; remove {GROUP_KEY} from the \
+                     request metadata"
                 )));
             }
             let group =
                 value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
             group.ok_or_else(|| {
                 Status::invalid_argument(format!(
-                    "roadstead: {GROUP_KEY}: {value:?} is no group; a group is a whole number, 0 \
-                     to 2147483647"
+                    "roadstead: {GROUP_KEY}: {value:?} is not a valid group id; expected an \
+                     integer from 0 to 2147483647"
                 ))
             })
         });
@@ -262,7 +263,7 @@ mod tests {
         assert_eq!(read(&[("roadstead-group", "7")]).unwrap().group, GroupId::new(7));
         for bad in ["", "x", "-1", "2147483648", "7 8"] {
             let refused = read(&[("roadstead-group", bad)]).unwrap_err();
-            assert!(refused.message().contains("whole number, 0 to 2147483647"), "{refused}");
+            assert!(refused.message().contains("integer from 0 to 2147483647"), "{refused}");
         }
         for (text, expected) in [
             ("1500m", 1500),

@@ -218,7 +218,7 @@ fn asked_for(permission: authpb::Permission) -> Result<Permission, Status> {
         Ok(Type::Read) => Access::Read,
         Ok(Type::Write) => Access::Write,
         Ok(Type::Readwrite) => Access::ReadWrite,
-        Err(_) => return Err(error::unknown_value("type of a permission", permission.perm_type)),
+        Err(_) => return Err(error::unknown_value("permission type", permission.perm_type)),
     };
     Ok(Permission { access, key: permission.key, range_end: permission.range_end })
 }

@@ -263,8 +263,8 @@ impl Etcd {
         }
         if !asked.share.as_ref().is_some_and(|share| share.is_admin) {
             return Err(Status::permission_denied(
-                "roadstead: members are changed from the node's own machine, or with a client \
-                 certificate",
+                "roadstead: not authorized to change members; send the request from the node's \
+                 own machine, or with a client certificate",
             ));
         }
         self.is_root(&asked).await?;
@@ -281,10 +281,10 @@ impl Etcd {
                 let quorum = Protocol::Pbft.quorum(status.members.len());
                 let members = status.configuration.unwrap_or_default().text;
                 return Err(Status::failed_precondition(format!(
-                    "roadstead: group {group} uses pbft, so a change needs the approval of \
-                     {quorum} of its members ({members}); ask them with `roadstead node replace \
-                     OLD NEW`, or if it keeps 4 to 7 with `roadstead group members {group} \
-                     {change}`"
+                    "roadstead: group {group} uses pbft, so a membership change needs the \
+                     approval of {quorum} of its members ({members}); use `roadstead node replace \
+                     OLD NEW`, or, if the group will still have 4 to 7 members, `roadstead group \
+                     members {group} {change}`"
                 )));
             }
         }

@@ -109,9 +109,9 @@ impl Etcd {
             let may_be_older = is_named && !version.enabled && !ours.has_key_of(&users);
             if may_be_older || !ours.is_related_to(&users) {
                 return Err(Status::failed_precondition(format!(
-                    "roadstead: users are on in group {group}, and they do not come from group \
-                     {first}, so it keeps them; its root can give them up (docs/operate/users.md, Users in \
-                     several groups)"
+                    "roadstead: cannot copy the users of group {first} to group {group}, which \
+                     has authentication enabled with its own users; that group's root user can \
+                     discard them (see \"A group keeps its own users\" in docs/operate/users.md)"
                 )));
             }
         }
@@ -122,8 +122,9 @@ impl Etcd {
         // Release 0.2 knows one way only: a higher revision replaces a lower one.
         if own.provenance.is_some() || own.revision >= version.revision {
             return Err(Status::unavailable(format!(
-                "roadstead: group {group} takes the users of group {first} when all members of \
-                 both run this release and have been in contact; start or upgrade them"
+                "roadstead: group {group} cannot copy the users of group {first} until all \
+                 members of both groups run this release and have connected; start or upgrade \
+                 those members"
             )));
         }
         let install = Request::Auth(AuthRequest::Install(users));
@@ -145,8 +146,9 @@ impl Etcd {
             return match predecessor {
                 None => Ok(()),
                 Some(group) => Err(Status::unavailable(format!(
-                    "roadstead: group {first} takes over the users of group {group} when all its \
-                     members run this release and have been in contact; start or upgrade them"
+                    "roadstead: group {first} cannot adopt the users of group {group} until all \
+                     its members run this release and have connected; start or upgrade those \
+                     members"
                 ))),
             };
         }
@@ -236,7 +238,7 @@ impl Etcd {
             return Err(error::too_many_requests());
         }
         if needs_key(version) {
-            tracing::info!(%group, "a new key signs the tokens of users; clients log in again");
+            tracing::info!(%group, "rotated the signing key for auth tokens; clients must authenticate again");
         }
         Ok(())
     }

@@ -110,7 +110,7 @@ async fn observe(
         if let Some(leader) = leader.filter(|leader| leader.mod_revision != told) {
             told = leader.mod_revision;
             if out.send(Ok(response(header, leader))).await.is_err() {
-                return Status::cancelled("the client has gone");
+                return Status::cancelled("the client disconnected");
             }
         }
         if let Err(why) = queue.changed(revision).await {

@@ -39,7 +39,7 @@ const STOPPED: &str = "etcdserver: server stopped";
 const NOT_LEADER: &str = "etcdserver: not leader";
 const BAD_TRANSFEREE: &str = "etcdserver: bad leader transferee";
 const TRANSFER_TIMEOUT: &str = "etcdserver: request timed out, leader transfer took too long";
-/// Ends each message about a group that is not on this node.
+/// Ends each message about a group that is not on this node. Nodes of 0.3 compare this text.
 const ABSENT: &str = "`roadstead group list` shows what is where";
 const KEY_NOT_FOUND: &str = "etcdserver: key not found";
 
@@ -141,7 +141,7 @@ pub(super) fn of_reason(group: GroupId, reason: Reason) -> Status {
         Reason::Restoring => {
             Cause::Restoring.status(Code::Unavailable, format!("roadstead: group {group}: {why}"))
         }
-        _ => Status::unavailable(format!("roadstead: group {group}: {why}; ask another member")),
+        _ => Status::unavailable(format!("roadstead: group {group}: {why}; try another member")),
     }
 }
 
@@ -158,11 +158,12 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::NoSuchGroup => Cause::Absent.status(
             Code::Unavailable,
             format!(
-                "roadstead: group {group} is not on this node; ask one of its members; {ABSENT}"
+                "roadstead: group {group} is not on this node; send the request to one of its \
+                 members; {ABSENT}"
             ),
         ),
         Rejection::GroupFailed(reason) => Status::unavailable(format!(
-            "roadstead: group {group} has stopped on this node ({reason}); ask another member"
+            "roadstead: group {group} has stopped on this node ({reason}); try another member"
         )),
         Rejection::PeerIsLegacy(why) => {
             Status::unavailable(format!("roadstead: group {group}: {why}"))
@@ -180,7 +181,7 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
 /// A routed group that was looked for on the peers, too.
 pub(super) fn nowhere(group: GroupId) -> Status {
     Cause::Absent.status(Code::Unavailable, format!(
-        "roadstead: group {group} is neither on this node nor on a peer that it can ask; {ABSENT}"
+        "roadstead: group {group} is neither on this node nor on a reachable peer; {ABSENT}"
     ))
 }
 
@@ -216,8 +217,8 @@ pub(super) fn of_trouble(group: GroupId, trouble: Trouble) -> Status {
 /// Clients give up a watch that ends so, and do not resume it.
 pub(super) fn another_history(group: GroupId) -> Status {
     let message = format!(
-        "roadstead: group {group} may have another history on this node now; read its keys again, \
-         and watch from there"
+        "roadstead: the revision history of group {group} may have been replaced on this node; \
+         read the keys again, and start a new watch from the returned revision"
     );
     Cause::AnotherHistory.status(Code::Aborted, message)
 }
@@ -257,8 +258,9 @@ pub(super) fn of_change(error: &GroupError) -> Status {
 /// A routed group does not know yet who may use it.
 pub(super) fn waits_for_users(group: GroupId) -> Status {
     Status::unavailable(format!(
-        "roadstead: group {group} serves nobody until it has the users of the default group; see \
-         that both have a leader (`roadstead group list`), and read this node's log"
+        "roadstead: group {group} cannot serve requests until it has copied the users of the \
+         default group; check that both groups have a leader (`roadstead group list`), and see \
+         this node's log"
     ))
 }
 
@@ -285,7 +287,7 @@ pub(super) fn stopped() -> Status {
 /// The group's state machine is not the key-value service.
 pub(super) fn foreign_answer(group: GroupId) -> Status {
     Status::failed_precondition(format!(
-        "roadstead: group {group} does not replicate the service \"kv\""
+        "roadstead: group {group} is not a key-value store: its service is not \"kv\""
     ))
 }
 
@@ -305,7 +307,7 @@ pub(super) fn empty_operation() -> Status {
 
 /// The system has no random bytes.
 pub(super) fn no_randomness(why: impl std::fmt::Display) -> Status {
-    Status::unavailable(format!("roadstead: no random bytes: {why}"))
+    Status::unavailable(format!("roadstead: failed to generate random bytes: {why}"))
 }
 
 /// A permission that is to be granted is missing.
@@ -315,12 +317,12 @@ pub(super) fn no_permission() -> Status {
 
 /// An enumeration has no such value.
 pub(super) fn unknown_value(what: &str, value: i32) -> Status {
-    Status::invalid_argument(format!("roadstead: {what} has no value {value}"))
+    Status::invalid_argument(format!("roadstead: invalid {what}: {value}"))
 }
 
 /// The method is not served, whether etcd has it or not.
 pub(super) fn not_served(path: &str) -> Status {
-    Status::unimplemented(format!("roadstead does not serve {}", path.trim_start_matches('/')))
+    Status::unimplemented(format!("roadstead does not implement {}", path.trim_start_matches('/')))
 }
 
 /// A message that is larger than the service takes, in the words of gRPC's Go implementation, which
@@ -411,7 +413,7 @@ mod tests {
             (
                 foreign_answer(group),
                 FailedPrecondition,
-                "roadstead: group 0 does not replicate the service \"kv\"",
+                "roadstead: group 0 is not a key-value store: its service is not \"kv\"",
             ),
         ];
         for (status, code, text) in cases {

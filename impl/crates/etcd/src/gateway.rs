@@ -206,7 +206,7 @@ async fn call(
         return Ok(stream(answers, text));
     }
     let answer =
-        answers.next(["", ""]).await.unwrap_or_else(|| Err(Status::internal("no answer")))?;
+        answers.next(["", ""]).await.unwrap_or_else(|| Err(Status::internal("the gRPC call returned no response")))?;
     Ok((json_head(), answer).into_response())
 }
 

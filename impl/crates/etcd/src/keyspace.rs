@@ -30,21 +30,21 @@ pub(super) enum NoGroup {
     /// Its keys belong to two groups, or one of its ranges does.
     #[error(
         "roadstead: the request spans group {first_group} ({first}) and group {second_group} \
-         ({second}); send one request to each, or name the group that is to serve all of it in the \
-         request's metadata, as roadstead-group"
+         ({second}); send a separate request to each group, or select one group for the whole \
+         request with the gRPC metadata key roadstead-group"
     )]
     Spans { first: KeyPosition, first_group: GroupId, second: KeyPosition, second_group: GroupId },
     /// No route covers a key, and there is no default group.
     #[error(
-        "roadstead: no group is meant for {0}; set default_group under [etcd] in the node's \
-         configuration, add a [[route]], or name a group in the request's metadata, as \
+        "roadstead: no group is configured for {0}; set default_group under [etcd] in the node's \
+         configuration, add a [[route]], or select a group with the gRPC metadata key \
          roadstead-group"
     )]
     Unrouted(KeyPosition),
     /// The request names no key, and there is no default group.
     #[error(
-        "roadstead: the request has no key that could determine its group; set default_group under \
-         [etcd] in the node's configuration, or name a group in the request's metadata, as \
+        "roadstead: the request has no key that could determine its group; set default_group \
+         under [etcd] in the node's configuration, or select a group with the gRPC metadata key \
          roadstead-group"
     )]
     NoDefault,
@@ -277,8 +277,8 @@ mod tests {
         assert_eq!(
             ask(&keyspace, &[("/a", "/z")]).unwrap_err().to_string(),
             "roadstead: the request spans group 1 (key \"/a\") and group 3 (keys from \
-             \"/orders/\"); send one request to each, or name the group that is to serve all of it \
-             in the request's metadata, as roadstead-group"
+             \"/orders/\"); send a separate request to each group, or select one group for the \
+             whole request with the gRPC metadata key roadstead-group"
         );
     }
 

@@ -30,7 +30,8 @@ pub(super) fn start(etcd: &Etcd, data: &Data) {
             Ok(version) => handle.known_users().send_modify(|it| it.version = Some(version)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(%error, "cannot read {FILE}; unrouted groups wait for the default group");
+                tracing::warn!(%error, "failed to read {FILE}; groups without a key route will wait for the default \
+                     group to report its current users");
                 is_damaged = true;
             }
         }
@@ -104,7 +105,7 @@ async fn keep_saved(
         match save.await {
             Ok(()) => saved = version,
             Err(error) => {
-                tracing::warn!(%error, "cannot save {FILE}; retrying");
+                tracing::warn!(%error, "failed to save {FILE}; retrying");
                 sleep(10 * INTERVAL).await;
             }
         }

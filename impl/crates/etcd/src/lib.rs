@@ -151,8 +151,8 @@ impl Etcd {
         {
             tracing::info!(
                 %group,
-                "keys are routed to a group that the configuration does not name; they are refused \
-                 while no node has it"
+                "keys are routed to a group that is not in this node's configuration; requests \
+                 for those keys fail unless some node hosts the group"
             );
         }
         handle.reserve_groups(keyspace.groups());

@@ -150,7 +150,7 @@ impl Etcd {
         }
         let bytes =
             self.0.handle.data_bytes().await.ok_or_else(|| {
-                Status::unavailable("too much waits for the node's disk; try again")
+                Status::unavailable("the node's disk queue is full; try again")
             })?;
         // Compression can make the directory smaller than its data, and tools subtract the two.
         let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));

@@ -101,7 +101,7 @@ impl Passwords {
             return Err(Status::unknown("bcrypt: password length exceeds 72 bytes"));
         }
         if password.contains('\0') {
-            return Err(Status::invalid_argument("roadstead: a password has no zero byte"));
+            return Err(Status::invalid_argument("roadstead: a password must not contain a NUL byte"));
         }
         self.hash(by, password).await
     }
@@ -161,8 +161,8 @@ fn brought(hashed: &str, cost_max: u32) -> Result<String, Status> {
     };
     String::from_utf8(bytes).ok().filter(is_sound).ok_or_else(|| {
         Status::invalid_argument(format!(
-            "roadstead: hashedPassword is the base64 of a bcrypt hash with a cost of {cost_max} at \
-             most; or send the password itself"
+            "roadstead: hashedPassword must be a base64-encoded bcrypt hash with a cost of at \
+             most {cost_max}; alternatively, send the plaintext password"
         ))
     })
 }

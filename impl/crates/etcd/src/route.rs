@@ -27,14 +27,14 @@ pub(super) async fn route(
                  ({second})"
             );
             Err(ApiError::new(ErrorCode::BadRequest, error).with_hint(
-                "send one request to each, or name the group that is to serve all of it",
+                "send a separate request to each group, or name the group for the whole request",
             ))
         }
         Err(NoGroup::Unrouted(_) | NoGroup::NoDefault) => {
-            let error = ApiError::new(ErrorCode::NoSuchGroup, "no group is meant for the request");
+            let error = ApiError::new(ErrorCode::NoSuchGroup, "no group is configured for the request");
             Err(error.with_hint(
-                "name one; or set default_group under [etcd] in the nodes' configuration, or add a \
-                 [[route]]",
+                "specify a group, set default_group under [etcd] in the nodes' configuration, or \
+                 add a [[route]]",
             ))
         }
     }
@@ -47,7 +47,7 @@ pub(super) async fn routes(
 ) -> Result<Json<RoutedParts>, ApiError> {
     let ranges = ranges(query.as_deref().unwrap_or_default()).ok_or_else(malformed)?;
     let [(key, range_end)] = &ranges[..] else {
-        let error = ApiError::new(ErrorCode::BadRequest, "name exactly one range");
+        let error = ApiError::new(ErrorCode::BadRequest, "specify exactly one key range");
         return Err(error.with_hint("for all keys: /v1/routes?range=00,00"));
     };
     undisputed(&etcd, &ranges).await?;
@@ -69,7 +69,7 @@ async fn undisputed(etcd: &Etcd, ranges: &[(Bytes, Bytes)]) -> Result<(), ApiErr
 fn malformed() -> ApiError {
     let error = ApiError::new(
         ErrorCode::BadRequest,
-        "a range is hexadecimal: a key, or a key, a comma and the end of the range",
+        "invalid range: expected KEY or KEY,RANGE_END in hexadecimal",
     );
     error.with_hint("for example ?range=61,62")
 }

@@ -321,7 +321,8 @@ impl Shared {
     ) -> Result<Answered, Status> {
         if self.named_group(asked)?.is_some() && self.is_catalog(group) {
             return Err(Status::invalid_argument(format!(
-                "roadstead: group {group} is the catalog, and has no keys"
+                "roadstead: group {group} is the catalog, which stores cluster metadata and has \
+                 no keys; select a kv group"
             )));
         }
         let stale = match &operation {

@@ -61,7 +61,7 @@ pub(super) fn txn(request: pb::TxnRequest) -> Result<(TxnRequest, bool), Status>
 fn nested_txn(request: pb::TxnRequest, depth_left: u8) -> Result<TxnRequest, Status> {
     let depth_left = depth_left.checked_sub(1).ok_or_else(|| {
         Status::invalid_argument(format!(
-            "roadstead: transactions may be nested {TXN_DEPTH_MAX} deep; this one is nested deeper"
+            "roadstead: the transaction exceeds the maximum nesting depth of {TXN_DEPTH_MAX}"
         ))
     })?;
     let operations = |ops: Vec<pb::RequestOp>| {
@@ -110,14 +110,14 @@ fn compare(compare: pb::Compare) -> Result<Compare, Status> {
         4 => CompareTarget::Lease(number(|given| {
             if let TargetUnion::Lease(number) = given { Some(*number) } else { None }
         })),
-        other => return Err(error::unknown_value("target of a compare", other)),
+        other => return Err(error::unknown_value("compare target", other)),
     };
     let result = match compare.result {
         0 => CompareResult::Equal,
         1 => CompareResult::Greater,
         2 => CompareResult::Less,
         3 => CompareResult::NotEqual,
-        other => return Err(error::unknown_value("result of a compare", other)),
+        other => return Err(error::unknown_value("compare result", other)),
     };
     Ok(Compare { key: compare.key, range_end: compare.range_end, result, target })
 }

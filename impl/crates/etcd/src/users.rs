@@ -31,8 +31,8 @@ impl Etcd {
     ) -> Result<(Option<pb::ResponseHeader>, AuthResponse), Status> {
         if asked.group.is_some() {
             return Err(Status::invalid_argument(
-                "roadstead: users and roles are the same in all groups that keys are routed to; \
-                 leave roadstead-group out",
+                "roadstead: users and roles are shared by all groups that keys are routed to; \
+                 remove roadstead-group from the request metadata",
             ));
         }
         // A client that gives up first would not hear which groups lack its change.
@@ -64,8 +64,9 @@ impl Etcd {
             return Ok(answer);
         }
         Err(Status::unavailable(format!(
-            "roadstead: this is done in group {first}, but not yet in {}; a group fetches the \
-             change when it can, and goes by the users that it has until then",
+            "roadstead: the auth change was applied in group {first}, but not yet in {}; those \
+             groups will fetch it automatically, and use their previous users and roles until \
+             then",
             lacking.join(", ")
         )))
     }
@@ -79,7 +80,8 @@ impl Etcd {
     ) -> Result<Option<pb::ResponseHeader>, Status> {
         if self.0.first_group().is_ok_and(|first| first == group) {
             return Err(Status::invalid_argument(format!(
-                "roadstead: group {group} decides for all routed groups; leave roadstead-group out"
+                "roadstead: group {group} controls authentication for all routed groups; to \
+                 disable it for all of them, remove roadstead-group from the request metadata"
             )));
         }
         let list = Request::Auth(AuthRequest::ListUsers);
@@ -217,8 +219,8 @@ impl Etcd {
         let Some(jwt) = &self.0.policy.jwt else { return Ok(own) };
         jwt.sign(name, revision).ok_or_else(|| {
             Status::failed_precondition(
-                "roadstead: this node checks tokens and signs none; get one from their issuer, or \
-                 add private_key to [jwt] or priv-key to --auth-token",
+                "roadstead: this node can verify JWTs but has no key to sign them; get a token \
+                 from your token issuer, or add private_key to [jwt] or priv-key to --auth-token",
             )
         })
     }

@@ -44,7 +44,8 @@ impl Options {
                 "consistency=stale" => options.consistency = Consistency::Stale,
                 "format=2" => options.format = 2,
                 _ => {
-                    let error = "the only parameters are consistency=stale and format=2";
+                    let error = "invalid query parameter; only consistency=stale and format=2 are \
+                         supported";
                     return Err(ApiError::new(ErrorCode::BadRequest, error));
                 }
             }
@@ -109,7 +110,7 @@ pub(super) async fn export(
 }
 
 fn download(saving: Saving, format: u32) -> Result<impl IntoResponse, ApiError> {
-    let no_thread = |error| ApiError::new(ErrorCode::Busy, format!("no thread: {error}"));
+    let no_thread = |error| ApiError::new(ErrorCode::Busy, format!("failed to start the backup thread: {error}"));
     let mut chunks = saving.stream(format).map_err(no_thread)?;
     let chunks = futures_util::stream::poll_fn(move |cx| {
         chunks.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))

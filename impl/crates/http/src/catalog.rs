@@ -70,7 +70,7 @@ pub(super) async fn list(
     let (ids, mut listing) = (range(ids)?, Listing::default());
     if !admin.handle.has_catalog() {
         return Err(ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
-            .with_hint("`roadstead cluster adopt --yes` creates one"));
+            .with_hint("create the catalog with `roadstead cluster adopt --yes`"));
     }
     admin.handle.with_catalog(|catalog| {
         let (intent, records) = (&catalog.intent, &mut listing.records);

@@ -88,7 +88,7 @@ pub(super) fn router(admin: Admin) -> Router {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
                     let names = Vec::from_iter(checks.iter().map(|check| check.0)).join(", ");
-                    return (StatusCode::NOT_FOUND, format!("no such check; there are {names}\n"));
+                    return (StatusCode::NOT_FOUND, format!("no such check; the available health checks are {names}\n"));
                 };
                 probe(&admin, &[check], query, &caller).await
             },
@@ -110,14 +110,14 @@ async fn probe(
 ) -> (StatusCode, String) {
     let query = query.unwrap_or_default();
     if let Some(TenantHealth(problem)) = caller.get() {
-        let needed = Some("tenants may not make this check".to_owned());
+        let needed = Some("this health check is not permitted for tenants".to_owned());
         let (unready, corrupt) = (problem.clone(), problem.clone());
         return answer(checks, &Node { unready, corrupt, needed, ..Node::default() }, &query);
     }
     let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
     let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
     let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
-        let error = format!("`wait` takes whole seconds, at most {WAIT_SECONDS_MAX}\n");
+        let error = format!("`wait` must be an integer number of seconds, at most {WAIT_SECONDS_MAX}\n");
         return (StatusCode::BAD_REQUEST, error);
     };
     let is_liveness = checks.iter().all(|it| it.0 == "ping");
@@ -175,13 +175,14 @@ fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
 fn leader(node: &Node) -> Option<String> {
     let GroupCounts { total, leaderless, failed, .. } = node.groups;
     (total > 0 && leaderless + failed == total).then(|| {
-        format!("none of the node's {total} groups knows a leader; `roadstead status` says why")
+        format!("none of the node's {total} groups has a known leader; run `roadstead status` for the \
+             cause")
     })
 }
 
 fn default_leader(node: &Node) -> Option<String> {
     let Some(default) = node.conditions.of_default_group() else { return leader(node) };
-    let why = "the default group knows no leader; `roadstead status` says why";
+    let why = "the default group has no known leader; run `roadstead status` for the cause";
     default.leader.is_none().then(|| why.to_owned())
 }
 
@@ -213,8 +214,8 @@ mod tests {
             (StatusCode::OK, text("[+]ping ok\n[+]apply ok\n[+]caught_up ok\nok\n"))
         );
         let refused = "[+]ping ok\n\
-                       [-]leader failed: none of the node's 3 groups knows a leader; `roadstead \
-                       status` says why\n\
+                       [-]leader failed: none of the node's 3 groups has a known leader; run \
+                       `roadstead status` for the cause\n\
                        [+]apply ok\n[+]caught_up ok\n";
         assert_eq!(ready(&cut_off, ""), (StatusCode::SERVICE_UNAVAILABLE, text(refused)));
         let terse = Node { is_terse: true, ..node(cut_off.groups) };

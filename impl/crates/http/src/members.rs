@@ -86,19 +86,20 @@ pub(super) async fn address(
     let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
     let address = asked.addr.as_deref().map(str::parse::<HostPort>).transpose().map_err(bad)?;
     if !NodeId(asked.node).is_valid() {
-        return Err(bad(format!("{} is no node id", asked.node)));
+        return Err(bad(format!("{} is not a valid node id", asked.node)));
     }
     if address.is_none()
         && let Some(group) =
             admin.handle.groups().await.iter().find(|it| it.everybody().contains(&asked.node))
     {
         return Err(bad(format!(
-            "node {} is a member of group {}; take it out of that group first",
+            "node {} is a member of group {}; remove it from that group first",
             asked.node, group.id
         )));
     }
     if !admin.handle.set_address(NodeId(asked.node), address).await {
-        return Err(ApiError::new(ErrorCode::Busy, "the node keeps no more addresses, or ends"));
+        return Err(ApiError::new(ErrorCode::Busy, "failed to store the address: the node's address table is full, or the node is \
+             shutting down"));
     }
     Ok(asked)
 }

@@ -28,10 +28,10 @@ fn read(admin: &Admin, view: impl FnOnce(&Intent) -> Value) -> Answer<Value> {
         if admin.handle.has_catalog() {
             return ApiError::new(
                 ErrorCode::Unavailable,
-                "this node has no copy of the catalog yet",
+                "this node has not received the cluster's catalog yet; try again",
             );
         }
         ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
-            .with_hint("`roadstead cluster adopt --yes` creates one")
+            .with_hint("create the catalog with `roadstead cluster adopt --yes`")
     })
 }

@@ -83,89 +83,93 @@ impl From<Refusal> for ApiError {
                 Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
             }
             Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path")
-                .with_hint("paths are /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz"),
+                .with_hint("valid paths include /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz"),
             Refusal::OtherMethod(_) => {
-                Self::new(ErrorCode::MethodNotAllowed, "this path does not know the method")
+                Self::new(ErrorCode::MethodNotAllowed, "this HTTP method is not allowed for this path")
             }
             Refusal::Malformed(error) => error,
             Refusal::ForeignOrigin => forbidden(
-                "pages of other origins are not served",
+                "cross-origin requests from this origin are not allowed",
                 "add the origin to `[listen] allowed_origins` in the node's configuration",
             ),
             Refusal::ForeignHost => forbidden(
-                "the request names a host that this node does not know as its own",
+                "the request's Host header is not an allowed host name for this node",
                 "use the node's IP address or localhost, or add the name to `[listen] \
                  allowed_hosts` in the node's configuration",
             ),
             Refusal::Unprotected { key, given: Protection::Plain } => Self::new(
                 ErrorCode::Forbidden,
-                format!("`[tls] {key}` of this node asks for TLS; use https://"),
+                format!("`[tls] {key}` on this node requires TLS; use https://"),
             ),
             Refusal::Unprotected { key, .. } => Self::new(
                 ErrorCode::Forbidden,
                 format!(
-                    "`[tls] {key}` of this node asks for a client certificate; show one that an \
-                     authority of `ca` signed"
+                    "`[tls] {key}` on this node requires a client certificate; present one signed \
+                     by a CA in `[tls] ca`"
                 ),
             ),
             Refusal::NotRoot(why) => forbidden(
-                &format!("users are on, and this takes the role root ({why})"),
-                "name such a user or an operator (--user NAME:PASSWORD, or its certificate), or show \
-                 the token of [admin] (--token) or a node's certificate (--cert and --key)",
+                &format!("authentication is enabled, and this request requires the root role ({why})"),
+                "authenticate as a user with the root role or as an operator (--user \
+                 NAME:PASSWORD, or that user's certificate), or present the admin token (--token) \
+                 or a node's certificate (--cert and --key)",
             ),
             Refusal::NoToken => forbidden(
-                "this node has an admin token, and the request does not show it",
-                "send `Authorization: Bearer TOKEN` with the token of [admin] (--token), or show a \
-                 node's certificate (--cert and --key)",
+                "this node requires an admin token, and the request's token is missing or wrong",
+                "send `Authorization: Bearer TOKEN` with the token configured under [admin] \
+                 (--token), or present a node's certificate (--cert and --key)",
             ),
             Refusal::NotOwner => forbidden(
-                "only this node's own operator approves for it, and other members can show a \
-                 node's certificate or root's password, too",
-                "send this node's token of [admin] (--token), or show its own certificate; if it \
-                 has no token, show a client's certificate, or ask from its machine",
+                "only this node's own operator can approve a PBFT change on its behalf; another \
+                 node's certificate or root's password is not sufficient, because other members \
+                 may have those too",
+                "send this node's admin token (--token), or present this node's own certificate; \
+                 if the node has no admin token, present a client certificate, or send the \
+                 request from the node's machine",
             ),
             Refusal::NoCertificate => forbidden(
-                "requests that change something need a client certificate, or the token",
-                "show a certificate that an authority of `[tls] ca` signed (--cert and --key), or \
-                 set a token under [admin] in the node's configuration and send it (--token)",
+                "administrative changes require a client certificate or the admin token",
+                "present a certificate signed by a CA in `[tls] ca` (--cert and --key), or set a \
+                 token under [admin] in the node's configuration and send it (--token)",
             ),
             Refusal::NotNear => forbidden(
-                "requests that change something are taken from this machine only, or with the \
-                 token",
+                "administrative changes are accepted only from the node's own machine, or with \
+                 the admin token",
                 "run the command on the node, or set a token under [admin] in the node's \
                  configuration and send it (--token)",
             ),
             Refusal::UsersUnknown => Self::new(
                 ErrorCode::Unavailable,
-                "this node cannot tell whether users are on: their group is on nodes that do not \
-                 answer, recovers here, or cannot be read",
+                "this node cannot determine whether authentication is enabled: the group that \
+                 stores the users is unreachable, recovering or unreadable",
             )
             .with_hint(
-                "try again later, or show the token of [admin] (--token) or a node's certificate \
+                "try again later, or present the admin token (--token) or a node's certificate \
                  (--cert and --key)",
             ),
             Refusal::Tenant(why) => Self::new(ErrorCode::Forbidden, why.to_string()),
             Refusal::NotForTenants => forbidden(
                 "tenants may not make this request",
-                "ask the cluster's operator, who uses a node's address and no tenant certificate",
+                "ask the cluster's operator; operators must connect to a node's own address, \
+                 without a tenant certificate",
             ),
             Refusal::GroupOfTenant => {
-                forbidden("tenants cannot choose a group", "leave out roadstead-group")
+                forbidden("tenants cannot choose a group", "remove the roadstead-group header")
             }
             Refusal::OtherTenant => forbidden(
-                "this connection belongs to a tenant that the request does not name",
+                "the request's host name does not match the tenant that this connection belongs to",
                 "open a separate connection for each host name",
             ),
             Refusal::Stranger { .. } => forbidden(
-                "with tenants, this request needs credentials that no tenant can have",
-                "present a certificate that `[tls] ca` signed (--cert and --key), the admin token \
-                 (--token; in a browser, as the password), or the login of an operator from \
+                "this cluster has tenants, so this request requires operator credentials",
+                "present a certificate signed by a CA in `[tls] ca` (--cert and --key), the admin \
+                 token (--token; in a browser, as the password), or the login of an operator from \
                  `roadstead operator add` (--user); without TLS, you can also use the node's \
-                 loopback address. Root's password counts only together with one of these",
+                 loopback address. Root's password is accepted only together with one of these",
             ),
             Refusal::Busy => Self::new(
                 ErrorCode::Busy,
-                "the node is too busy to check who is calling; try again",
+                "the node is too busy to authenticate the request; try again",
             ),
         }
     }

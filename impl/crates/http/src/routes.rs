@@ -113,16 +113,17 @@ async fn in_time(request: Request, next: Next) -> Response {
         Ok(response) => response,
         Err(_) if reads => ApiError::new(
             ErrorCode::Unavailable,
-            "the node did not answer in time; look at its disk",
+            "the request timed out on the node; check whether its disk is slow or stalled",
         )
         .into_response(),
         Err(_) => {
             let error = ApiError::new(
                 ErrorCode::OutcomeUnknown,
-                "the node has not finished in time, and may still do so; look at its disk",
+                "the request timed out on the node, but may still complete; check whether its \
+                 disk is slow or stalled",
             );
             error
-                .with_hint("`roadstead status` and `roadstead group list` show what has happened")
+                .with_hint("check the current state with `roadstead status` and `roadstead group list`")
                 .into_response()
         }
     }
@@ -142,7 +143,7 @@ async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
 
 async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
     let groups = admin.handle.clear_alarms().await.map_err(|error| {
-        ApiError::new(ErrorCode::Unavailable, format!("the alarm is not cleared: {error}"))
+        ApiError::new(ErrorCode::Unavailable, format!("failed to clear the alarm: {error}"))
             .with_hint("check set-aside/ in the node's data directory, and try again")
     })?;
     Ok(Json(AlarmsCleared::new(groups.iter().map(|group| group.get()).collect())))
@@ -258,7 +259,7 @@ async fn lead(
 /// The group that a part of a path names.
 pub fn group_id(text: &str) -> Result<GroupId, ApiError> {
     text.parse().ok().and_then(GroupId::new).ok_or_else(|| {
-        ApiError::new(ErrorCode::BadRequest, format!("{text:?} is no group id"))
-            .with_hint("a group id is a whole number, 0 to 2147483647")
+        ApiError::new(ErrorCode::BadRequest, format!("{text:?} is not a valid group id"))
+            .with_hint("a group id is an integer from 0 to 2147483647")
     })
 }

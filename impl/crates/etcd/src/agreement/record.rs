@@ -50,7 +50,7 @@ impl Claims {
         let read = read.and_then(|it| Self::decode(&it).ok_or(io::ErrorKind::InvalidData.into()));
         read.unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(%error, "cannot read {FILE_NAME}; asking the peers for the routes");
+                tracing::warn!(%error, "failed to read {FILE_NAME}; fetching the key routes from the peers instead");
             }
             Self::default()
         })

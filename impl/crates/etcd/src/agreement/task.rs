@@ -163,7 +163,8 @@ impl Task {
             && let Err(error) = claims.save(directory).await
         {
             if !std::mem::replace(&mut self.has_failed, true) {
-                tracing::warn!(%error, "cannot write {FILE_NAME}; routes cannot change until it works");
+                tracing::warn!(%error, "failed to write {FILE_NAME}; key routes cannot change until the file is \
+                     writable");
             }
             return false;
         }

@@ -30,14 +30,14 @@ pub(crate) fn is_denial(status: &Status) -> bool {
 }
 
 pub(crate) fn not_for_tenants() -> Status {
-    Status::permission_denied("roadstead: a tenant cannot do this; ask your operator")
+    Status::permission_denied("roadstead: this operation is not permitted for tenants; ask your operator")
 }
 
 /// A client without a tenant has named a tenant's group.
 pub(crate) fn reserved(group: GroupId) -> Status {
     Status::permission_denied(format!(
-        "roadstead: group {group} cannot be named in roadstead-group; to use a tenant, connect \
-         with its certificate or server name"
+        "roadstead: group {group} cannot be selected with the roadstead-group header; to access a \
+         tenant, connect with its certificate or server name"
     ))
 }
 
@@ -56,7 +56,8 @@ pub(crate) fn redact(status: Status) -> Status {
         ) => return status,
         Some(Cause::Restoring) => "the data is being restored from a backup; try again shortly",
         Some(Cause::AnotherHistory) => {
-            "the history may have changed; read the keys again, and watch from there"
+            "the revision history may have changed; read the keys again, and start a new watch \
+             from the returned revision"
         }
         Some(Cause::Absent) | None if code == Code::Unavailable => {
             "this node cannot serve the request now; try again, or use another endpoint"

@@ -62,5 +62,5 @@ fn write_all(path: &Path, contents: Receiver<Saved>) {
 }
 
 fn warn(error: &io::Error) {
-    tracing::warn!(%error, "{NAME} cannot be written; a restart may delay the next compaction");
+    tracing::warn!(%error, "failed to write {NAME}; a restart may delay the next compaction");
 }

@@ -57,7 +57,7 @@ impl Messages {
             Some(encoding) if encoding == "identity" => false,
             Some(encoding) if encoding == "gzip" => true,
             Some(encoding) => {
-                let why = format!("roadstead: {ENCODING_KEY} {encoding:?} is not served; use gzip");
+                let why = format!("roadstead: {ENCODING_KEY} {encoding:?} is not supported; use gzip");
                 let mut status = Status::unimplemented(why);
                 status.metadata_mut().insert(ACCEPTED_KEY, MetadataValue::from_static("gzip"));
                 return Err(status);
@@ -91,13 +91,13 @@ impl Messages {
     pub(super) async fn only(mut self) -> Result<(Bytes, Permit), Status> {
         let invalid = |why| Err(Status::internal(format!("roadstead: {why}")));
         let Some(mut message) = self.next().await? else {
-            return invalid("the request has no message");
+            return invalid("the request body contains no gRPC message");
         };
         if message[0] != 0 {
             return invalid("the message's compressed-flag does not match grpc-encoding");
         }
         if self.receive().await? {
-            return invalid("the method takes one message, and the request has more");
+            return invalid("the method accepts one gRPC message, but the request contains several");
         }
         message.advance(HEAD_BYTES);
         Ok((message, self.held))
@@ -133,7 +133,7 @@ impl Messages {
         if message.is_empty() {
             return Ok(None);
         }
-        Err(Status::internal("roadstead: the request ends within a message"))
+        Err(Status::internal("roadstead: the request body ends in the middle of a gRPC message"))
     }
 
     /// The size of a message with its head, as far as its first bytes tell.

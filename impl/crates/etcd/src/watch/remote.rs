@@ -26,7 +26,7 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
             }
             sleep(CHECK_INTERVAL).await;
         }
-        Status::unavailable(format!("roadstead: group {group} has moved to this node; watch again"))
+        Status::unavailable(format!("roadstead: group {group} has moved to this node; restart the watch"))
     };
     let ended = tokio::select! {
         biased;

@@ -21,9 +21,9 @@ use roadstead_spec::{
 use std::{collections::BTreeSet, time::Duration};
 
 /// Why a node's state is unknown.
-const OLD: &str = "it runs an earlier release, which answers no surveys";
-const LATE: &str = "it is connected, and has not answered in time";
-const CUT_OFF: &str = "others reach it, and the node that you asked does not";
+const OLD: &str = "the node runs an earlier release, which does not report its status to peers";
+const LATE: &str = "the node is connected, but did not respond in time";
+const CUT_OFF: &str = "the node is reachable from other nodes, but not from the node that you queried";
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Responses {

@@ -163,7 +163,7 @@ pub(super) async fn group(
         let (code, why) = match Vec::from_iter(silent.map(|it| it.id.to_string())).join(", ") {
             silent if silent.is_empty() => (ErrorCode::NoSuchGroup, "no node has".to_owned()),
             silent => {
-                (ErrorCode::Unavailable, format!("no answer from node {silent}; no other one has"))
+                (ErrorCode::Unavailable, format!("no response from node {silent}, and no other node has"))
             }
         };
         ApiError::new(code, format!("{why} group {id}"))

@@ -18,11 +18,11 @@ pub(super) fn register(registry: &mut Registry, latest: Option<&Latest>) {
             *causes.entry(&problem.cause).or_insert(0) += problem.count;
         }
     }
-    let about = ("cluster_health", "1 for the health of the whole cluster");
+    let about = ("cluster_health", "Cluster health: 1 for the current state, 0 for the others");
     many(registry, Kind::Gauge, about, &states, |it| (it.0.clone(), u8::from(it.1).into()));
-    let about = ("cluster_groups", "Groups of the whole cluster, by health");
+    let about = ("cluster_groups", "Number of groups in the cluster, by health");
     many(registry, Kind::Gauge, about, &states, |it| (it.0.clone(), it.2 as f64));
-    let about = ("cluster_problems", "Groups or nodes that each cause affects");
+    let about = ("cluster_problems", "Number of groups or nodes with a problem, by cause");
     many(registry, Kind::Gauge, about, &Vec::from_iter(causes), |(cause, count)| {
         (vec![("cause", cause.to_string())], *count as f64)
     });

@@ -63,15 +63,15 @@ pub(super) fn totals(registry: &mut Registry, node: u32, all: &[Summary], export
     let count = |is: &dyn Fn(&Summary) -> bool| all.iter().filter(|it| is(it)).count();
     let has_failed = |it: &Summary| matches!(it.trouble, Some(Trouble::Failed | Trouble::NuRaft));
     let counts = [
-        ("groups", "Groups of this node", all.len()),
-        ("groups_leading", "Groups that it leads", count(&|it| it.leader == Some(node))),
+        ("groups", "Number of groups on this node", all.len()),
+        ("groups_leading", "Number of groups that this node leads", count(&|it| it.leader == Some(node))),
         (
             "groups_leaderless",
-            "Groups of which it knows no leader",
+            "Number of groups on this node without a known leader",
             count(&|it| it.leader.is_none() && !has_failed(it)),
         ),
-        ("groups_failed", "Groups that have stopped on it", count(&has_failed)),
-        ("groups_exported", "Groups that have series of their own", exported),
+        ("groups_failed", "Number of groups that have stopped on this node after a failure", count(&has_failed)),
+        ("groups_exported", "Number of groups for which per-group metrics are exported", exported),
     ];
     for (name, help, value) in counts {
         one(registry, Kind::Gauge, name, help, value as f64);
@@ -84,16 +84,16 @@ type Figure = (Kind, &'static str, &'static str, fn(&Summary) -> Option<f64>);
 pub(super) fn loads(registry: &mut Registry, groups: &[&Summary]) {
     let figures: [Figure; 7] = [
         (Kind::Counter, "group_writes", "Writes acknowledged", |it| Some(it.writes.count as f64)),
-        (Kind::Counter, "group_write_seconds", "Time that they took", |it| {
+        (Kind::Counter, "group_write_seconds", "Total latency of writes", |it| {
             Some(it.writes.millis as f64 / 1e3)
         }),
-        (Kind::Counter, "group_queries", "Queries of clients answered", |it| {
+        (Kind::Counter, "group_queries", "Client reads served", |it| {
             Some(it.reads.count as f64)
         }),
-        (Kind::Counter, "group_query_seconds", "Time that they took", |it| {
+        (Kind::Counter, "group_query_seconds", "Total latency of client reads", |it| {
             Some(it.reads.millis as f64 / 1e3)
         }),
-        (Kind::Gauge, "group_keys", "Keys that exist", |it| Some(it.size?.keys as f64)),
+        (Kind::Gauge, "group_keys", "Number of keys", |it| Some(it.size?.keys as f64)),
         (Kind::Gauge, "group_bytes", "Bytes of keys and values, history included", |it| {
             Some(it.size?.bytes as f64)
         }),
@@ -121,33 +121,33 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         ("group_leader", "1 while this node leads the group", |group| {
             f64::from(u8::from(group.role == Role::Leader))
         }),
-        ("group_leader_node", "The leader that this node knows; 0: none", |group| {
+        ("group_leader_node", "Node id of the group's leader, or 0 if no leader is known", |group| {
             f64::from(group.leader.unwrap_or(0))
         }),
-        ("group_failed", "1 once the group has stopped on this node", |group| {
+        ("group_failed", "1 if the group has stopped on this node after a failure", |group| {
             f64::from(u8::from(matches!(group.state, GroupState::Failed { .. })))
         }),
-        ("group_epoch", "Raft's term", |group| group.epoch as f64),
+        ("group_epoch", "Current Raft term or PBFT view", |group| group.epoch as f64),
         ("group_first_index", "First index in the log", |group| group.first as f64),
         ("group_last_index", "Last index in the log", |group| group.last as f64),
-        ("group_commit_index", "Last index known to be on a quorum", |group| group.commit as f64),
-        ("group_applied_index", "Last index that the state machine has", |group| {
+        ("group_commit_index", "Highest log index known to be committed", |group| group.commit as f64),
+        ("group_applied_index", "Highest log index applied to the state machine", |group| {
             group.applied as f64
         }),
         ("group_snapshot_index", "Last index of the newest snapshot", |group| {
             group.snapshot as f64
         }),
-        ("group_waiting_writes", "Writes without an outcome", |group| group.queues.writes as f64),
-        ("group_waiting_write_bytes", "Bytes of those writes", |group| {
+        ("group_waiting_writes", "Number of pending writes", |group| group.queues.writes as f64),
+        ("group_waiting_write_bytes", "Total size of pending writes in bytes", |group| {
             group.queues.write_bytes as f64
         }),
-        ("group_waiting_reads", "Reads that wait for their confirmation", |group| {
+        ("group_waiting_reads", "Linearizable reads waiting for confirmation by a quorum", |group| {
             group.queues.reads as f64
         }),
-        ("group_waiting_persists", "Writes of the log that are not durable yet", |group| {
+        ("group_waiting_persists", "Log writes that are not yet durable", |group| {
             group.queues.persist as f64
         }),
-        ("group_idle_seconds", "Time since something of the group last happened here", |group| {
+        ("group_idle_seconds", "Seconds since the group was last active on this node", |group| {
             group.idle_seconds
         }),
     ];
@@ -164,7 +164,7 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
             |group| (vec![("group", group.id.to_string())], of(group)),
         );
     }
-    let about = ("group_replication_lag_entries", "Entries that the slowest follower lacks");
+    let about = ("group_replication_lag_entries", "Number of log entries by which the slowest follower lags");
     many(registry, Kind::Gauge, about, groups.iter().filter(|it| !it.progress.is_empty()), |it| {
         // A new leader counts from 0 until a member has answered it.
         let behind = it.progress.iter().filter(|it| it.matched > 0).map(|it| it.behind).max();
@@ -174,7 +174,7 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         .iter()
         .flat_map(|group| group.equivocations.iter().map(|it| (group.id, it.member)))
         .collect();
-    let about = ("group_equivocation", "1 for a member that is proved to lie");
+    let about = ("group_equivocation", "1 for a PBFT member that is proven to have signed conflicting messages");
     many(registry, Kind::Gauge, about, &liars, |(group, member)| {
         (vec![("group", group.to_string()), ("member", member.to_string())], 1.0)
     });

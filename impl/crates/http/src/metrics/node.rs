@@ -53,30 +53,31 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
         observation.status.uptime_seconds,
     );
     let asleep = counters.sleeps - counters.wakes;
-    one(registry, Kind::Gauge, "groups_asleep", "Groups whose timers stand still", asleep as f64);
+    one(registry, Kind::Gauge, "groups_asleep", "Number of idle groups whose heartbeat and election timers are paused", asleep as f64);
     let counts = [
-        ("wakes", "Groups that have woken", counters.wakes),
+        ("wakes", "Number of times that an idle group became active again", counters.wakes),
         ("writes", "Writes acknowledged", counters.writes),
-        ("unknown_outcomes", "Requests answered with an unknown outcome", counters.unknown),
-        ("queries", "Queries answered", counters.queries),
-        ("busy", "Requests answered busy, since a queue was full", counters.busy),
+        ("unknown_outcomes", "Requests that ended with an unknown outcome (they may or may not have been applied)", counters.unknown),
+        ("queries", "Reads served", counters.queries),
+        ("busy", "Requests rejected because a queue was full", counters.busy),
         ("no_space", "Writes refused for lack of disk space", counters.no_space),
-        ("elections", "Elections begun by groups of this node", counters.elections),
-        ("comparisons", "Slices of states compared with other members", counters.comparisons),
-        ("frames_received", "Frames of peers given to a group", counters.frames_received),
-        ("messages_sent", "Messages of groups sent to peers", counters.messages_sent),
+        ("elections", "Elections started by groups on this node", counters.elections),
+        ("comparisons", "Ranges of data compared with other members to detect corruption", counters.comparisons),
+        ("frames_received", "Network frames received from peers and delivered to a group", counters.frames_received),
+        ("messages_sent", "Consensus messages sent to peers", counters.messages_sent),
         (
             "messages_dropped",
-            "Messages of groups dropped, since a queue was full",
+            "Consensus messages dropped because a queue was full",
             counters.dropped,
         ),
-        ("frames_no_such_group", "Frames for groups that are not here", counters.no_such_group),
+        ("frames_no_such_group", "Network frames received for groups that are not on this node", counters.no_such_group),
         (
             "frames_wrong_incarnation",
-            "Frames for another incarnation of a group",
+            "Network frames received for another incarnation of a group (same id, created \
+             separately)",
             counters.wrong_incarnation,
         ),
-        ("frames_malformed", "Frames with a malformed body", counters.malformed),
+        ("frames_malformed", "Network frames received with a malformed body", counters.malformed),
     ];
     for (name, help, value) in counts {
         one(registry, Kind::Counter, name, help, value as f64);
@@ -87,20 +88,20 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     times(
         registry,
         "request_seconds",
-        "Time until a request was answered by the node that served it",
+        "Request latency, measured on the node that served the request",
         &requests,
     );
     times(
         registry,
         "apply_seconds",
-        "Time in which committed entries were applied",
+        "Time spent applying committed entries",
         &[(NO_LABELS, &latencies.applies)],
     );
     let disk = &observation.status.storage;
     let sizes = [
-        ("disk_bytes", "Size of the data folder's disk", disk.disk_bytes),
-        ("disk_free_bytes", "Free bytes of the data folder's disk", disk.disk_free_bytes),
-        ("disk_reserve_bytes", "With fewer free bytes writes are refused", disk.reserve_bytes),
+        ("disk_bytes", "Size of the disk that holds the data directory, in bytes", disk.disk_bytes),
+        ("disk_free_bytes", "Free bytes on the disk that holds the data directory", disk.disk_free_bytes),
+        ("disk_reserve_bytes", "Reserved disk space in bytes; writes are rejected when less is free", disk.reserve_bytes),
     ];
     for (name, help, value) in sizes {
         one(registry, Kind::Gauge, name, help, value as f64);
@@ -115,7 +116,7 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Gauge,
-        ("connections", "Connections of the port, by what they carry"),
+        ("connections", "Open connections, by type of traffic"),
         &kinds,
         |(kind, count)| (vec![("kind", (*kind).to_owned())], *count as f64),
     );
@@ -123,7 +124,7 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Counter,
-        ("connections_closed", "Connections that the port closed, by reason"),
+        ("connections_closed", "Connections closed by this node, by reason"),
         &closed,
         |(reason, count)| (vec![("reason", (**reason).to_owned())], **count as f64),
     );
@@ -142,11 +143,11 @@ pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: 
         NamedAlarm::ROUTES,
     ];
     let kinds: Vec<&str> = kinds.chain(named_kinds).collect();
-    many(registry, Kind::Gauge, ("alarm", "1 while the alarm lasts"), &kinds, |kind| {
+    many(registry, Kind::Gauge, ("alarm", "1 while the alarm is active"), &kinds, |kind| {
         (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))
     });
     let corrupt = named.iter().filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
-    let about = ("group_corrupt", "1 for a member whose state differs from that of others");
+    let about = ("group_corrupt", "1 for a member whose data differs from that of the other members");
     many(registry, Kind::Gauge, about, corrupt, |alarm| {
         let group = alarm.group.unwrap_or_default();
         (vec![("group", group.to_string()), ("member", alarm.node.to_string())], 1.0)
@@ -154,21 +155,21 @@ pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: 
 }
 
 pub(super) fn identity(registry: &mut Registry, node: u32, report: &NodeReport) {
-    let about = ("node_info", "1, with the node's id, release and zone");
+    let about = ("node_info", "Always 1; the labels hold the node's id, release and zone");
     many(registry, Kind::Gauge, about, [report], |it| {
         let zone = it.zone.clone().unwrap_or_default();
         (vec![("node", node.to_string()), ("version", it.version.clone()), ("zone", zone)], 1.0)
     });
     let ends = ["node", "authority"].into_iter().zip(report.certificates_end);
     let ends = Vec::from_iter(ends.filter_map(|(name, end)| Some((name, end?))));
-    let about = ("certificate_expiry_timestamp_seconds", "End of a certificate, in Unix time");
+    let about = ("certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate, in seconds since the Unix epoch");
     many(registry, Kind::Gauge, about, &ends, |(name, end)| {
         (vec![("certificate", (*name).to_owned())], *end as f64)
     });
 }
 
 pub(super) fn troubles(registry: &mut Registry, conditions: &Conditions) {
-    let about = ("groups_not_applying", "Members on this node that apply nothing new, by cause");
+    let about = ("groups_not_applying", "Number of replicas on this node that are not applying new entries, by cause");
     many(registry, Kind::Gauge, about, &Trouble::ALL, |cause| {
         let count = conditions.troubles().filter(|(_, trouble)| trouble == cause).count();
         (vec![("cause", cause.name().to_owned())], count as f64)
@@ -180,7 +181,7 @@ pub(super) fn peers(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Gauge,
-        ("peer_connected", "1 while the connection to the peer stands"),
+        ("peer_connected", "1 if the peer is connected, otherwise 0"),
         &observation.status.peers,
         |peer| (label(peer.id), f64::from(u8::from(peer.state == PeerState::Connected))),
     );
@@ -188,7 +189,7 @@ pub(super) fn peers(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Counter,
-        ("peer_sent_bytes", "Bytes given to the connection"),
+        ("peer_sent_bytes", "Bytes sent to the peer"),
         peers,
         |peer| (label(peer.node.0), peer.traffic.bytes_out as f64),
     );
@@ -202,14 +203,14 @@ pub(super) fn peers(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Counter,
-        ("peer_dropped_bytes", "Bytes dropped, since the peer's queue was full"),
+        ("peer_dropped_bytes", "Bytes dropped because the peer's send queue was full"),
         peers,
         |peer| (label(peer.node.0), peer.traffic.bytes_dropped as f64),
     );
     many(
         registry,
         Kind::Gauge,
-        ("peer_queued_bytes", "Bytes that wait for the peer"),
+        ("peer_queued_bytes", "Bytes queued for sending to the peer"),
         peers,
         |peer| (label(peer.node.0), peer.queued_bytes as f64),
     );
@@ -220,18 +221,18 @@ pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
     let counts = [
         (
             "storage_rounds",
-            "Batches committed to the log database, one sync each",
+            "Batches committed to the write-ahead log, with one fsync each",
             read(&stats.rounds),
         ),
-        ("storage_witness_syncs", "Syncs of the witness", read(&stats.witness_syncs)),
-        ("storage_submissions", "Writes of groups made durable", read(&stats.submissions)),
+        ("storage_witness_syncs", "Number of fsyncs of the witness file, which detects lost log writes", read(&stats.witness_syncs)),
+        ("storage_submissions", "Per-group write operations persisted to the write-ahead log", read(&stats.submissions)),
         ("storage_entries", "Log entries made durable", read(&stats.entries)),
         (
             "storage_items",
-            "Log items written; each carries the entries of one group and round",
+            "Write-ahead log records written; each holds one group's entries from one batch",
             read(&stats.items),
         ),
-        ("storage_bytes", "Bytes of log items written", read(&stats.bytes)),
+        ("storage_bytes", "Bytes of write-ahead log records written", read(&stats.bytes)),
     ];
     for (name, help, value) in counts {
         one(registry, Kind::Counter, name, help, value);
@@ -239,7 +240,7 @@ pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
     times(
         registry,
         "storage_sync_seconds",
-        "Time of a commit to the log database with its sync",
+        "Latency of a commit to the write-ahead log, including fsync",
         &[(NO_LABELS, &stats.syncs)],
     );
     syncs_as_totals(registry, &stats.syncs);

@@ -91,20 +91,20 @@ pub(super) fn usage(
     room: usize,
 ) {
     let chosen = choose(handle, facts, room);
-    let help = "Tenants that have series of their own";
+    let help = "Number of tenants for which per-tenant metrics are exported";
     one(registry, Kind::Gauge, "tenants_exported", help, chosen.len() as f64);
-    many(registry, Kind::Gauge, ("tenant_info", "1, with the tenant's group"), &chosen, |it| {
+    many(registry, Kind::Gauge, ("tenant_info", "Always 1; the labels map the tenant to its group"), &chosen, |it| {
         (vec![("tenant", it.name.to_string()), ("group", it.group.to_string())], 1.0)
     });
     let resources = || chosen.iter().flat_map(|it| it.resources().map(|of| (&it.name, of)));
     let used = resources().map(|(tenant, (resource, used, _))| (tenant, resource, used));
-    labelled(registry, Kind::Gauge, ("tenant_usage", "Usage on this node"), "resource", used);
+    labelled(registry, Kind::Gauge, ("tenant_usage", "The tenant's resource usage on this node"), "resource", used);
     let limits =
         resources().filter_map(|(tenant, (resource, _, limit))| Some((tenant, resource, limit?)));
     labelled(
         registry,
         Kind::Gauge,
-        ("tenant_limit", "The limit of that usage"),
+        ("tenant_limit", "The tenant's limit for the resource"),
         "resource",
         limits,
     );
@@ -120,15 +120,15 @@ fn clients(registry: &mut Registry, active: &[Usage]) {
             (vec![("tenant", it.name.to_string())], of(it) as f64)
         });
     };
-    figure(Kind::Counter, ("tenant_requests", "Requests admitted"), |it| it.requests);
+    figure(Kind::Counter, ("tenant_requests", "The tenant's requests that were admitted"), |it| it.requests);
     figure(Kind::Counter, ("tenant_delayed", "Requests delayed by the rate limit"), |it| {
         it.delayed
     });
-    figure(Kind::Gauge, ("tenant_memory_bytes", "Memory held for clients"), |it| it.memory_bytes);
+    figure(Kind::Gauge, ("tenant_memory_bytes", "Bytes of memory in use for the tenant's clients"), |it| it.memory_bytes);
     let rejected = active.iter().flat_map(|it| {
         Limit::ALL.iter().map(move |limit| (&it.name, limit.as_str(), it.rejected(*limit)))
     });
-    let about = ("tenant_rejected", "Requests rejected by a limit");
+    let about = ("tenant_rejected", "Requests rejected because they exceeded a tenant limit");
     labelled(registry, Kind::Counter, about, "resource", rejected);
 }
 
@@ -136,12 +136,12 @@ fn clients(registry: &mut Registry, active: &[Usage]) {
 pub(super) fn verdict(registry: &mut Registry, latest: Option<&Latest>, room: usize) {
     let all = latest.iter().flat_map(|it| &it.overview.tenants);
     let live = all.filter(|it| it.state != TenantState::Deleted);
-    let about = ("cluster_tenants", "Tenants of the whole cluster, without deleted ones");
+    let about = ("cluster_tenants", "Number of tenants in the cluster, excluding deleted ones");
     many(registry, Kind::Gauge, about, latest, |_| (Vec::new(), live.clone().count() as f64));
     let problems = live.take(room).flat_map(|it| {
         let outage = (it.health == Health::Unavailable).then_some(it.health.name());
         it.causes.iter().map(String::as_str).chain(outage).map(|cause| (&it.name, cause, 1))
     });
-    let about = ("tenant_problem", "1 for each cause that affects the tenant");
+    let about = ("tenant_problem", "1 for each problem that affects the tenant, by cause");
     labelled(registry, Kind::Gauge, about, "cause", problems);
 }

@@ -45,15 +45,16 @@ pub(super) enum Unserved {
     #[error(transparent)]
     NoAnswer(#[from] NoAnswer),
     #[error(
-        "the answer is too large; ask for less (changes that were asked for may have happened)"
+        "the response is too large; request less data (any writes in the request may have been \
+         applied)"
     )]
     TooLarge,
     #[error(
-        "busy: requests take all their memory; try again (changes that were asked for may have \
-         happened)"
+        "busy: the node has reached its memory limit for requests; try again (any writes in the \
+         request may have been applied)"
     )]
     Busy,
-    #[error("the group has another service by now")]
+    #[error("unexpected response: the group now runs a different service")]
     OtherService,
 }
 
@@ -157,7 +158,7 @@ impl Group {
             Ok(bytes)
         };
         let read = roadstead_rt::time::timeout(self.host.read_timeout, read).await;
-        read.map_err(|_| bad("the request did not arrive in time".to_owned()))?
+        read.map_err(|_| bad("timed out reading the request body".to_owned()))?
     }
 
     /// The answer counts until its last byte has left.

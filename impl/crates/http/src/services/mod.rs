@@ -115,11 +115,11 @@ impl Host {
         let status = status.ok_or(roadstead_node::GroupError::NoSuchGroup(id))?;
         let chosen = choose(&status).ok_or_else(|| {
             let error = format!(
-                "group {id} has the service {:?}, which has no such interface",
+                "group {id} runs the service {:?}, which does not provide this API",
                 status.service
             );
             ApiError::new(ErrorCode::NotFound, error)
-                .with_hint("contract groups have /eth; kv, ledger and utxo groups have /graphql")
+                .with_hint("contract groups serve /eth; kv, ledger and utxo groups serve /graphql")
         })?;
         Ok((Group::new(Arc::clone(self), id, visitor), chosen))
     }

@@ -60,7 +60,7 @@ impl Socket {
                         Some(Ok(Message::Text(text))) => return Ok(text),
                         // As web3.py sends them.
                         Some(Ok(Message::Binary(bytes))) => {
-                            return bytes.try_into().map_err(|_| (1007, "send UTF-8"));
+                            return bytes.try_into().map_err(|_| (1007, "the message is not valid UTF-8"));
                         }
                         Some(Ok(_)) => {}
                         Some(Err(_)) => return Err((1009, "a message is too large or malformed")),
@@ -70,7 +70,7 @@ impl Socket {
                 _ = self.pings.tick() => {
                     self.unanswered += 1;
                     if self.unanswered > 3 {
-                        return Err((4408, "no sign of life"));
+                        return Err((4408, "the client did not respond to pings"));
                     }
                     self.write(Message::Ping(Default::default())).await?;
                 }
@@ -79,7 +79,7 @@ impl Socket {
     }
 
     pub(super) async fn send(&mut self, text: String) -> Result<(), Closed> {
-        let _held = self.group.hold(text.len()).map_err(|_| (1013, "busy; try again"))?;
+        let _held = self.group.hold(text.len()).map_err(|_| (1013, "the node is busy; try again"))?;
         self.write(Message::text(text)).await
     }
 
@@ -89,6 +89,6 @@ impl Socket {
 
     async fn write(&mut self, message: Message) -> Result<(), Closed> {
         let sent = timeout(self.group.host.read_timeout, self.socket.send(message)).await;
-        sent.ok().and_then(Result::ok).ok_or((1008, "the client does not read"))
+        sent.ok().and_then(Result::ok).ok_or((1008, "the client is not reading messages fast enough"))
     }
 }

@@ -7,10 +7,10 @@ const groupView = (() => {
   const { el } = dom;
   const EVENTS_MAX = 10;
   const MEANINGS = {
-    ok: "All members take part.",
-    degraded: "It takes writes, but a member is missing or behind.",
-    unknown: "No member has answered.",
-    unavailable: "It takes no writes.",
+    ok: "All members are healthy.",
+    degraded: "The group accepts writes, but a member is missing or lagging.",
+    unknown: "No member has responded.",
+    unavailable: "The group cannot accept writes.",
   };
 
   /** @param {Replica} replica */
@@ -53,7 +53,7 @@ const groupView = (() => {
   function health({ failure, isOld, ageSeconds }, group) {
     if (!group) return failure ? dom.badge("unknown", failure.status === 404 ? "not found" : "unknown") : "Loading…";
     const age = format.duration(ageSeconds);
-    if (isOld) return [dom.badge("unknown", `was ${group.health}`), ` · These figures are ${age} old.`];
+    if (isOld) return [dom.badge("unknown", `was ${group.health}`), ` · This data is ${age} old.`];
     return [dom.badge(group.health), " · ", MEANINGS[group.health]];
   }
 

@@ -40,7 +40,7 @@ const groupsView = (() => {
     heatmap.show(found, colour.value);
     dom.show("legend", scales.legend(colour.value, found));
     const share = `${find.value.trim() && `${format.count(found.length)} of `}${format.counted(all.length, "group")}`;
-    dom.show("found", malformed ? `“${malformed}” is no id, range, node:N, leader:N or health` : share);
+    dom.show("found", malformed ? `“${malformed}” is not an id, range, node:N, leader:N or health state` : share);
     dom.show("groups", found.length > 0 && dom.table(COLUMNS, found.slice(0, rows), (it) => Boolean(it.stale)));
     more.hidden = rows >= Math.min(found.length, ROWS_MAX);
   }

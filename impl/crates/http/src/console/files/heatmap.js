@@ -125,7 +125,7 @@ const heatmap = (() => {
     dom.show(
       "map-tip",
       el("div", el("strong", format.group(group)), dom.badge(group.health)),
-      group.stale && el("div.muted", "Old figures: no member answers"),
+      group.stale && el("div.muted", "Stale data: no member is responding"),
       describe(group).map(([name, value]) => el("div", el("span.muted", name), value)),
     );
     const fitsBelow = canvas.getBoundingClientRect().top + y + size + 8 + tip.offsetHeight < innerHeight;

@@ -31,7 +31,7 @@
     dom.byId("group").hidden = !opened;
     dom.show("theme", `${format.capital(theme.other())} theme`);
     summary.showFreshness(cluster);
-    const state = isOld ? "old data" : answer?.health;
+    const state = isOld ? "stale data" : answer?.health;
     document.title = format.printable([opened && `Group ${opened.id}`, state, "Roadstead"].filter(Boolean).join(" · "));
     if (opened) return groupView.show(opened.id, opened.poll, cluster);
     if (!answer) return;

@@ -11,7 +11,7 @@ const nodesView = (() => {
     if (state === "up") return dom.badge("ok", state);
     return [
       dom.badge(state === "down" ? "unavailable" : "unknown", state),
-      el("span.tag", age == null ? "no figures" : `figures ${format.duration(age)} old`),
+      el("span.tag", age == null ? "no data" : `data ${format.duration(age)} old`),
     ];
   }
 
@@ -48,8 +48,8 @@ const nodesView = (() => {
     figure("Writes/s", (it) => format.rate(it.writes_per_second)),
     figure("Reads/s", (it) => format.rate(it.reads_per_second)),
     figure("Disk", disk, false),
-    figure("Sync p50", (it) => format.latency(it.sync_seconds_p50)),
-    figure("Sync p99", (it) => format.latency(it.sync_seconds_p99)),
+    figure("Fsync p50", (it) => format.latency(it.sync_seconds_p50)),
+    figure("Fsync p99", (it) => format.latency(it.sync_seconds_p99)),
     figure("Uptime", (it) => (it.state === "up" ? format.duration(it.uptime_seconds) : format.NONE)),
     figure("Version", (it) => el("span.name", it.version), false),
   ];

@@ -75,8 +75,8 @@ class Poll {
       this.answeredAt = Date.now();
       return undefined;
     } catch (error) {
-      if (signal.aborted) return { text: `no answer within ${seconds} s` };
-      return { text: error instanceof SyntaxError ? "the answer is not JSON" : "the connection failed" };
+      if (signal.aborted) return { text: `no response within ${seconds} s` };
+      return { text: error instanceof SyntaxError ? "the response is not JSON" : "the connection failed" };
     }
   }
 }

@@ -20,7 +20,7 @@ const repairsView = (() => {
       return {
         state: dom.badge(isDead ? "unavailable" : "unknown", `Node ${node} is ${isDead ? "dead" : "draining"}`),
         groups: dom.searchLink(`node:${node}`, format.count(groups)),
-        text: `its replica on node ${node} is still to be rebuilt on another node`,
+        text: `the replica on node ${node} has yet to be rebuilt on another node`,
       };
     });
     const tasks = waiting.map(({ blocked, groups, text }) => ({

@@ -20,12 +20,12 @@ const summary = (() => {
 
   /** @param {Group[]} groups */
   function explain(groups) {
-    if (!groups.length) return dom.prose("it has no groups yet; `roadstead group add` adds some.");
+    if (!groups.length) return dom.prose("the cluster has no groups yet; create one with `roadstead group add`.");
     const counts = search.countByHealth(groups);
-    if (counts.ok === groups.length) return "All groups take writes, and all their members take part.";
+    if (counts.ok === groups.length) return "All groups accept writes, and all their members are healthy.";
     const worstFirst = search.HEALTHS.filter((it) => counts[it]).reverse();
     const parts = worstFirst.map((it) => `${format.count(counts[it])} ${it}`).join(", ");
-    return counts.unavailable + counts.unknown ? `Groups: ${parts}.` : `All groups take writes: ${parts}.`;
+    return counts.unavailable + counts.unknown ? `Groups: ${parts}.` : `All groups accept writes: ${parts}.`;
   }
 
   /** @param {Problem} problem */
@@ -45,7 +45,7 @@ const summary = (() => {
   function show(overview, isOld) {
     const { nodes, groups } = overview;
     const title = dom.badge(isOld ? "unknown" : overview.health, verdict(overview, isOld));
-    dom.show("verdict", el("h1", title), el("p", isOld ? "How the cluster is now is not known." : explain(groups)));
+    dom.show("verdict", el("h1", title), el("p", isOld ? "The cluster's current state is unknown." : explain(groups)));
     let [writes, reads] = [0, 0];
     /** @type {Group | undefined} */
     let busiest;
@@ -90,12 +90,12 @@ const summary = (() => {
     dom.byId("outage").hidden = !isOld && !failure;
     if (!isOld && !failure) return dom.show("outage-reason");
     const who = answer ? `Node ${answer.node}, which serves this page,` : "The node that serves this page";
-    const what = failure?.status ? "answers with an error" : failure ? "does not answer" : "has not answered lately";
+    const what = failure?.status ? "returns an error" : failure ? "does not respond" : "has not responded recently";
     const why = failure && [" ", dom.prose([failure.text, failure.hint].filter(Boolean).join("; ")), "."];
     dom.show("outage-reason", dom.badge("unavailable", `${who} ${what}.`), why);
     const time = new Date(answeredAt).toLocaleTimeString("en-GB");
     const old = answer && [el("strong", `The data below is ${age} old`), `, from ${time}. `];
-    dom.show("outage-age", old, "The page keeps trying.");
+    dom.show("outage-age", old, "Retrying automatically.");
     const others = (answer?.nodes ?? []).filter((it) => it.id !== answer?.node);
     others.sort((a, b) => Number(b.state === "up") - Number(a.state === "up"));
     const links = others.map(consoleLink).filter(Boolean).slice(0, OTHERS_MAX);

@@ -54,8 +54,8 @@ impl Session {
         let memory = self.chain.memory.acquire(FEED_BYTES + criteria * CRITERION_BYTES).ok();
         let _held = slot.zip(memory).ok_or_else(|| {
             Error::limit(format!(
-                "too many filters and subscriptions: a group has at most {FEEDS_MAX} on a node, \
-                 and fewer if they are large; uninstall some, or use eth_getLogs"
+                "too many filters and subscriptions: the limit is {FEEDS_MAX} per group on each \
+                 node, or fewer if they are large; uninstall some, or use eth_getLogs"
             ))
         })?;
         let next = (self.latest().await? + 1).max(first.unwrap_or(0));

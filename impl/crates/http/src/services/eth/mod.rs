@@ -74,7 +74,7 @@ pub(super) async fn get(
     let how = |_| ApiError::new(ErrorCode::MethodNotAllowed, "use POST, or open a WebSocket");
     let slot = Arc::clone(&host.chains.sockets).try_acquire_owned().map_err(|_| {
         let most = chains::ETH_SOCKETS_MAX;
-        ApiError::new(ErrorCode::Busy, format!("the node has {most} WebSockets; poll a filter"))
+        ApiError::new(ErrorCode::Busy, format!("the node has reached its limit of {most} WebSockets; poll a filter over HTTP instead"))
     })?;
     let session = Session::new(group.sibling(), chain);
     socket::accept(group, upgrade.map_err(how)?, ETH_MESSAGE_BYTES_MAX, |socket| async {

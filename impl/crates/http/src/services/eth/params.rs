@@ -33,7 +33,8 @@ impl<'a> Params<'a> {
 
     /// Refuses the flag that asks for whole transactions.
     pub(super) fn only_hashes(self, at: usize) -> Result<(), Error> {
-        let why = "only hashes are sent; get the transactions with eth_getTransactionByHash";
+        let why = "full transaction objects are not supported here, only hashes; fetch the transactions \
+             with eth_getTransactionByHash";
         if self.flag(at)? { Err(Error::invalid(why)) } else { Ok(()) }
     }
 
@@ -69,7 +70,7 @@ impl<'a> Params<'a> {
         let is_empty = |it: &Value| it.is_null() || it.as_object().is_some_and(|it| it.is_empty());
         if !is_empty(&self.0[2]) || !is_empty(&self.0[3]) {
             return Err(Error::invalid(
-                "state overrides are not supported, nor those of the block",
+                "state overrides are not supported, and neither are block overrides",
             ));
         }
         let it: TransactionRequest = read(self.object(0)?, "argument 0")?;
@@ -137,7 +138,8 @@ impl<'a> Params<'a> {
         let are_valid = all.is_sorted() && all.iter().all(|it| (0.0..=100.0).contains(it));
         if !are_valid || all.len() > PERCENTILES_MAX {
             return Err(Error::invalid(format!(
-                "invalid reward percentile: give at most {PERCENTILES_MAX}, rising from 0 to 100"
+                "invalid reward percentile: specify at most {PERCENTILES_MAX} values from 0 to \
+                 100, in ascending order"
             )));
         }
         Ok(all.len())

@@ -63,7 +63,8 @@ impl Pool {
             Some(old)
                 if old.hash != new.hash && !old.fees.into_iter().zip(new.fees).all(outbids) =>
             {
-                let why = "replacement transaction underpriced; raise fee and tip by a tenth";
+                let why = "replacement transaction underpriced; raise both the fee and the tip by at \
+                     least 10%";
                 return Err(Error::refused(why));
             }
             None if state.waiting.len() >= POOL_MAX => return Err(full()),
@@ -127,8 +128,8 @@ impl Session {
         let signed = envelope(&bytes)?;
         if signed.nonce() > next.saturating_add(NONCES_AHEAD_MAX) {
             return Err(Error::refused(format!(
-                "nonce too high: next nonce {next}; a transaction waits for at most \
-                 {NONCES_AHEAD_MAX} earlier ones"
+                "nonce too high: next nonce {next}; a transaction's nonce may be at most \
+                 {NONCES_AHEAD_MAX} ahead"
             )));
         }
         let sender = rpc::sender(&signed).ok_or(Refusal::Signature)?;

@@ -48,7 +48,8 @@ impl Session {
         let next = match self.end_call(begun, sent)? {
             Ok(Sent::Executed) => return Ok(hash),
             Ok(Sent::Either) => {
-                let why = format!("transaction {hash} is executed, perhaps for an earlier request");
+                let why = format!("transaction {hash} has been executed, either by this request or by an \
+                     earlier one");
                 return Err(Unserved::from(NoAnswer::Unknown(why)).into());
             }
             Ok(Sent::Duplicate) => {

@@ -89,7 +89,8 @@ impl Session {
     async fn one(&mut self, call: &Value) -> Option<Json> {
         let Some(method) = call["method"].as_str() else {
             let what =
-                format!("send an object with a method, or a list of 1 to {BATCH_MAX} of them");
+                format!("invalid JSON-RPC request: expected an object with a method, or a batch of 1 \
+                     to {BATCH_MAX} such objects");
             return reply(&call["id"], Err(Error::new(INVALID_REQUEST, what)));
         };
         let result = self.method(method, Params(&call["params"])).await;

@@ -22,7 +22,7 @@ const IDLE_LOOK: Duration = Duration::from_secs(1);
 /// How often the leader is asked: a member that is cut off must not look like an idle chain.
 const CONFIRM: Duration = Duration::from_secs(10);
 
-const UNAVAILABLE: Closed = (1013, "the group is unavailable on this node; connect to another");
+const UNAVAILABLE: Closed = (1013, "the group is unavailable on this node; connect to another node");
 
 impl Session {
     fn subscriptions(&mut self) -> Result<&mut BTreeMap<Id, Feed>, Error> {
@@ -33,7 +33,7 @@ impl Session {
     pub(super) async fn subscribe(&mut self, params: Params<'_>) -> Result<Id, Error> {
         if self.subscriptions()?.len() >= ETH_SUBSCRIPTIONS_MAX {
             let most = ETH_SUBSCRIPTIONS_MAX;
-            return Err(Error::limit(format!("a connection has at most {most} subscriptions")));
+            return Err(Error::limit(format!("a connection may have at most {most} subscriptions")));
         }
         let kind = match &*params.get::<String>(0)? {
             "newHeads" => Kind::Headers,
@@ -42,7 +42,7 @@ impl Session {
             "newPendingTransactions" => params.only_hashes(1).map(|()| Kind::TransactionHashes)?,
             _ => {
                 return Err(Error::invalid(
-                    "subscribe to newHeads, logs or newPendingTransactions",
+                    "unsupported subscription type; use newHeads, logs or newPendingTransactions",
                 ));
             }
         };
@@ -80,7 +80,7 @@ impl Session {
                 biased;
                 message = socket.next() => {
                     let message = message?;
-                    self.group.spend(parsed_bytes(message.as_ref())).map_err(|_| (1013, "busy; try again"))?;
+                    self.group.spend(parsed_bytes(message.as_ref())).map_err(|_| (1013, "the node is busy; try again"))?;
                     if let Some(answer) = self.answer(message.as_bytes()).await {
                         socket.send(answer.to_string()).await?;
                     }

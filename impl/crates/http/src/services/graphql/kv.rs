@@ -18,18 +18,18 @@ pub(super) static SCHEMA: LazyLock<Schema<Query, Mutation, EmptySubscription>> =
         Schema::build(Query, Mutation, EmptySubscription).extension(CountsFields).finish()
     });
 
-const OTHER_ANSWER: &str = "the group has answered another request";
+const OTHER_ANSWER: &str = "the group returned an unexpected response type";
 
 pub(super) struct Query;
 
 #[Object]
 impl Query {
-    /// One key.
+    /// Returns a key and its value, or null if the key does not exist.
     async fn get(&self, context: &Context<'_>, key: String) -> Result<Option<KeyValue>> {
         Ok(read(context, RangeRequest::key(key)).await?.pop().map(KeyValue))
     }
 
-    /// The keys from `from` on and before `to`, ascending; at most 100.
+    /// Returns up to 100 keys from `from` (inclusive) to `to` (exclusive), in ascending order.
     async fn range(
         &self,
         context: &Context<'_>,
@@ -45,7 +45,7 @@ impl Query {
         Ok(read(context, request).await?.into_iter().map(KeyValue).collect())
     }
 
-    /// The newest versions of a key that are not compacted, newest first; at most 100.
+    /// Returns up to 100 versions of a key that have not been compacted, newest first.
     async fn history(
         &self,
         context: &Context<'_>,
@@ -61,14 +61,15 @@ pub(super) struct Mutation;
 
 #[Object]
 impl Mutation {
-    /// A user's token, for the header `Authorization` of further requests.
+    /// Authenticates a user, and returns a token for the `Authorization` header of later requests.
     async fn login(&self, context: &Context<'_>, user: String, password: String) -> Result<String> {
         let (group, credentials) = (group(context)?, Credentials { user, password });
         Ok((group.host.logins)(group.id, credentials).await??)
     }
 
-    /// Sets a key, and returns the revision. With `ifVersion` only if the key has that version, where 0
-    /// means that it does not exist; otherwise the error has the extension `currentVersion`.
+    /// Sets a key, and returns the revision. With `ifVersion`, the write succeeds only if the key
+    /// has that version (0 if it must not exist); otherwise the error has the extension
+    /// `currentVersion`.
     async fn put(
         &self,
         context: &Context<'_>,
@@ -87,7 +88,7 @@ impl Mutation {
         })
     }
 
-    /// Makes all changes at once if all keys have the expected versions, and otherwise none.
+    /// Applies all changes atomically if all keys have the expected versions, and otherwise none.
     async fn transaction(
         &self,
         context: &Context<'_>,
@@ -109,14 +110,14 @@ impl Mutation {
 #[derive(InputObject)]
 struct Expected {
     key: String,
-    /// 0: it does not exist.
+    /// The expected version, or 0 if the key must not exist.
     version: i64,
 }
 
 #[derive(InputObject)]
 struct Change {
     key: String,
-    /// Without one the key is deleted.
+    /// The new value. Omit it to delete the key.
     value: Option<String>,
 }
 
@@ -130,22 +131,22 @@ struct KeyValue(kv::KeyValue);
 
 #[Object]
 impl KeyValue {
-    /// As UTF-8, or hexadecimal.
+    /// The key as UTF-8, or as hexadecimal with `hex: true`.
     async fn key(&self, #[graphql(default)] hex: bool) -> Result<String> {
         text(&self.0.key, hex)
     }
 
-    /// As UTF-8, or hexadecimal.
+    /// The value as UTF-8, or as hexadecimal with `hex: true`.
     async fn value(&self, #[graphql(default)] hex: bool) -> Result<String> {
         text(&self.0.value, hex)
     }
 
-    /// How often it was set since it was created.
+    /// The number of times that the key has been set since it was created.
     async fn version(&self) -> i64 {
         self.0.version
     }
 
-    /// The group's revision when it was last set.
+    /// The group's revision when the key was last modified.
     async fn revision(&self) -> i64 {
         self.0.mod_revision
     }
@@ -155,7 +156,7 @@ fn text(bytes: &[u8], as_hex: bool) -> Result<String> {
     if as_hex {
         return Ok(hex::encode(bytes));
     }
-    Ok(str::from_utf8(bytes).map_err(|_| "this is no UTF-8; ask with (hex: true)")?.to_owned())
+    Ok(str::from_utf8(bytes).map_err(|_| "the data is not valid UTF-8; query the field with (hex: true)")?.to_owned())
 }
 
 async fn ask(context: &Context<'_>, request: Request) -> Result<kv::Answer> {

@@ -37,8 +37,8 @@ pub(super) fn admit(
     let query = &request.query;
     if query.len() > QUERY_BYTES_MAX || query.matches(['{', '[', '(']).count() > BRACKETS_MAX {
         return Err(error(format!(
-            "a query has at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening brackets; pass \
-             data as variables"
+            "a query may have at most {QUERY_BYTES_MAX} bytes and {BRACKETS_MAX} opening \
+             brackets; pass data as variables"
         )));
     }
     let bytes = bytes + request.variables.values().map(values).sum::<usize>() * VALUE_BYTES;
@@ -69,12 +69,12 @@ fn check_definitions(document: &ExecutableDocument) -> ServerResult<()> {
         .chain(variables().map(|it| &it.directives))
         .chain(document.fragments.values().map(|it| &it.node.directives));
     if directives.any(|it| !it.is_empty()) {
-        return Err(error("definitions take no directives"));
+        return Err(error("directives on GraphQL definitions are not supported"));
     }
     if variables()
         .any(|it| it.default_value.is_some() && matches!(it.var_type.node.base, BaseType::List(_)))
     {
-        return Err(error("a variable that is a list takes no default; pass its value"));
+        return Err(error("default values for list variables are not supported; pass the value explicitly"));
     }
     Ok(())
 }
@@ -88,7 +88,7 @@ fn copies<'d>(
     while let Some(set) = open.pop() {
         selections += set.items.len();
         if selections > SELECTIONS_MAX {
-            return Err(error(format!("a query has at most {SELECTIONS_MAX} fields; split it")));
+            return Err(error(format!("a query may have at most {SELECTIONS_MAX} fields; split the query")));
         }
         for selection in set.items.iter().map(|it| &it.node) {
             let (inner, arguments) = match selection {
@@ -97,7 +97,7 @@ fn copies<'d>(
                         || it.node.response_key().node.len() > ALIAS_BYTES_MAX =>
                 {
                     return Err(error(format!(
-                        "a field has at most {ARGUMENTS_MAX} arguments, and a name \
+                        "a field may have at most {ARGUMENTS_MAX} arguments, and a name at most \
                          {ALIAS_BYTES_MAX} bytes"
                     )));
                 }

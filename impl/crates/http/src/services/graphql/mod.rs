@@ -81,8 +81,8 @@ pub(super) async fn get(
         (_, Err(_)) => Ok(Html(include_str!("graphiql.html")).into_response()),
         ((group, Schema::Ledger), Ok(upgrade)) => socket::accept(group, upgrade),
         ((_, Schema::Kv), Ok(_)) => {
-            Err(ApiError::new(ErrorCode::BadRequest, "kv groups have no subscriptions")
-                .with_hint("watch keys through etcd's interface"))
+            Err(ApiError::new(ErrorCode::BadRequest, "kv groups do not support GraphQL subscriptions")
+                .with_hint("use etcd's Watch API instead"))
         }
     }
 }

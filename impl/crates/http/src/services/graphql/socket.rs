@@ -59,7 +59,7 @@ impl Connection {
     fn hear(&mut self, text: &str) -> Result<Option<Value>, Closed> {
         Ok(
             match ClientMessage::from_bytes(text)
-                .map_err(|_| (4400, "no message of this protocol"))?
+                .map_err(|_| (4400, "invalid GraphQL WebSocket message"))?
             {
                 ClientMessage::ConnectionInit { .. } => {
                     self.is_open = true;
@@ -67,7 +67,7 @@ impl Connection {
                 }
                 ClientMessage::Start { .. } if !self.is_open => return Err((4401, "Unauthorized")),
                 ClientMessage::Start { id, .. } if self.running.contains_key(&id) => {
-                    return Err((4409, "a subscriber with this id exists"));
+                    return Err((4409, "a subscription with this id already exists"));
                 }
                 ClientMessage::Start { id, payload } => {
                     let refused = self.subscribe(id.clone(), payload, text.len()).err();
@@ -86,7 +86,7 @@ impl Connection {
     fn subscribe(&mut self, id: String, request: Request, bytes: usize) -> ServerResult<()> {
         if self.running.len() >= SUBSCRIPTIONS_MAX {
             return Err(error(format!(
-                "a connection has at most {SUBSCRIPTIONS_MAX} subscriptions"
+                "a connection may have at most {SUBSCRIPTIONS_MAX} subscriptions"
             )));
         }
         let group = Arc::new(self.socket.group.sibling());

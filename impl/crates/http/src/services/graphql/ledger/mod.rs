@@ -29,18 +29,18 @@ pub(super) struct Query;
 
 #[Object]
 impl Query {
-    /// The group.
+    /// Returns information about this ledger.
     async fn about(&self, context: &Context<'_>) -> Result<About> {
         Ok(group(context)?.call(calls::about()).await??.into())
     }
 
-    /// One transaction.
+    /// Returns a transaction by its id.
     async fn transaction(&self, context: &Context<'_>, id: ID) -> Result<Option<Transaction>> {
         Ok(group(context)?.call(calls::transaction(id.parse()?)).await??.map(Into::into))
     }
 
-    /// Transactions with numbers above `after`, oldest first: all, or the history of one asset. At most
-    /// 100, and fewer if they are large: only an empty answer is the last.
+    /// Returns transactions with numbers above `after`, oldest first, optionally for one asset
+    /// only. A page holds up to 100, or fewer if they are large, so continue until a page is empty.
     async fn transactions(
         &self,
         context: &Context<'_>,
@@ -52,7 +52,8 @@ impl Query {
         Ok(found.into_iter().map(Into::into).collect())
     }
 
-    /// What somebody may spend; at most 100. `after` is the last id of the answer before.
+    /// Returns up to 100 unspent outputs of an owner. Set `after` to the last id of the previous
+    /// page.
     async fn outputs(
         &self,
         context: &Context<'_>,
@@ -85,7 +86,8 @@ pub(super) struct Subscription;
 
 #[async_graphql::Subscription]
 impl Subscription {
-    /// Transactions with numbers above `after`, by default new ones, in order and each once.
+    /// Streams transactions with numbers above `after` (by default, only new ones), in order and
+    /// exactly once.
     async fn transactions(
         &self,
         context: &Context<'_>,

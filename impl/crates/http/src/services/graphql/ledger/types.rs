@@ -11,11 +11,11 @@ use roadstead_spec::wire::body;
 
 #[derive(SimpleObject)]
 pub(super) struct About {
-    /// What transactions are signed for.
+    /// The identifier of this ledger, which transaction signatures are bound to.
     group: ID,
-    /// The one asset of a utxo group.
+    /// The id of a utxo group's only asset.
     coin: Option<ID>,
-    /// How many are recorded.
+    /// The number of recorded transactions.
     transactions: u64,
 }
 
@@ -28,16 +28,16 @@ enum Operation {
 #[derive(SimpleObject)]
 pub(super) struct Transaction {
     id: ID,
-    /// Its place among all of the group, from 1.
+    /// The transaction's sequence number in the group, starting at 1.
     number: u64,
     operation: Operation,
-    /// The id of the transaction that has created the asset.
+    /// The id of the transaction that created the asset.
     asset: ID,
-    /// CREATE: who has signed.
+    /// For a CREATE, the issuer who signed it.
     issuer: Option<String>,
-    /// CREATE: what the asset is.
+    /// For a CREATE, the data that describes the asset.
     data: Option<String>,
-    /// TRANSFER: the outputs that it has spent.
+    /// For a TRANSFER, the outputs that it spent.
     inputs: Vec<ID>,
     outputs: Vec<Output>,
     metadata: String,
@@ -62,9 +62,9 @@ pub(super) struct TransactionInput {
 #[derive(SimpleObject, InputObject)]
 #[graphql(input_name = "OutputInput")]
 struct Output {
-    /// "ed25519:" and 64 hexadecimal digits.
+    /// The owner's public key: "ed25519:" followed by 64 hexadecimal digits.
     owner: String,
-    /// Decimal.
+    /// The amount, as a decimal string.
     amount: String,
 }
 
@@ -72,16 +72,16 @@ struct Output {
 #[graphql(input_name = "SignatureInput")]
 struct Signature {
     owner: String,
-    /// Ed25519 over the 32 bytes of the transaction's id, hexadecimal.
+    /// The Ed25519 signature of the 32-byte transaction id, in hexadecimal.
     signature: String,
 }
 
 #[derive(SimpleObject)]
 pub(super) struct Unspent {
-    /// That of its transaction, a colon, and its place there.
+    /// The output's id: the transaction id, a colon, and the output's index in that transaction.
     id: ID,
     asset: ID,
-    /// Decimal.
+    /// The amount, as a decimal string.
     amount: String,
 }
 
@@ -134,7 +134,7 @@ impl TryFrom<TransactionInput> for ledger::Transaction {
                 let inputs = inputs.iter().map(|id| id.parse()).collect::<Result<_, _>>()?;
                 ledger::Operation::Transfer { asset: asset.parse()?, inputs }
             }
-            _ => return Err("give either issuer and data, or asset and inputs".into()),
+            _ => return Err("specify either issuer and data (CREATE), or asset and inputs (TRANSFER)".into()),
         };
         let outputs = input.outputs.iter().map(Output::parse).collect::<Result<_>>()?;
         let signatures = input.signatures.iter().map(Signature::parse).collect::<Result<_>>()?;
@@ -153,7 +153,7 @@ impl Signature {
     fn parse(&self) -> Result<(Owner, body::Signature)> {
         match hex::decode(&self.signature).unwrap_or_default().as_chunks() {
             (&[r, s], []) => Ok((self.owner.parse()?, body::Signature([r, s]))),
-            _ => Err("a signature has 128 hexadecimal digits".into()),
+            _ => Err("a signature must have 128 hexadecimal digits".into()),
         }
     }
 }
