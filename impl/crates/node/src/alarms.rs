@@ -25,8 +25,9 @@ const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 impl Handle {
-    /// The alarms that [`NodeStatus::alarms`](roadstead_base::api_types::NodeStatus::alarms) has no kind
-    /// for; empty when all is well, and once the node has ended.
+    /// Returns the active alarms that
+    /// [`NodeStatus::alarms`](roadstead_base::api_types::NodeStatus::alarms) cannot represent. The
+    /// list is empty if there are none, or if the node has stopped.
     pub async fn named_alarms(&self) -> Vec<NamedAlarm> {
         self.ask(|reply| Command::NamedAlarms { reply }).await.unwrap_or_default()
     }
@@ -67,7 +68,7 @@ impl FlushWatch {
                 Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
                     tracing::error!(%node, "alarm {kind}: {reason}");
                 }
-                None if was_raised => tracing::info!(%node, "the databases flush again"),
+                None if was_raised => tracing::info!(%node, "the databases are flushing to disk again"),
                 _ => {}
             }
             was_raised = alarm.is_some();
@@ -86,9 +87,9 @@ fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<NamedAlarm> {
     let waits = databases.iter().map(|database| database.flush_wait());
     let (waited, name) = waits.zip(["log", "state"]).max()?;
     let reason = format!(
-        "the {name} database has not flushed for {} s; writes on this node wait once its memory \
-         for them is full; check the disk and the log, and restart the node if the disk works \
-         (nothing acknowledged is lost)",
+        "the {name} database has not flushed for {} s; writes on this node will stall once its \
+         write buffers are full; check the disk and the node's log, and restart the node if the \
+         disk is healthy (no acknowledged writes are lost)",
         waited.as_secs()
     );
     let seconds = waited.checked_sub(FLUSH_WAIT_MAX)?.as_secs_f64();

@@ -103,8 +103,8 @@ impl FenceHandler<'_> {
                     && let Some(left) = conclude(options.node, &peers, &reports, is_known)
                 {
                     tracing::info!(
-                        "all groups from before the loss of data are accounted for; groups that \
-                         are added to the configuration from now on start normally"
+                        "identified all groups that this node hosted before it lost its data; \
+                         groups that are added to the configuration from now on start normally"
                     );
                     let changes = self.registry.plan_census(left);
                     self.workers.submit_changes(changes);

@@ -22,12 +22,13 @@ use std::time::Duration;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Handle {
-    /// Asks for other members of a Raft group; any member can be asked. `on` is the
-    /// [index](roadstead_base::api_types::Configuration::index) of the configuration that the caller has
-    /// seen. Returns when the goal is committed. The group then goes there by itself.
+    /// Starts a membership change in a Raft group. It can be called on any member. `on` is the
+    /// [index](roadstead_base::api_types::Configuration::index) of the configuration that the
+    /// caller last saw. Returns once the target membership is committed; the group then completes
+    /// the change in the background.
     ///
     /// # Errors
-    /// [`GroupError::NotChanged`]; or the group is not here.
+    /// Fails with [`GroupError::NotChanged`], or if the group is not on this node.
     pub async fn change_members(
         &self,
         group: GroupId,
@@ -78,21 +79,22 @@ impl Handle {
         answer.unwrap_or(Err(NotChanged::NotHere))
     }
 
-    /// The members of a PBFT group, and the changes that wait. A node that lacks the group gives
-    /// only the key with which it would join.
+    /// Returns the members of a PBFT group and its pending membership changes. A node that does not
+    /// host the group returns only the public key with which it would join.
     ///
     /// # Errors
-    /// When the node has no key, or the group is Raft's or has stopped.
+    /// Fails if the node has no signing key, or if the group uses Raft or has stopped.
     pub async fn approvals(&self, group: GroupId) -> Result<Approvals, NotApproved> {
         let answer = self.ask(|reply| Command::Approvals { group, asked: None, reply }).await;
         answer.unwrap_or(Err(NotApproved::NotHere))
     }
 
-    /// This node approves a change of a PBFT group's members. Returns when that is durable. Once a
-    /// quorum of the members has approved the same, the group changes by itself.
+    /// Approves a membership change of a PBFT group on behalf of this node. Returns once the
+    /// approval is durable. The group makes the change automatically when a quorum of its members
+    /// has approved it.
     ///
     /// # Errors
-    /// When it is refused here.
+    /// Fails if this node rejects the change.
     pub async fn approve_members(
         &self,
         group: GroupId,
@@ -107,22 +109,23 @@ impl Handle {
         seen.stored.then_some(seen).ok_or(NotApproved::NotStored)
     }
 
-    /// Makes this node the only member of a group whose quorum is lost. **Writes that only the lost
-    /// members held are lost**, and those members must not run.
+    /// Makes this node the only member of a group that has lost its quorum. **Writes that only the
+    /// lost members held are lost**, and those members must not be running.
     ///
     /// # Errors
-    /// When a quorum of the group is connected, or it is no Raft group that runs here.
+    /// Fails if a quorum of the group is connected, or if the group is not a Raft group running on
+    /// this node.
     pub async fn recover(&self, group: GroupId) -> Result<Incarnation, GroupError> {
         let answer = self.ask(|reply| Command::Recover { group, reply }).await;
         answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
-    /// Sets this node's priority in one Raft group, or in all that have none of their own, until
-    /// the node restarts. The default is 1. A group soon goes to its voter of the highest priority,
-    /// and one of priority 0 leads only while no other can.
+    /// Sets this node's leader priority in one Raft group, or in all groups without a priority of
+    /// their own, until the node restarts. The default is 1. Leadership soon moves to the voter
+    /// with the highest priority. A voter with priority 0 leads only while no other voter can.
     ///
     /// # Errors
-    /// When the group is not here, or is a PBFT group.
+    /// Fails if the group is not on this node, or uses PBFT.
     pub async fn set_priority(
         &self,
         group: Option<GroupId>,
@@ -138,7 +141,7 @@ impl Handle {
         self.ask(|reply| Command::Priorities { reply }).await
     }
 
-    /// The highest id of a node that this one remembers. A new node should get a higher one.
+    /// Returns the highest node id known to this node. Give a new node a higher id.
     pub async fn highest_node(&self) -> Option<NodeId> {
         self.remembered().await?.highest
     }
@@ -149,9 +152,9 @@ impl Handle {
         self.ask(|reply| Command::Remembered { reply }).await
     }
 
-    /// Says where a node is dialled, or that it is no peer any more. That is durable here when this
-    /// returns, and goes to all nodes without a PBFT group.
-    /// False if the node ends, or has no room for one more.
+    /// Sets a peer's address, or removes the peer if `address` is `None`. The change is durable on
+    /// this node when the call returns, and propagates to all nodes that host no PBFT group.
+    /// Returns `false` if this node is shutting down or its address table is full.
     pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
         let address = address.map(|address| address.to_string());
         Box::pin(self.record_address(node, address.clone())).await;

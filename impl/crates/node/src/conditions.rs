@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The conditions of a node's members.
+/// The health of each replica on a node.
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
     groups: BTreeMap<GroupId, Condition>,
@@ -29,7 +29,7 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    /// That of the default group; `None` if there is no such group on this node.
+    /// Returns the condition of the default group's replica, or `None` if this node has none.
     pub fn of_default_group(&self) -> Option<Condition> {
         self.groups.get(self.routed.first()?).copied()
     }
@@ -46,16 +46,17 @@ impl Conditions {
         self.leader_changes
     }
 
-    /// The members that have trouble.
+    /// Returns the groups whose replica on this node has a problem, each with the problem.
     pub fn troubles(&self) -> impl Iterator<Item = (GroupId, Trouble)> {
         self.groups.iter().filter_map(|(group, condition)| Some((*group, condition.trouble?)))
     }
 
-    /// Why clients should go to another node, if they should. etcd's clients ask any node for any
-    /// key, so each routed group counts. Other groups count only if none of them serves: one that is
-    /// flooded on all its members must not take all nodes out. A sick disk always counts, since a
-    /// group that is idle would meet it with its next write. So does a NuRaft leader, since a rollout
-    /// must not go on. A group that has moved away is served through a peer.
+    /// Returns the reason why clients should use another node, or `None` if this node is ready. A
+    /// problem in any routed group makes the node unready, because etcd clients send any key to any
+    /// node. Other groups matter only if none of them is serving, so that one overloaded group
+    /// cannot make all nodes unready. A disk problem always matters, because even an idle group
+    /// would hit it on its next write. So does contact with a NuRaft leader, which must halt a
+    /// rollout. A group that has moved to other nodes is served through a peer.
     pub fn unready(&self) -> Option<String> {
         let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
         let mut members = routed.filter(|(_, trouble)| *trouble != Some(Trouble::Removed));
@@ -68,7 +69,7 @@ impl Conditions {
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
                 let group = self.routed.first().filter(|_| self.groups.is_empty())?;
-                Some(format!("this node is no member of group {group} yet; add it"))
+                Some(format!("this node is not a member of group {group} yet; add it as one"))
             })
     }
 
@@ -101,7 +102,7 @@ impl Conditions {
 /// What is wrong with a member, in a sentence.
 #[doc(hidden)]
 pub fn explain(group: GroupId, trouble: Trouble) -> String {
-    format!("this node's member of group {group} applies nothing new: {trouble}")
+    format!("this node's replica of group {group} is not applying new entries: {trouble}")
 }
 
 /// Written by the event loop, and read through each [`Handle`].
@@ -186,7 +187,7 @@ impl NotApplying {
         alarm.seconds = self.since?.elapsed().as_secs_f64();
         alarm.reason = explain(*group, *trouble);
         if self.groups.len() > 1 {
-            alarm.reason += &format!(" ({} groups in all)", self.groups.len());
+            alarm.reason += &format!(" ({} groups in total)", self.groups.len());
         }
         Some(alarm)
     }
@@ -201,7 +202,7 @@ impl NotApplying {
             }
             (Some(_), None) => {
                 self.since = None;
-                tracing::info!(%node, "all members on this node apply again");
+                tracing::info!(%node, "all replicas on this node are applying entries again");
             }
             _ => {}
         }
@@ -365,7 +366,7 @@ mod tests {
     #[test]
     fn lagging_members_share_one_alarm() {
         let (mut lagging, first) = (NotApplying::default(), explain(id(3), Trouble::Lag));
-        for (group, suffix) in [(3, ""), (4, " (2 groups in all)")] {
+        for (group, suffix) in [(3, ""), (4, " (2 groups in total)")] {
             lagging.groups.insert(id(group), Trouble::Lag);
             lagging.log(NodeId(1));
             assert_eq!(lagging.alarm(NodeId(1)).unwrap().reason, format!("{first}{suffix}"));

@@ -30,7 +30,7 @@ impl EventLoop {
         if !self.readers.background.run_before_the_end(move || write(&dumps, &dump)) {
             tracing::error!(
                 %reason,
-                "the last records are not written: too much else waits for the disk"
+                "skipped the diagnostic trace dump: the disk queue is full"
             );
         }
     }
@@ -42,11 +42,11 @@ fn write(dumps: &Dumps, dump: &Dump) {
             tracing::error!(
                 path = %path.display(),
                 reason = %dump.reason,
-                "the last records are written; keep the file"
+                "wrote a diagnostic trace dump of recent events; keep the file for a bug report"
             )
         }
         Err(error) => {
-            tracing::error!(%error, reason = %dump.reason, "the last records could not be written")
+            tracing::error!(%error, reason = %dump.reason, "failed to write the diagnostic trace dump")
         }
     }
 }

@@ -48,8 +48,8 @@ impl Settings {
         if let Err(error) = opened {
             tracing::warn!(
                 %error,
-                "cannot use the file {FILE}; set `roadstead contract duplicates` again for each \
-                 contract group"
+                "failed to load the file {FILE}; run `roadstead contract duplicates` again for \
+                 each contract group"
             );
         }
         settings

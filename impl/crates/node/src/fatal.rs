@@ -1,9 +1,10 @@
 //! [`Fatal`]: the error with which a node ends when it cannot go on.
 
-/// The node's disk or databases failed: the process should end, and recovers at its next start. A
-/// failed sync is never tried again, since the system may have thrown the pages away.
+/// A fatal failure of the node's disk or databases. The process should exit, and recovers when it
+/// is restarted. A failed fsync is never retried, because the kernel may have discarded the dirty
+/// pages.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}; the process must end now, and recovers at its next start")]
+#[error("{0}; the process must exit, and will recover when it is restarted")]
 pub struct Fatal(String);
 
 impl Fatal {

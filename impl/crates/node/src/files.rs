@@ -15,17 +15,17 @@ const PER_PEER: u64 = 8;
 /// With fewer connections than this a node is of no use.
 const CONNECTIONS_MIN: u64 = 16;
 
-/// The limit leaves no room for clients.
+/// The process's open file limit is too low to serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this process may open {limit} files, and the node needs {needed}: raise the limit \
-     (`LimitNOFILE=` of its systemd unit, `ulimit -n` before its start, or setrlimit in a program \
-     that embeds it)"
+    "the open file limit is {limit}, but the node needs {needed}: raise the limit (`LimitNOFILE=` \
+     in the systemd unit, `ulimit -n` before starting the node, or setrlimit in a program that \
+     embeds it)"
 )]
 pub struct TooFewFiles {
-    /// What the system allows.
+    /// The current open file limit.
     pub limit: u64,
-    /// What must be allowed at least.
+    /// The minimum limit that the node needs.
     pub needed: u64,
 }
 
@@ -37,8 +37,8 @@ pub(super) fn connections_max(asked: usize, peers: usize) -> Result<usize, TooFe
     let room = room(limit, peers)?;
     if room < asked {
         tracing::warn!(
-            "limits.max_connections is {asked}, but the limit of open files ({limit}) leaves room \
-             for {room} connections: that many are accepted; raise the limit for more"
+            "limits.max_connections is {asked}, but the open file limit ({limit}) allows only \
+             {room} connections; raise the open file limit to accept more"
         );
     }
     Ok(room.min(asked))

@@ -131,14 +131,14 @@ impl EventLoop {
                 } else if via == Via::Dialled {
                     tracing::warn!(
                         %peer,
-                        "the peer speaks the legacy header only; groups other than 0 cannot reach \
-                         it"
+                        "the peer supports only the legacy (NuRaft) frame header, so only group 0 \
+                         can communicate with it"
                     );
                     self.inbox.push(Input::LegacyUp { peer, conn });
                 }
             }
             PortEvent::PeerDown { peer, lane: Lane::Bulk, via: Via::Dialled, reason, .. } => {
-                tracing::info!(%peer, %reason, "connection to the peer for bulk data lost");
+                tracing::info!(%peer, %reason, "lost the bulk data connection to the peer");
                 self.inbox.push(Input::BulkDown(peer));
             }
             PortEvent::PeerDown { peer, via: Via::Dialled, conn, version, reason, .. } => {

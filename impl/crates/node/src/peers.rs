@@ -58,7 +58,7 @@ impl PeerHandler<'_> {
             }
             // The port refuses such a peer. This one was in its handshake when the port was told.
             Err(error) => {
-                tracing::error!(%peer, %error, "the peer comes with another data folder");
+                tracing::error!(%peer, %error, "rejected a peer whose data directory has changed since it last connected");
                 self.peers.refused.insert(peer);
                 return false;
             }
@@ -148,8 +148,9 @@ impl PeerHandler<'_> {
             if is_unknown && self.peers.found.len() < FOUND_MAX && self.peers.found.insert(peer) {
                 tracing::warn!(
                     %peer,
-                    "a node that is no peer remembers this one; if it is one of yours, run \
-                     `roadstead node address {peer} {host_port}` here"
+                    "a node that is not a configured peer claims to know this node; if it belongs \
+                     to this cluster, run `roadstead node address {peer} {host_port}` on this \
+                     node"
                 );
             }
         } else if address.version > 0 {
@@ -158,7 +159,7 @@ impl PeerHandler<'_> {
             && (self.peers.found.contains(&peer)
                 || (is_unknown && self.peers.found.len() < FOUND_MAX))
         {
-            tracing::info!(%peer, address = %host_port, "a peer has found this node");
+            tracing::info!(%peer, address = %host_port, "learned a peer's address from its incoming connection");
             self.peers.found.insert(peer);
             self.shard.set_address(peer, Some(host_port.clone()));
             self.port.add_peer(open::peer_options(self.registry, peer, &host_port));

@@ -63,7 +63,7 @@ impl InFlight {
             Ok((outcome, _permit)) => outcome,
             Err(_) if self.is_query => Rejection::ShuttingDown.into(),
             Err(_) => {
-                let why = "the node ended before the outcome was known".into();
+                let why = "the node stopped before the request's outcome was known".into();
                 Response::Unknown { why }.into()
             }
         }

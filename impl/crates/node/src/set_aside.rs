@@ -108,8 +108,8 @@ impl SetAsideHandler<'_> {
             Err(error) => {
                 return tracing::error!(
                     %group, %error,
-                    "the data of another history cannot be set aside, and the group stays stopped; \
-                     fix that, and start the node again"
+                    "this replica has diverged from its group, and saving its data to set-aside/ \
+                     failed, so the replica remains stopped; fix the error, and restart the node"
                 );
             }
         };

@@ -17,7 +17,7 @@ use roadstead_store::{prefix, prefix::Prefix};
 use std::ops::Range;
 use tokio::sync::oneshot;
 
-const BUSY: Rejection = Rejection::Busy("too much waits for the node's disk");
+const BUSY: Rejection = Rejection::Busy("the node's disk queue is full");
 
 impl Handle {
     /// The answer to a query about users. [`Rejection::GroupFailed`]: the state cannot be read.

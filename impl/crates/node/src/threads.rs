@@ -101,7 +101,7 @@ impl LogReads {
                     return Ok(());
                 }
                 Err(TrySendError::Disconnected(_)) => {
-                    return Err(Ended("the thread that reads the logs has ended".into()));
+                    return Err(Ended("the log reader thread has exited".into()));
                 }
             }
         }

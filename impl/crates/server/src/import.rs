@@ -49,7 +49,7 @@ impl Import {
             .unwrap_or(GroupId::DEFAULT);
         let target = Restoring { handle, group, service: roadstead_services::DEFAULT.to_owned() };
         let file = files[0].display();
-        tracing::info!(%file, "importing the snapshot; clients are rejected until then");
+        tracing::info!(%file, "importing the snapshot; client requests are rejected until the import completes");
         let mut said = None;
         loop {
             match load(&plan, &target).await {
@@ -58,16 +58,17 @@ impl Import {
                 Err(why) if said.replace(why.clone()).as_ref() == Some(&why) => {}
                 Err(why) => tracing::warn!(
                     %why,
-                    "the import waits for other members; start those that are down. If the cluster \
-                     has never served, you can also repeat `roadstead etcd import` on all members"
+                    "the snapshot import is waiting for other members; start those that are down. \
+                     If the cluster has never served requests, you can also repeat `roadstead etcd \
+                     import` on all members"
                 ),
             }
             sleep(PAUSE).await;
         }
-        tracing::info!(items = plan.items(0), "the snapshot is imported");
+        tracing::info!(items = plan.items(0), "snapshot import completed");
         // The next start would find the import done, and try this again.
         if let Err(error) = files.iter().try_for_each(fs::remove_file) {
-            tracing::warn!(%file, %error, "the imported file cannot be deleted");
+            tracing::warn!(%file, %error, "failed to delete the imported snapshot file");
         }
         Ok(())
     }

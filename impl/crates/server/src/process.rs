@@ -73,18 +73,17 @@ async fn run(options: NodeOptions, extras: Extras, exit_with_stdin: bool) -> Res
 /// Tells systemd, if that has started the process.
 fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "the service manager is not told of the node's state");
+        tracing::warn!(%error, "failed to notify systemd of the node's state");
     }
 }
 
 /// A second signal does not wait: everything acknowledged is on disk at any moment.
 async fn shut_down(launcher: Launcher, deadline: Duration, mut stop: Stop) -> Result<(), Failure> {
-    info!("stopping; groups may finish what they have begun for {deadline:?}");
+    info!("stopping; waiting up to {deadline:?} for groups to finish in-flight requests");
     tokio::select! {
         biased;
         ended = launcher.shutdown(deadline) => ended.map_err(|error| Failure::logged(1, &error)),
-        () = stop.asked() => Err(Failure::logged(1, &"stopped at once by a second signal; nothing \
-                                             acknowledged is lost")),
+        () = stop.asked() => Err(Failure::logged(1, &"stopped immediately after a second signal; no acknowledged writes are lost")),
     }
 }
 

@@ -97,7 +97,7 @@ async fn open(
 
 async fn read(node: &Handle, transfer: u64) -> Result<Bytes, String> {
     let taken = lock(&node.backups.transfers).remove(&transfer);
-    let (_, mut chunks) = taken.ok_or("the transfer has expired")?;
+    let (_, mut chunks) = taken.ok_or("the backup transfer has expired; retry the backup")?;
     let Some(chunk) = chunks.recv().await else { return Ok(Bytes::new()) };
     lock(&node.backups.transfers).insert(transfer, (Instant::now(), chunks));
     Ok(chunk)
@@ -118,11 +118,11 @@ impl Call {
             match node.request_as_node(hop, Relay::USERS, query.clone(), retry.left()).await {
                 Response::Answered { answer, .. } => match postcard::from_bytes(&answer) {
                     Ok(response) => return response,
-                    Err(_) => break "its response is malformed",
+                    Err(_) => break "the node sent a malformed response",
                 },
                 Response::Rejected(Rejection::Busy(_)) if retry.pause().await => {}
-                Response::Rejected(Rejection::Malformed(_)) => break "it runs an earlier release",
-                _ => break "it does not respond",
+                Response::Rejected(Rejection::Malformed(_)) => break "the node runs an earlier release",
+                _ => break "the node does not respond",
             }
         };
         Err(error.to_owned())
@@ -168,7 +168,7 @@ impl Handle {
         let Opened { transfer, header, provenance, position, is_used } =
             Call::Open(group, consistency, by).send(self, peer).await?;
         if header.group != group.get() {
-            return Err("it has sent another group".to_owned());
+            return Err("the node sent a backup of the wrong group".to_owned());
         }
         // Scanning blocks the caller's thread, so the calls need another one.
         let (node, (sender, chunks)) = (self.clone(), channel::bounded(2));

@@ -59,7 +59,8 @@ impl Reservations {
         let reserved = match read_reserved(directory) {
             Ok(reserved) => reserved,
             Err(error) => {
-                tracing::error!(%error, "cannot read {FILE}, so empty groups stay closed; finish the restore, or delete the file and restart");
+                tracing::error!(%error, "failed to read {FILE}, so empty groups reject requests in case they are \
+                     being restored; finish the restore, or delete the file and restart");
                 groups.collect()
             }
         };
@@ -111,7 +112,7 @@ impl Handle {
             reservations.current.send_modify(|it| _ = it.insert(group, options.generation));
             let failed = |error| GroupError::Failed {
                 group,
-                reason: format!("cannot write {FILE}: {error}"),
+                reason: format!("failed to write {FILE}: {error}"),
             };
             reservations.save(&mut saved).await.map_err(failed)?;
         }

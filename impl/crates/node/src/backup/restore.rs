@@ -82,7 +82,7 @@ impl Restoring {
         match self.handle.request(self.group, operation, STEP_TIME).await {
             Response::Committed { answer, .. } | Response::Answered { answer, .. } => {
                 decode(&answer).ok_or_else(|| {
-                    Fault::Unsupported(named(&"its leader runs an earlier release; upgrade it"))
+                    Fault::Unsupported(named(&"the group's leader runs an earlier release; upgrade that node"))
                 })
             }
             Response::Rejected(why @ (Rejection::Malformed(_) | Rejection::PeerIsLegacy(_))) => {
@@ -180,7 +180,7 @@ impl ReadHandler<'_> {
         };
         if record.service != service {
             return refuse(format!(
-                "it is of the service {:?}, and the backup of {service:?}",
+                "the group runs the service {:?}, but the backup is for the service {service:?}",
                 record.service
             ));
         }
@@ -190,11 +190,13 @@ impl ReadHandler<'_> {
         };
         let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(own) };
         if service == TENANT {
-            return refuse("a tenant keeps its genesis; use `roadstead tenant restore`".to_owned());
+            return refuse("the backup has a different genesis (initial state), and a tenant's genesis \
+                 cannot be replaced; use `roadstead tenant restore`".to_owned());
         }
         let Some(mut machine) = self.options.services.make(service) else {
             return refuse(
-                "it has another genesis than the backup; add it with that one".to_owned(),
+                "the group's genesis (initial state) differs from the backup's; create the group \
+                 with the backup's genesis".to_owned(),
             );
         };
         let genesis =
@@ -202,6 +204,6 @@ impl ReadHandler<'_> {
         machine
             .genesis(&genesis)
             .map(|()| own)
-            .or_else(|why| refuse(format!("the backup's genesis: {why}")))
+            .or_else(|why| refuse(format!("the backup's genesis (initial state) is invalid: {why}")))
     }
 }

@@ -86,7 +86,7 @@ impl Handle {
         consistency: Consistency,
     ) -> Result<(Saving, Option<Export>), Fault> {
         let failed = |why: String| Fault::Transient(format!("group {group}: {why}"));
-        let busy = || failed("the node is busy with other backups, or stops".to_owned());
+        let busy = || failed("the node is busy with other backups, or is shutting down".to_owned());
         // A replica that was created for a restore would pass for an empty group.
         if !self.try_unreserve(group).await {
             return Err(failed(restore::CLOSED.to_owned()));
@@ -205,12 +205,12 @@ impl ReadHandler<'_> {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
         let (Some(record), Some(status)) = (self.registry.group(group), self.shard.status(group))
         else {
-            return drop(reply.send(Err(failed("it is not on this node".to_owned()))));
+            return drop(reply.send(Err(failed("the group is not on this node".to_owned()))));
         };
         match status.state {
             GroupState::Running => {}
             GroupState::Failed { reason } => return drop(reply.send(Err(failed(reason)))),
-            _ => return drop(reply.send(Err(failed("this member is not whole".to_owned())))),
+            _ => return drop(reply.send(Err(failed("the replica is recovering or being removed".to_owned())))),
         }
         let (mut header, provenance) = self.options.export_header(record, status.members);
         let (incarnation, node, local) = (record.incarnation.0, header.node, record.local.0);

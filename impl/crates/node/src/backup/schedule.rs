@@ -62,7 +62,7 @@ pub fn keep_schedule(
         io::Error::new(error.kind(), format!("{}: {error}", plan.folder.display()))
     };
     made.map_err(|error| StartError::System {
-        what: "the folder of [backup]",
+        what: "the [backup] directory",
         source: named(error),
     })?;
     let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
@@ -150,7 +150,7 @@ impl Schedule {
             node.update_duty(|it| (it.saving_since, it.has_failed) = (None, has_failed));
             pause = match saved {
                 Ok(file) => {
-                    tracing::info!(file = %file.display(), "a backup is made");
+                    tracing::info!(file = %file.display(), "scheduled backup completed");
                     if !is_partial {
                         node.note_own_backup(begun.elapsed());
                     }
@@ -159,7 +159,7 @@ impl Schedule {
                 Err(_) if node.commands.is_closed() => return,
                 Err(error) => {
                     let folder = self.plan.folder.display();
-                    tracing::error!(%folder, %error, "no good backup is made; trying again");
+                    tracing::error!(%folder, %error, "scheduled backup failed or is incomplete; will retry");
                     RETRY_PAUSE.min(interval)
                 }
             };
@@ -206,13 +206,14 @@ impl Schedule {
             self.is_fit = has_quorum;
             self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved, names);
             let count = manifest.failed.len();
-            return Err(io::Error::other(format!("{count} of the groups are missing; {first}")));
+            return Err(io::Error::other(format!("{count} of the groups are missing from the backup; {first}")));
         }
         // After a disaster, the newest backup should be the one to restore, whichever node made it.
         let cluster = self.prefix.split_inclusive('-').next().unwrap_or_default();
         if !is_used && names.iter().any(|it| it.starts_with(cluster) && it.ends_with(GOOD)) {
             self.is_fit = has_quorum;
-            return Err(io::Error::other("all groups are empty, so the earlier backups stay"));
+            return Err(io::Error::other("all groups are empty, so this backup was discarded to preserve the earlier \
+                 backups"));
         }
         destination.keep()?;
         self.prune(Backup { name: name + GOOD, is_complete: true }, &saved, names);
@@ -227,7 +228,7 @@ impl Schedule {
         if let Data::Folder(directory) = &self.data
             && let Err(error) = self.retention.store(directory)
         {
-            tracing::warn!(%error, "cannot store the list of backups; a restart leaves old ones");
+            tracing::warn!(%error, "failed to save the list of backups; old backups may not be pruned after a restart");
         }
         let all = self.files(&names, GOOD).len() + self.files(&names, INCOMPLETE).len();
         let preserved = all.saturating_sub(self.retention.len());
@@ -255,7 +256,7 @@ impl Schedule {
     fn remove(&self, name: &str) {
         let file = self.directory.join(name);
         if let Err(error) = file.remove() {
-            tracing::warn!(%file, %error, "an old backup cannot be deleted");
+            tracing::warn!(%file, %error, "failed to delete an old backup");
         }
     }
 }

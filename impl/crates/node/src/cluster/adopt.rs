@@ -46,16 +46,18 @@ async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, No
                     .for_each(|(group, it)| observed.set_replica(group, node, it));
             }
             Err(Reply::TooOld) if needs_all => {
-                let error = format!("node {node} runs a release that has no catalog");
+                let error = format!("node {node} runs a release that does not support the cluster catalog");
                 let hint = "nothing was changed; upgrade all nodes first";
                 return Err(failure(ErrorCode::BadRequest, error, Some(hint)));
             }
             Err(_) if needs_all => {
-                let error = format!("node {node} does not answer, so its groups are unknown");
+                let error = format!("node {node} does not respond, so its groups are unknown");
                 let hint = if observed.presence(node) == Presence::Down {
-                    format!("start it, or run `roadstead node remove {node}` if it is lost")
+                    format!("start the node, or run `roadstead node remove {node}` if it is \
+                         permanently lost")
                 } else {
-                    "check that it runs this release, without the legacy header".to_owned()
+                    "check that the node runs this release, and is not configured with `header = \
+                     \"legacy\"`".to_owned()
                 };
                 let hint = format!("nothing was changed; {hint}");
                 return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
@@ -75,9 +77,11 @@ pub(super) async fn found(
 ) -> Result<Applied, ErrorBody> {
     let (observed, known, holder) = observe(handle, !rebuilds).await?;
     if !rebuilds && known != Head::default() {
-        let hint = "try again; if most of its voters are lost, add --rebuild";
+        let hint = "try again; if a majority of the catalog's voters is permanently lost, add --rebuild \
+             (library: `rebuilds`)";
         let error =
-            format!("node {holder} knows a catalog, whose controller has not reached this node");
+            format!("node {holder} reports that a catalog already exists, but the catalog's leader \
+                 has not contacted this node");
         return Err(failure(ErrorCode::Unavailable, error, Some(hint)));
     }
     if holder != handle.cluster.node {
@@ -85,7 +89,7 @@ pub(super) async fn found(
             Reply::Applied(applied) => Ok(applied),
             Reply::Failed(why) => Err(why),
             _ => {
-                Err(unavailable(format!("node {holder} has the newest copy, and does not answer")))
+                Err(unavailable(format!("node {holder} has the newest copy of the catalog, but does not respond")))
             }
         };
     }
@@ -107,7 +111,7 @@ pub(super) async fn found(
     let group = ids.find(is_free).unwrap_or_default();
     let founders = Vec::from_iter(catalog_founders(&intent, &observed, group).iter());
     if founders.is_empty() {
-        return Err(unavailable("no node can host the catalog; `roadstead status` says why"));
+        return Err(unavailable("no node can host the catalog; run `roadstead status` for the cause"));
     }
     for &node in &founders {
         match send(handle, node, Message::Found { group, founders: founders.clone() }, TIMEOUT)
@@ -115,7 +119,7 @@ pub(super) async fn found(
         {
             Reply::Acted(_) => {}
             Reply::Failed(why) => return Err(why),
-            _ => return Err(unavailable(format!("node {node} stopped answering; try again"))),
+            _ => return Err(unavailable(format!("node {node} stopped responding; try again"))),
         }
     }
     let incarnation =

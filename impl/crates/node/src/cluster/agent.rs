@@ -85,7 +85,8 @@ async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
         let is_current = from.head.lineage >= shared.copy.head().lineage;
         is_current
             .then_some(())
-            .ok_or_else(|| unavailable("a newer catalog has replaced the controller's"))
+            .ok_or_else(|| unavailable("the request came from an outdated cluster controller, whose catalog has been \
+                 replaced"))
     };
     check_lineage()?;
     *lock(&shared.leader) = Some(from.node);

@@ -50,11 +50,11 @@ impl Handle {
         self.cluster.copy.current.subscribe()
     }
 
-    /// Records an intent in the catalog, with `caller` in the audit log. The controller then carries
-    /// it out; see [`Self::cluster_progress`].
+    /// Records a requested change in the catalog, and attributes it to `caller` in the audit log.
+    /// The controller then carries it out in the background; see [`Self::cluster_progress`].
     ///
     /// # Errors
-    /// If the request is refused, or the cluster has no catalog with a quorum.
+    /// Fails if the request is rejected, or if the catalog does not exist or has no quorum.
     pub async fn change_cluster(
         &self,
         caller: &str,
@@ -64,7 +64,7 @@ impl Handle {
             .await
             .map_err(|it| failure(ErrorCode::BadRequest, it, None))?;
         let (caller, change) = (shortened(caller), shortened(&describe(&request)));
-        tracing::info!(caller, change, "requesting a change of the catalog");
+        tracing::info!(caller, change, "requesting a change to the cluster catalog");
         let (call, begun) =
             (Call::Change { caller, change, request: Some(request) }, Instant::now());
         loop {
@@ -76,16 +76,17 @@ impl Handle {
                         return Err(why);
                     }
                 }
-                _ => return Err(unavailable("the controller's reply is malformed")),
+                _ => return Err(unavailable("the cluster controller sent a malformed response")),
             }
             sleep(DISCOVERY / 20).await;
         }
     }
 
-    /// What the controller still has to do for these groups. Waits up to `timeout` for a controller.
+    /// Returns the controller's remaining work for these groups. Waits up to `timeout` for a
+    /// controller to be available.
     ///
     /// # Errors
-    /// If the cluster has no catalog with a quorum.
+    /// Fails if the catalog does not exist or has no quorum.
     pub async fn cluster_progress(
         &self,
         groups: RangeInclusive<GroupId>,
@@ -94,20 +95,22 @@ impl Handle {
         let (first, last) = groups.into_inner();
         match self.call_controller(Call::Progress { first, last }, timeout).await? {
             Reply::Progress(progress) => Ok(progress),
-            _ => Err(unavailable("the controller's reply is malformed")),
+            _ => Err(unavailable("the cluster controller sent a malformed response")),
         }
     }
 
-    /// Creates the catalog if there is none, and records all groups that it lacks, as pinned. With
-    /// `rebuilds`, replaces a catalog that has lost its quorum by the newest copy on any node.
+    /// Creates the catalog if there is none, and adds all unrecorded groups to it as pinned groups,
+    /// whose members change only on request. With `rebuilds`, recreates a catalog that has lost its
+    /// quorum from the newest copy on any node.
     ///
     /// # Errors
-    /// If a node is down or too old, or if there is no lost catalog to rebuild.
+    /// Fails if a node is down or runs too old a release, or if there is no lost catalog to
+    /// rebuild.
     pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
         let none = GroupId::DEFAULT..=GroupId::DEFAULT;
         if rebuilds && self.cluster_progress(none, FAILOVER).await.is_ok() {
-            let hint = "nothing was changed; leave out --rebuild";
-            return Err(failure(ErrorCode::BadRequest, "the catalog has a quorum", Some(hint)));
+            let hint = "nothing was changed; retry without --rebuild (library: `rebuilds`)";
+            return Err(failure(ErrorCode::BadRequest, "the catalog has a quorum, so it does not need to be rebuilt", Some(hint)));
         }
         if self.has_catalog() && !rebuilds {
             return self.change_cluster(caller, Request::Adopt).await;
@@ -141,7 +144,7 @@ impl Handle {
         let (caller, change) = (format!("node {}", self.cluster.node), describe(&request));
         let call = Call::Change { caller, change, request: Some(request) };
         if let Err(why) | Ok(Reply::Failed(why)) = self.call_controller(call, DISCOVERY / 3).await {
-            tracing::warn!(%node, "the catalog has not recorded the change of a peer: {}", why.error);
+            tracing::warn!(%node, "failed to record a peer change in the cluster catalog: {}", why.error);
         }
     }
 
@@ -161,13 +164,14 @@ impl Handle {
     async fn check_request(&self, request: &Request) -> Result<(), String> {
         match request {
             Request::AddGroups(new) if new.service == CATALOG || new.generation == 0 => {
-                Err("a group needs one of the node's services, and a generation from 1".to_owned())
+                Err("a group must use one of the node's services, and its generation must be at \
+                     least 1".to_owned())
             }
             Request::AddGroups(new) if new.service != TENANT => {
                 let escaped = serde_json::to_string(&new.genesis).unwrap_or_default();
                 if escaped.len() + RECORD_OVERHEAD_BYTES > self.cluster.entry_bytes_max {
-                    return Err("the group's record does not fit into a log entry; shorten its \
-                                genesis, or raise limits.max_entry_bytes"
+                    return Err("the group's catalog record does not fit into a log entry; shorten its \
+                         genesis (initial state), or raise limits.max_entry_bytes"
                         .to_owned());
                 }
                 let mut options = GroupOptions::raft(new.first, &new.service, &[]);
@@ -191,7 +195,8 @@ impl Handle {
                     (1..=TEXT_BYTES_MAX).contains(&it.len()) && !it.contains(char::is_control)
                 };
                 (is_valid(name) && is_valid(hash)).then_some(()).ok_or_else(|| {
-                    format!("an operator's name has 1 to {TEXT_BYTES_MAX} bytes, and no control characters")
+                    format!("an operator's name must have 1 to {TEXT_BYTES_MAX} bytes, and no control \
+                         characters")
                 })
             }
             _ => Ok(()),
@@ -204,7 +209,8 @@ impl Handle {
         timeout: Duration,
     ) -> Result<Reply, ErrorBody> {
         if !self.has_catalog() {
-            let hint = "`roadstead cluster adopt --yes` creates one";
+            let hint = "create the catalog with `roadstead cluster adopt --yes` (library: \
+                 `Handle::adopt_cluster`)";
             return Err(failure(ErrorCode::NotFound, "the cluster has no catalog", Some(hint)));
         }
         let is_change = matches!(call, Call::Change { .. } | Call::Tenant(_));
@@ -219,8 +225,9 @@ impl Handle {
             }
             if !retry.pause().await {
                 let error = "the catalog has no quorum, or this node cannot reach its leader";
-                let hint = "reads and writes are not affected; start its voters and repeat the \
-                            command, or if most are lost, run `roadstead cluster adopt --rebuild`";
+                let hint = "reads and writes are not affected; start the catalog's voters and retry, or \
+                     if a majority is permanently lost, run `roadstead cluster adopt --rebuild` \
+                     (library: `Handle::adopt_cluster`)";
                 return Err(failure(code, error, Some(hint)));
             }
         }

@@ -58,7 +58,7 @@ pub(super) async fn run(handle: Handle, group: GroupId, stop: oneshot::Receiver<
         loop {
             let Err(why) = Driver::run(&handle, group).await;
             if pause == RESTART_MAX && reported.as_ref() != Some(&why) {
-                tracing::warn!(%group, "the controller is not running: {}", why.error);
+                tracing::warn!(%group, "the cluster controller is not running: {}", why.error);
                 reported = Some(why);
             }
             sleep(pause).await;
@@ -115,7 +115,7 @@ impl<'a> Driver<'a> {
             driver.take(event).await?;
             driver.update_pollers();
         }
-        tracing::info!("this node runs the controller");
+        tracing::info!("this node runs the controller, which places and repairs the cluster's replicas");
         *lock(&shared.controller) = Some(events);
         let mut batch = Vec::new();
         loop {

@@ -53,7 +53,7 @@ impl LocalCopy {
             read => Some(parse(&read.unwrap_or_default())),
         };
         if catalog.as_ref().is_some_and(|it| it.head == Head::default()) {
-            tracing::warn!("the file {FILE} is damaged; it is fetched again from the other nodes");
+            tracing::warn!("the file {FILE} is corrupt; fetching the catalog from the other nodes again");
         }
         let (current, directory) = (watch::Sender::new(catalog), Some(directory.clone()));
         Self { current, directory, ..Self::default() }
@@ -140,7 +140,7 @@ pub(crate) async fn keep_saved(shared: Arc<super::Shared>) {
         if let Err(error) = &saved {
             lock(&shared.copy.unsaved).room = None;
             if !has_failed {
-                tracing::warn!(%error, "cannot save the file {FILE}; retrying");
+                tracing::warn!(%error, "failed to save the file {FILE}; retrying");
             }
         }
         has_failed = saved.is_err();

@@ -11,7 +11,7 @@ use roadstead_spec::{
 /// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
 pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBody> {
     let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
-    let status = handle.group(group).await.ok_or_else(|| unavailable("the catalog has moved"))?;
+    let status = handle.group(group).await.ok_or_else(|| unavailable("the catalog group is no longer on this node"))?;
     let mut lineage = adopt::next_lineage(known, group, Replica::from(&status).incarnation);
     let (head, records) = store::read(handle, group, Head::default()).await?;
     let mut intent = Intent::from_iter(records);
@@ -25,8 +25,8 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
         vec![Record::Settings(intent.settings().clone())]
     } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
         tracing::warn!(
-            "the catalog was restored, so moves are paused; check `roadstead status`, and run \
-             `roadstead cluster resume`"
+            "the catalog was restored, so replica moves are paused; check `roadstead status`, \
+             then run `roadstead cluster resume`"
         );
         lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
         let later = later_records(handle, &intent);
@@ -61,12 +61,13 @@ pub(super) fn check_current(own: Head, copy: Head) -> Result<(), ErrorBody> {
     if copy.lineage > own.lineage {
         let group = own.lineage.group;
         Err(unavailable(format!(
-            "a newer catalog has replaced this one; `roadstead group remove {group} --yes` deletes it"
+            "a newer catalog has replaced this one; delete the old catalog with `roadstead group \
+             remove {group} --yes`"
         )))
     } else if copy > own {
         Err(unavailable(
-            "a node's copy is ahead of the catalog; if that lasts, run `roadstead cluster adopt \
-             --rebuild`",
+            "a node's cached copy of the catalog is newer than the catalog group's data; if this \
+             persists, run `roadstead cluster adopt --rebuild`",
         ))
     } else {
         Ok(())

@@ -66,7 +66,7 @@ impl Waiter {
         let is_as_wanted =
             tenant.policy == wanted.policy || (wanted.is_deleted() && tenant.is_deleted());
         if !is_as_wanted {
-            let error = format!("tenant {name}: another change came first; try again");
+            let error = format!("tenant {name}: the request conflicts with a concurrent change; try again");
             // A repeated creation would undo a deletion.
             let code =
                 if tenant.is_deleted() { ErrorCode::Removed } else { ErrorCode::Unavailable };
@@ -78,7 +78,8 @@ impl Waiter {
         } else if now - self.since_ms >= WAIT_MS {
             let error = format!("tenant {name}: the change is recorded, but not in effect yet");
             let hint =
-                format!("it takes effect once group {id} accepts writes; see `roadstead status`");
+                format!("the change takes effect once group {id} accepts writes; see `roadstead \
+                     status`");
             Some(Reply::Failed(failure(ErrorCode::OutcomeUnknown, error, Some(&hint))))
         } else {
             None
@@ -179,6 +180,6 @@ async fn exchange(
     let answer = Response::from(handle.send(target, operation).await).answer();
     match roadstead_kv::decode::<Result<Policy, KvError>>(&answer.map_err(|it| it.to_string())?) {
         Ok(policy) => policy.map_err(|it| it.to_string()),
-        Err(_) => Err("its response is not a policy".to_owned()),
+        Err(_) => Err("the group's response is not a valid tenant policy".to_owned()),
     }
 }

@@ -34,12 +34,13 @@ impl Handle {
         lock(&self.cluster.reserved).extend(groups);
     }
 
-    /// Creates, changes or deletes a tenant, with `caller` in the audit log. Returns once the
-    /// tenant's group enforces the change. Only a purge does not wait for a group without a leader.
+    /// Creates, changes or deletes a tenant, and attributes that to `caller` in the audit log.
+    /// Returns once the tenant's group enforces the change. The exception is a purge, which does
+    /// not wait if the group has no leader.
     ///
     /// # Errors
-    /// If the request is refused, or the catalog has no quorum. With [`ErrorCode::OutcomeUnknown`],
-    /// the change may still take effect.
+    /// Fails if the request is rejected, or the catalog has no quorum. After
+    /// [`ErrorCode::OutcomeUnknown`], the change may still take effect.
     pub async fn change_tenant(
         &self,
         caller: &str,
@@ -49,7 +50,7 @@ impl Handle {
             settings.check().map_err(|why| refused_tenant(&request.name, &why.into()))?;
         }
         let (caller, change) = (shortened(caller), shortened(&describe(&request)));
-        tracing::info!(caller, tenant = %request.name, change, "requesting a change of a tenant");
+        tracing::info!(caller, tenant = %request.name, change, "requesting a change to a tenant");
         let new_id = TenantId::new(random::seed());
         let mut call = TenantCall { caller, change, request, seen: None, new_id };
         let mut response = self.call_about_tenant(&mut call).await?;
@@ -88,7 +89,7 @@ impl Handle {
                 match self.call_controller(Call::Tenant(Box::new(call.clone())), FAILOVER).await? {
                     Reply::Tenant(response) => return Ok(*response),
                     Reply::Failed(why) => why,
-                    _ => return Err(unavailable("the controller's reply is malformed")),
+                    _ => return Err(unavailable("the cluster controller sent a malformed response")),
                 };
             let retry = retry.get_or_insert_with(|| Retry::within(DISCOVERY));
             if why.code != ErrorCode::Unavailable || !retry.pause().await {

@@ -70,15 +70,15 @@ impl Copier {
         };
         let why = match answer {
             Some(Answer::Done(now) | Answer::Ignored(now)) => return Ok(*self.known.insert(now)),
-            Some(Answer::InUse) => "has data of its own; follow into a new group",
-            _ => "cannot follow NuRaft; that takes a Raft group with a `Database`",
+            Some(Answer::InUse) => "already contains data; migrate from NuRaft into a new, empty group",
+            _ => "cannot follow NuRaft; migration requires a Raft group with a `Database`",
         };
         Err(format!("group {} {why}", self.group.id()))
     }
 
     fn answer(&self, response: Response) -> Result<Option<Answer>, String> {
         if let Response::Rejected(why @ Rejection::TooLarge { .. }) = &response {
-            return Err(format!("NuRaft's next entry: {why}; raise that limit on all members"));
+            return Err(format!("failed to copy the next NuRaft entry: {why}; raise that limit on all members"));
         }
         let answer =
             response.answer().map_err(|why| format!("group {}: {why}", self.group.id()))?;
@@ -94,7 +94,7 @@ impl Copier {
             self.known = Some(now);
             return Ok(());
         }
-        Err(format!("group {} has changed meanwhile; try again", self.group.id()))
+        Err(format!("group {} was modified concurrently; try again", self.group.id()))
     }
 
     /// Copies the entries behind `position`, each with its command if it has one.
@@ -159,6 +159,6 @@ fn adapt<T>(
     number: u64,
     call: impl FnOnce() -> Result<T, DatabaseError>,
 ) -> Result<T, String> {
-    let result = catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|_| Err("it panicked".into()));
-    result.map_err(|why| format!("the adapter fails on {what} {number}: {why}"))
+    let result = catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|_| Err("the adapter panicked".into()));
+    result.map_err(|why| format!("the NuRaft adapter failed on {what} {number}: {why}"))
 }

@@ -32,13 +32,13 @@ const RETRY_MAX: Duration = Duration::from_secs(2);
 /// Many of NuRaft's elections.
 const SILENCE: Duration = Duration::from_secs(10);
 
-const TAKEN_OVER: &str = "NuRaft has run since the takeover, and what it has committed since is not \
-                          in the group; stop its servers permanently";
-const SILENT: &str = "no NuRaft leader is heard; unless NuRaft has stopped, the group may lack \
-                      entries: check the network, and the node's log";
-const REMOVED: &str = "NuRaft has removed this node, so the group gets no further entries";
-const OUT_OF_RANGE: &str = "NuRaft's leader has neither the entries that the group lacks nor a \
-                            snapshot; call its `create_snapshot`";
+const TAKEN_OVER: &str = "the old NuRaft cluster has run since the takeover, and any entries that it has committed \
+     since then are not in the group; stop the NuRaft servers permanently";
+const SILENT: &str = "no contact with a NuRaft leader; unless the NuRaft cluster was stopped, the group may be \
+     missing entries: check the network and the node's log";
+const REMOVED: &str = "NuRaft has removed this node from its cluster, so the group receives no further entries";
+const OUT_OF_RANGE: &str = "the NuRaft leader has neither the log entries that the group needs nor a snapshot; call \
+     `create_snapshot` on that leader";
 
 pub(super) enum Job {
     Request {
@@ -105,7 +105,7 @@ impl Learner {
         copier: Copier,
     ) -> (Self, watch::Receiver<Report>) {
         let group = copier.group.id().get();
-        let problem = Some(format!("group {group} has not answered yet; wait"));
+        let problem = Some(format!("waiting for group {group} to respond"));
         let (report, reports) = watch::channel(Report { group, problem, ..Report::default() });
         let (heard, closed, is_removed, failed_object) = Default::default();
         (Self { node, handle, copier, heard, closed, is_removed, failed_object, report }, reports)
@@ -143,7 +143,7 @@ impl Learner {
     fn set_problem(&self, problem: Option<String>) {
         let problem = problem.or_else(|| self.is_removed.then(|| REMOVED.to_owned()));
         if let Some(text) = problem.as_ref().filter(|_| self.report.borrow().problem != problem) {
-            tracing::warn!(node = %self.node, "not following NuRaft: {text}");
+            tracing::warn!(node = %self.node, "not replicating from the NuRaft cluster: {text}");
         }
         self.publish(|report| report.problem = problem);
     }
@@ -252,8 +252,8 @@ impl Learner {
     async fn take_over(&mut self, last: Index, running: Option<NodeId>) -> Result<(), NuRaftError> {
         if let Some(server) = running {
             return Err(NuRaftError::Refused(format!(
-                "NuRaft's server {server} still runs, and may take writes; stop all of them \
-                 first. If its machine is off, restart this node"
+                "NuRaft server {server} is still running and may accept writes; stop all NuRaft \
+                 servers first. If that server's machine is powered off, restart this node"
             )));
         }
         // Another node may have followed, or taken over.
@@ -262,7 +262,7 @@ impl Learner {
         let level = following.position.may_take_over(&self.heard, last);
         if level.is_err() && following.has_taken_over {
             let at = following.position.applied.index;
-            let why = format!("the group has taken over already, at NuRaft's entry {at}");
+            let why = format!("the group has already taken over from NuRaft, at NuRaft log index {at}");
             return Err(NuRaftError::Refused(why));
         }
         level.map_err(|why| NuRaftError::Refused(why.to_string()))?;

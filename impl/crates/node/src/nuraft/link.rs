@@ -50,21 +50,23 @@ impl Link {
         let is_ours = |id: &&NodeId| **id == options.node || options.peers.contains_key(id);
         if let Some(id) = servers.keys().find(is_ours) {
             return Err(StartError::Stopped(format!(
-                "{id} is the id of a NuRaft server and of a Roadstead node; give the node another \
-                 one, and list NuRaft's servers only in `NuRaft::new`"
+                "id {id} is used by both a NuRaft server and a Roadstead node; give the node a \
+                 different id, and list NuRaft servers only in `NuRaft::new`"
             )));
         } else if options.tls.as_ref().is_some_and(|it| it.demands.peers > Protection::Plain) {
-            let why = "TLS refuses NuRaft's servers; set `demands.peers` to `Plain` to follow them";
+            let why = "this node requires TLS from peers, which rejects NuRaft servers; set \
+                 `demands.peers` to `Plain` to replicate from them";
             return Err(StartError::Stopped(why.to_owned()));
         } else if options.header == HeaderPolicy::Extended {
             let why =
-                "`header = \"extended\"` refuses NuRaft's servers; use \"auto\" to follow them";
+                "`header = \"extended\"` rejects NuRaft servers; use \"auto\" to replicate from \
+                 them";
             return Err(StartError::Stopped(why.to_owned()));
         }
         let (jobs, inbox) = mpsc::channel(JOBS_MAX);
         let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
         let (learner, report) = Learner::new(options.node, handle.clone(), copier);
-        let system = |source| StartError::System { what: "the thread that follows NuRaft", source };
+        let system = |source| StartError::System { what: "the NuRaft replication thread", source };
         Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
         for (&node, address) in &servers {
             let address = address.to_string();

@@ -46,7 +46,8 @@ impl Layout {
     ) -> Result<Self, Error> {
         if node.header == HeaderPolicy::Legacy {
             return refuse(
-                "the legacy header cannot tell restored nodes from others; set `header = \"auto\"`",
+                "cannot restore with the legacy frame header, which does not distinguish restored \
+                 nodes from those of the old cluster; set `header = \"auto\"`",
             );
         }
         let source = plan.source();
@@ -122,8 +123,8 @@ impl Layout {
                 continue;
             } else if let Some(unknown) = voters.iter().find(|it| !known.contains(it)) {
                 return refuse(format!(
-                    "group {group} has the member {unknown}, which has no address; add a [[peer]] \
-                     for it, or choose other nodes with --members"
+                    "group {group} includes node {unknown}, which has no address; add a [[peer]] \
+                     for that node, or choose other nodes with --members"
                 ));
             } else if options.protocol == Protocol::Pbft && voters.contains(&node.node) {
                 plan::check_signers(node, options)?;
@@ -132,7 +133,7 @@ impl Layout {
         let restored = BTreeSet::from_iter(self.groups().map(|it| it.options.group));
         match node.groups.iter().find(|it| !restored.contains(&it.group)) {
             Some(empty) if !asked.allow_incomplete => refuse(format!(
-                "the configuration has group {}, and the backup does not; add --allow-incomplete \
+                "group {} is in the configuration but not in the backup; add --allow-incomplete \
                  to start that group empty",
                 empty.group
             )),
@@ -164,7 +165,7 @@ fn place(
     let Some(table) = table.cloned().map(Placed::from) else {
         if saved.is_none() && node.groups.is_empty() {
             return refuse(format!(
-                "the file does not name the members of group {id}; add a [[group]] to the \
+                "the backup does not list the members of group {id}; add a [[group]] to the \
                  configuration, or pass --members"
             ));
         }
@@ -179,7 +180,7 @@ fn place(
     };
     if !fits(table.options.service.as_str()) {
         return refuse(format!(
-            "group {id} has the service {:?} in the configuration, and {:?} in the backup",
+            "group {id} has the service {:?} in the configuration, but {:?} in the backup",
             table.options.service,
             part.service()
         ));
@@ -197,9 +198,9 @@ fn place(
     }
     let GroupOptions { generation, protocol, members, .. } = saved.options;
     refuse(format!(
-        "group {id} is restored with members = {:?}, generation = {generation}, consensus_protocol \
-         = {:?} and its saved genesis, and its [[group]] differs; correct or delete that table in \
-         all files, or pass --members",
+        "group {id} would be restored with members = {:?}, generation = {generation}, \
+         consensus_protocol = {:?} and the backup's genesis, but its [[group]] differs; correct \
+         or delete that table in every node's configuration, or pass --members",
         Vec::from_iter(members.iter().map(|it| it.0)),
         protocol.name()
     ))

@@ -63,13 +63,14 @@ impl Replay {
                 Outcome::Applied { through, answers, .. } => (through, answers),
                 Outcome::Failed { reason, .. } => return failed(reason.to_string()),
                 Outcome::Corrupt { at } => {
-                    return failed(format!("its data differs from a quorum's after entry {at}"));
+                    return failed(format!("the replica's data differs from that of a quorum of members after log \
+                         entry {at}"));
                 }
                 _ => continue,
             };
             self.applied = applied;
             return Ok(responses.pop().map(|it| it.1).unwrap_or_default());
         }
-        failed("its state machine did not respond".to_owned())
+        failed("the group's state machine did not respond".to_owned())
     }
 }

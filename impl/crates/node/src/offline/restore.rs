@@ -142,7 +142,7 @@ impl Builder<'_> {
         read.map_err(|error| failure.unwrap_or(error.into()))?;
         // The applier ignores a piece whose hash is not the planned one.
         if loaded.len() != (0..layout.parts.len()).filter_map(own).count() {
-            let why = "it changed while it was being read".to_owned();
+            let why = "the backup file changed while it was being read".to_owned();
             return Err(roadstead_backup::Error::Damaged(why).into());
         }
         loaded.sort_unstable();

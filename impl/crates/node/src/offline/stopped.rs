@@ -68,12 +68,12 @@ impl Stopped {
     /// A group's data after the last entry of this node's log. The commit index is not stored, and
     /// any entry may have been acknowledged, so all of them count.
     pub fn export(&self, group: i32) -> Result<Export, String> {
-        let replica = self.replica(group).ok_or("it is not in this directory")?;
+        let replica = self.replica(group).ok_or("the group is not in this data directory")?;
         let (record, epoch) = (&replica.record, StateEpoch(replica.state_epoch));
         let log = replica.log.as_ref().map_err(|damage| damage.why.clone())?;
         let members = voters(replica, log);
         if is_catching_up(log) || (log.last == Index(0) && !members.contains(&NodeId(self.node))) {
-            return Err("this replica had not caught up; use another node's directory".to_owned());
+            return Err("this replica had not caught up; use another node's data directory".to_owned());
         }
         let state = self.replay(replica, log)?;
         let standing = standing(&*state, record.local, epoch).map_err(|it| it.to_string())?;
@@ -127,7 +127,7 @@ impl Stopped {
             replay.apply(entries.map_err(|it| it.to_string())?).map_err(|it| it.to_string())?;
         }
         if replay.applied.index != log.last {
-            return Err("its log and its state do not match; run `roadstead check`".to_owned());
+            return Err("the replica's log and applied state do not match; run `roadstead check`".to_owned());
         }
         Ok(state)
     }

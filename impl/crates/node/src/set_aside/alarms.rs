@@ -53,7 +53,8 @@ impl Alarms {
             (alarm.group, alarm.seconds) = (Some(group.get()), since.elapsed().as_secs_f64());
             let reason = explain(*group, file.as_deref());
             alarm.reason = format!(
-                "{reason}; take what you need, then run `roadstead node clear-alarm {node}`"
+                "{reason}; recover any data that you need, then run `roadstead node clear-alarm \
+                 {node}`"
             );
             alarm
         }))
@@ -78,12 +79,12 @@ impl Alarms {
 }
 
 fn explain(group: GroupId, file: Option<&Path>) -> String {
-    let fate = file.map_or("is lost, since this node has no data directory".to_owned(), |file| {
-        format!("is set aside in {}", file.display())
+    let fate = file.map_or("was discarded because this node has no data directory".to_owned(), |file| {
+        format!("was saved to {}", file.display())
     });
     format!(
-        "this member had another history than group {group}; its data {fate}, and may include \
-         acknowledged writes that the group lacks"
+        "this replica's history diverged from that of group {group}; its data {fate}, and may \
+         include acknowledged writes that the group lacks"
     )
 }
 
@@ -113,11 +114,12 @@ impl SetAsideHandler<'_> {
 }
 
 impl Handle {
-    /// Clears this node's alarms [`NamedAlarm::SET_ASIDE`], and returns their groups. The files
-    /// move to `set-aside/cleared/` in the data directory.
+    /// Clears this node's [`NamedAlarm::SET_ASIDE`] alarms, and returns the affected groups. The
+    /// files with the diverged replicas' data are moved to `set-aside/cleared/` in the data
+    /// directory.
     ///
     /// # Errors
-    /// When a file cannot be moved, or the node is busy or stopping.
+    /// Fails if a file cannot be moved, or the node is busy or shutting down.
     pub async fn clear_alarms(&self) -> io::Result<Vec<GroupId>> {
         let cleared = self.ask(|reply| Command::ClearAlarms { reply }).await;
         cleared.unwrap_or_else(|| Err(io::Error::other("the node is busy or stopping")))

@@ -43,9 +43,10 @@ impl Limit {
 
     pub(super) fn advice(self, tenant: &TenantName) -> String {
         match self {
-            Self::Memory => "its clients send too much at once, or read too slowly".to_owned(),
-            Self::Logins => "its clients should reuse their tokens".to_owned(),
-            _ => format!("to raise it, run `roadstead tenant set {tenant} --{} N`", self.as_str()),
+            Self::Memory => "the tenant's clients send too much data at once, or read responses too slowly".to_owned(),
+            Self::Logins => "the tenant's clients should reuse their auth tokens instead of logging in \
+                 repeatedly".to_owned(),
+            _ => format!("to raise the limit, run `roadstead tenant set {tenant} --{} N`", self.as_str()),
         }
     }
 }

@@ -42,7 +42,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const DISK_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time between two looks at whether users are on, for the sake of a warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
-const UNREADABLE: Rejection = Rejection::Busy("the users of the group cannot be read");
+const UNREADABLE: Rejection = Rejection::Busy("failed to read the group's users");
 
 /// Who a caller says it is.
 pub(super) enum Identity {
@@ -331,7 +331,8 @@ impl Users {
         };
         let sign = |jwt: &Jwt| {
             jwt.sign(credentials.user.clone(), revision).ok_or_else(|| {
-                let why = "nobody logs in on this node; add private_key to its [jwt]";
+                let why = "login is disabled on this node: no JWT signing key; add private_key under \
+                     [jwt]";
                 Rejection::Malformed(why.to_owned())
             })
         };
@@ -397,7 +398,7 @@ impl Users {
     #[cfg(feature = "etcd")]
     async fn is_right(&self, password: &str, hash: String) -> Result<bool, Rejection> {
         let checked = self.passwords.is_right(password.to_owned(), hash).await;
-        checked.ok_or(Rejection::Busy("too many passwords wait for their check"))
+        checked.ok_or(Rejection::Busy("too many password checks are queued"))
     }
 
     #[cfg(not(feature = "etcd"))]
@@ -488,9 +489,9 @@ impl Users {
             }
             if is_guarded && self.handle.status().await.is_some_and(|it| !it.peers.is_empty()) {
                 return tracing::warn!(
-                    "users or the admin token guard this node, but its peers need no certificate: \
-                     whoever reaches the port can pose as a peer, and read and change everything; \
-                     turn TLS on between nodes (docs/operate/tls.md, SECURITY.md)"
+                    "authentication or an admin token is enabled, but peers need no certificate: \
+                     anyone who can reach the port can pose as a peer, and read and modify all \
+                     data; enable mutual TLS between nodes (docs/operate/tls.md, SECURITY.md)"
                 );
             }
         }

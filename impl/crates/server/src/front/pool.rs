@@ -25,7 +25,7 @@ pub(super) fn handler<F: Future<Output = ()> + 'static>(
         if workers.len() < threads && workers.iter().all(|worker| worker.connections() > 0) {
             match Worker::start(node.clone(), serve.clone()) {
                 Ok(worker) => workers.push(worker),
-                Err(error) => tracing::warn!(%error, "no further thread for clients can start"),
+                Err(error) => tracing::warn!(%error, "failed to start an additional thread for client connections"),
             }
         }
         match workers.iter().min_by_key(|worker| worker.connections()) {
@@ -57,7 +57,7 @@ impl Worker {
             while let Some((moving, load)) = queued.recv().await {
                 match moving().map(&serve) {
                     Ok(serving) => drop(spawn_local(async move { (serving.await, load) })),
-                    Err(error) => tracing::warn!(%error, "a connection cannot be served"),
+                    Err(error) => tracing::warn!(%error, "failed to serve a client connection"),
                 }
             }
         };

@@ -56,13 +56,13 @@ impl Driver<'_> {
         let (head, _) = store::read(self.handle, own.lineage.group, own).await?;
         (head == own)
             .then_some(())
-            .ok_or_else(|| unavailable("another controller has changed the catalog"))
+            .ok_or_else(|| unavailable("another controller has changed the catalog concurrently; try again"))
     }
 
     /// `None` if the tenant to be deleted does not exist.
     fn decide_tenant(&self, call: &TenantCall) -> Result<Option<(GroupId, Group)>, ErrorBody> {
         if self.policies.is_full() {
-            let error = "too many changes of tenants are in progress";
+            let error = "too many tenant changes are in progress";
             return Err(failure(ErrorCode::Busy, error, Some("try again")));
         }
         let (intent, observed, request) = (&self.intent, self.controller.observed(), &call.request);
@@ -82,7 +82,7 @@ impl Driver<'_> {
         if changes && call.seen != TenantVersion::of(intent, request) {
             let name = &request.name;
             return Err(unavailable(format!(
-                "tenant {name}: another change came first; try again"
+                "tenant {name}: the request conflicts with a concurrent change; try again"
             )));
         }
         if matches!(request.change, TenantChange::Create(_) | TenantChange::Set(_)) {

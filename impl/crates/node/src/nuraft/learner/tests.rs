@@ -140,7 +140,7 @@ fn committed_entries_are_copied_once_until_the_takeover() {
             (1, 2, Some(9), None)
         );
         assert!(node.status().await.unwrap().peers.is_empty());
-        assert_says(node.take_over(2).await.unwrap_err(), "server 9 still runs");
+        assert_says(node.take_over(2).await.unwrap_err(), "server 9 is still running");
         leader.send(MessageType::LeaveCluster, [2, 2], &[]).await.unwrap();
         assert_says(leader.problem().await.unwrap(), "has removed this node");
 
@@ -150,7 +150,7 @@ fn committed_entries_are_copied_once_until_the_takeover() {
         for _ in 0..2 {
             assert!(node.take_over(2).await.unwrap().taken_over);
         }
-        assert_says(node.take_over(3).await.unwrap_err(), "taken over already");
+        assert_says(node.take_over(3).await.unwrap_err(), "already taken over");
         assert_eq!(leader.append(2, 3, &["x"]).await, None);
         assert_eq!(member(&node, 1).write("c").await.answer().unwrap(), "abc");
     });
@@ -183,7 +183,7 @@ fn a_snapshot_survives_repeated_and_failed_objects() {
         let before = leader.last().await;
         assert_eq!(leader.object(60, 0, &long, false).await, Some((true, 1)));
         assert_eq!(leader.last().await - before, 2, "only full pieces are written");
-        assert_says(leader.problem().await.unwrap(), "the adapter fails on object 1");
+        assert_says(leader.problem().await.unwrap(), "adapter failed on object 1");
         for _ in 0..2 {
             assert_eq!(leader.object(60, 1, "b", false).await, Some((true, 2)));
         }
@@ -211,8 +211,8 @@ fn a_node_that_cannot_follow_says_why() {
     run(async {
         let (_socket, address) = reserved();
         for (server, header, advice) in [
-            (1, HeaderPolicy::Auto, "1 is the id"),
-            (2, HeaderPolicy::Auto, "2 is the id"),
+            (1, HeaderPolicy::Auto, "1 is used by both"),
+            (2, HeaderPolicy::Auto, "2 is used by both"),
             (9, HeaderPolicy::Extended, "use \"auto\""),
         ] {
             let nuraft = NuRaft::new(id(1), [(NodeId(server), address.parse().unwrap())]);
@@ -224,7 +224,7 @@ fn a_node_that_cannot_follow_says_why() {
             crate::tests::start(options(&[raft(1, "journal", &[1]), raft(2, "text", &[1])])).await;
         assert_eq!(node.take_over(1).await.unwrap_err(), NuRaftError::NotFollowing);
         member(&node, 1).write("a").await.answer().unwrap();
-        for (group, why) in [(1, "has data of its own"), (2, "cannot follow")] {
+        for (group, why) in [(1, "already contains data"), (2, "cannot follow")] {
             let mut copier = super::Copier::new(&node, id(group), 1024, Box::new(Unchanged));
             assert_says(copier.following().await.unwrap_err(), why);
         }
