@@ -51,7 +51,7 @@ impl Destination {
         // What a killed command has left may be open to others, so it is not used again.
         if let Ok(left) = fs::open(&part, Mode::Read) {
             left.try_lock()
-                .map_err(|_| io::Error::other("another backup is being written to it"))?;
+                .map_err(|_| io::Error::other("another backup is being written to the same file"))?;
             fs::remove_file(&part)?;
         }
         let file = fs::open(&part, Mode::CreateNew(0o600))?;
@@ -114,7 +114,7 @@ fn followed(path: &Path) -> io::Result<PathBuf> {
         let Ok(target) = fs::read_link(&path) else { return Ok(path) };
         path = path.parent().unwrap_or(Path::new("")).join(target);
     }
-    Err(io::Error::other("its links lead in a circle"))
+    Err(io::Error::other("too many levels of symbolic links"))
 }
 
 impl Write for Destination {

@@ -91,7 +91,7 @@ fn next_item(
             _ => return Err(Error::Cut),
         }
     }
-    split_item(batch).map(Some).ok_or_else(|| damaged("an item cannot be read"))
+    split_item(batch).map(Some).ok_or_else(|| damaged("a key-value record cannot be decoded"))
 }
 
 fn describe(error: Error) -> String {

@@ -245,7 +245,7 @@ impl<R: Read> Reader<R> {
                 Ok(Self { from, position: line.len() as u64, sum: None, checks_digests: true })
             }
             Some(later) if later > FORMAT => Err(Error::Later(later)),
-            _ => Err(damaged("its first line names no format; was it copied as text?")),
+            _ => Err(damaged("the header has no valid format version (was the file transferred in text mode?)")),
         }
     }
 
@@ -271,7 +271,7 @@ impl<R: Read> Reader<R> {
         if crc != checksum(at, record).to_le_bytes() {
             return Err(wrong("has a wrong checksum"));
         }
-        let record = postcard::from_bytes(record).map_err(|_| wrong("cannot be read"))?;
+        let record = postcard::from_bytes(record).map_err(|_| wrong("cannot be decoded"))?;
         self.sum = match (&record, self.sum.take()) {
             (Record::Group(_), None) => Some(Sum::default()),
             (Record::Items(items), Some(mut sum)) => {
@@ -282,15 +282,15 @@ impl<R: Read> Reader<R> {
             }
             (Record::Whole(totals), Some(sum)) => {
                 if self.checks_digests && *totals != sum.totals() {
-                    return Err(wrong("names another digest than its group has"));
+                    return Err(wrong("has a digest that does not match the group's data"));
                 }
                 None
             }
             (Record::Abandoned, Some(_))
             | (Record::Gap(_) | Record::Provenance(_) | Record::Manifest(_), None) => None,
             (Record::End, None) if is_at_end(&mut self.from, self.position)? => return Ok(None),
-            (Record::End, None) => return Err(damaged("something follows its end")),
-            _ => return Err(wrong("is out of place")),
+            (Record::End, None) => return Err(damaged("unexpected data after the end marker")),
+            _ => return Err(wrong("is out of order")),
         };
         Ok(Some(record))
     }
@@ -337,7 +337,7 @@ impl Contents {
         }
         if !json.is_empty() {
             let manifest = serde_json::from_slice(&json);
-            contents.manifest = Some(manifest.map_err(|_| damaged("its manifest cannot be read"))?);
+            contents.manifest = Some(manifest.map_err(|_| damaged("the manifest cannot be decoded"))?);
         }
         Ok(contents)
     }

@@ -51,19 +51,20 @@ pub enum Error {
     Io(std::io::Error),
     /// It begins with something else.
     #[error(
-        "this is no file of `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot \
-             save`; if it is compressed, unpack it"
+        "unrecognized backup format: expected a file written by `roadstead backup save`, \
+         `roadstead kv save` or `etcdctl snapshot save`; if the file is compressed, decompress it \
+         first"
     )]
     Foreign,
     /// A later release has written it.
-    #[error("the backup has format {0}, and this program reads format {FORMAT}; use the release \
+    #[error("the backup has format {0}, but this program reads format {FORMAT}; use the release \
              that wrote it, or a later one", FORMAT = file::FORMAT)]
     Later(u32),
     /// It ends too early.
-    #[error("the file is not whole: it ends too early; copy it again, or take another one")]
+    #[error("the file is truncated; copy it again, or use another backup")]
     Cut,
     /// It contradicts itself, in this way.
-    #[error("the file is damaged: {0}; copy it again, or take another one")]
+    #[error("the file is damaged: {0}; copy it again, or use another backup")]
     Damaged(String),
     /// It is intact, and cannot be restored so: why, and what to do.
     #[error("{0}")]

@@ -69,7 +69,7 @@ pub(super) async fn close(
     while matches!(progress, Progress::NotBegun | Progress::Clearing) {
         let begin = async || match target.begin(begin).await? {
             Progress::NotBegun => Err(Fault::Transient(format!(
-                "group {group}: too few members have begun the restore"
+                "group {group}: too few members have started the restore"
             ))),
             further => Ok(further),
         };
@@ -77,7 +77,8 @@ pub(super) async fn close(
     }
     if *progress == Progress::InUse {
         return Err(Fault::Final(format!(
-            "group {group} holds other data already; `roadstead backup restore --in-place` replaces it"
+            "group {group} already contains other data; `roadstead backup restore --in-place` \
+             replaces it"
         )));
     }
     Ok(())
@@ -121,7 +122,7 @@ impl Plan {
         let must_wait = |it: &Piece| {
             last == Some(it.part) && it.number + 1 == self.chains[it.part].next.len() as u64
         };
-        let unread = |error: Error| Fault::Final(format!("the file cannot be read again: {error}"));
+        let unread = |error: Error| Fault::Final(format!("failed to reread the backup file: {error}"));
         let mut pieces = self.read_ahead(last).map_err(|error| unread(error.into()))?;
         let mut read = Vec::new();
         while pieces.recv_many(&mut read, PIECES_AT_ONCE).await > 0 {
@@ -200,11 +201,11 @@ impl Piece {
         }
         match *progress {
             now if self.is_lacking(now) => {
-                Err(Fault::Final("the file has changed meanwhile".to_owned()))
+                Err(Fault::Final("the backup file changed during the restore".to_owned()))
             }
             Progress::Loading(_) | Progress::Done | Progress::Changed => Ok(()),
             _ => Err(Fault::Final(format!(
-                "group {}: another restore has taken its place",
+                "group {}: this restore was superseded by another restore of the same group",
                 target.group()
             ))),
         }

@@ -116,7 +116,8 @@ impl Location {
         if self.bucket_and_key().is_some_and(|(_, key)| key.is_empty() || key.ends_with('/')) {
             return Err(io::Error::new(
                 io::ErrorKind::IsADirectory,
-                "this is a prefix; add a file name (`roadstead backup list` shows existing ones)",
+                "the S3 URL is a prefix, not an object; add a file name (`roadstead backup list` \
+                 shows existing ones)",
             ));
         }
         Spool::create(self.s3.temp_dir.as_deref())

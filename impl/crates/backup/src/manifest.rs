@@ -111,11 +111,11 @@ impl Manifest {
                 Vec::from_iter(self.elsewhere.iter().take(LISTED_MAX).map(i32::to_string));
             let more = self.elsewhere.len() - ids.len();
             ids.extend((more > 0).then(|| format!("and {more} more")));
-            gaps.push(format!("it lacks groups that other nodes host: {}", ids.join(", ")));
+            gaps.push(format!("the backup lacks groups that other nodes host: {}", ids.join(", ")));
         }
         let silent = self.silent.iter();
         gaps.extend(
-            silent.map(|it| format!("node {it} does not answer, and may have other groups")),
+            silent.map(|it| format!("node {it} did not respond, and may host groups that are not in the backup")),
         );
         gaps
     }

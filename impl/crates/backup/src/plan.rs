@@ -61,7 +61,7 @@ impl Plan {
             let saved = part.saved.as_ref().filter(|_| part.tenant.is_none());
             let origin = saved.map(|(header, _)| header.origin.clone());
             let (items, largest) =
-                items.ok_or_else(|| damaged(format!("group {} has no end", part.group)))?;
+                items.ok_or_else(|| damaged(format!("group {} has no end marker", part.group)))?;
             let has_large_value = largest > VALUE_BYTES_MAX_OF_0_3;
             plan.chains.push(Chain {
                 begin: Begin { first, origin },
@@ -143,7 +143,7 @@ impl Plan {
                 Event::Item(key, value)
                     if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX =>
                 {
-                    Err(damaged("an item is larger than a group can hold"))
+                    Err(damaged("a key or value exceeds the maximum size that a group can store"))
                 }
                 Event::Item(key, value) if self.lacks_lender(part, &key, &value) => Ok(()),
                 Event::Item(key, value) => {

@@ -114,9 +114,9 @@ impl Plan {
                 "run `roadstead backup restore --in-place --start-over`"
             };
             return Err(Fault::Final(format!(
-                "group {} was restored from this file before, and clients have written to it since; \
-                 that restore is complete, and nothing was changed; only to roll those writes back, \
-                 {advice}",
+                "group {} was restored from this file before, and clients have written to it \
+                 since; that restore is complete, and nothing was changed; if you really want to \
+                 roll those writes back, {advice}",
                 targets[part].group()
             )));
         }
@@ -185,8 +185,8 @@ async fn inspect(
     persist(options.step_time, async || target.validate(begin).await).await?;
     let why = match status.progress {
         _ if status.is_closed && !options.start_over => {
-            "has an unfinished undo, or restore of another file or with other options; run that \
-             command again, or add --start-over"
+            "has an unfinished undo, or an unfinished restore from another file or with other \
+             options; run that command again, or add --start-over"
         }
         Progress::InUse if status.has_database => {
             "is not empty, and a service with its own database cannot be restored in place; \
@@ -253,8 +253,8 @@ pub(super) async fn give(
         target.order(order).await?;
         Some(target.status(id).await?).filter(|it| it.run >= run).ok_or_else(|| {
             Fault::Transient(format!(
-                "group {}: too few members have agreed; in a PBFT group, the owners of three \
-                 members must run this command",
+                "group {}: too few members have approved the restore; in a PBFT group, the \
+                 operators of three members must run this command",
                 target.group()
             ))
         })

@@ -126,7 +126,7 @@ impl From<BackupError> for Error {
         match error {
             BackupError::Io(error) => error.into(),
             BackupError::Foreign => Self::Foreign,
-            BackupError::Damaged => damaged("its hash is another one, or it is not whole"),
+            BackupError::Damaged => damaged("checksum mismatch, or the file is truncated"),
         }
     }
 }
@@ -144,8 +144,9 @@ impl Source {
             && (path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)))
         {
             return Err(Error::Unfit(
-                "it is read more than once, so it must be a plain file; copy a stream into one, or \
-                 find a directory's backups with `roadstead backup list`"
+                "the backup must be a regular file, because it is read more than once; save a \
+                 stream to a file first, or list the backups in a directory with `roadstead \
+                 backup list`"
                     .to_owned(),
             ));
         }
@@ -256,7 +257,7 @@ impl Source {
     pub fn etcd_cluster(&self) -> Result<(crate::EtcdMembership, [u8; 32]), Error> {
         let other = || {
             Error::Unfit(
-                "this is no snapshot of etcd; `roadstead backup restore` reads it".to_owned(),
+                "not an etcd snapshot; restore this file with `roadstead backup restore`".to_owned(),
             )
         };
         let etcd = self.etcd.as_ref().ok_or_else(other)?;
@@ -310,10 +311,10 @@ impl Source {
                 (Record::Items(mut items), Some(part)) => {
                     while !items.is_empty() {
                         let item = file::split_item(&mut items);
-                        let (key, value) = item.ok_or_else(|| damaged("an item cannot be read"))?;
+                        let (key, value) = item.ok_or_else(|| damaged("a key-value record cannot be decoded"))?;
                         let is_data =
                             opening.as_mut().map_or(Ok(true), |it| it.filter(&key, &value));
-                        if is_data.map_err(|_| damaged("its users cannot be read"))? {
+                        if is_data.map_err(|_| damaged("the users and roles cannot be decoded"))? {
                             sink(part, Event::Item(key, value))?;
                         }
                     }
@@ -340,7 +341,7 @@ impl Source {
                 bump: 0,
             });
             if !page.items.iter().all(|(key, value)| restore::is_sound(key, value)) {
-                return Err(damaged("an item cannot be read"));
+                return Err(damaged("a key-value record cannot be decoded"));
             }
             let leases =
                 page.leases.into_iter().flat_map(|(id, ttl)| restore::lease(id, ttl, None));

@@ -26,8 +26,8 @@ impl Pair {
     pub(super) fn new(a: Subject, b: Subject, rounds: u32) -> Result<Self, Failure> {
         if a.workloads.len() != b.workloads.len() {
             return Err(Failure::Usage(format!(
-                "the targets of --compare make {} and {} runs; give both as many --clients or \
-                 --rate",
+                "the targets of --compare have {} and {} runs; give both the same number of \
+                 --clients or --rate values",
                 a.workloads.len(),
                 b.workloads.len()
             )));
@@ -41,10 +41,11 @@ impl Pair {
             Some(load) if load > LOAD_MAX && settings.quiet_wait.is_zero() => {
                 Err(Failure::unavailable(
                     format!(
-                        "the load average is {load:.2}: above {LOAD_MAX} a comparison says nothing"
+                        "the load average is {load:.2}; above {LOAD_MAX}, a benchmark comparison \
+                         is unreliable"
                     ),
-                    "end what uses the machine, wait with --quiet-wait SECONDS, or compare all the \
-                     same with --allow-load",
+                    "stop other work on this machine, wait with --quiet-wait SECONDS, or compare \
+                     anyway with --allow-load",
                 ))
             }
             _ => Ok(()),

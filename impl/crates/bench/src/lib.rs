@@ -40,14 +40,15 @@ use self::{
 };
 use roadstead_command::{block_on, endpoints::Endpoints, failure::Failure, output::Output};
 
-const AFTER_HELP: &str = "\
-A write counts when it is acknowledged: committed on a quorum of disks and applied. Each run says \
-whether the machine was quiet; otherwise its figures count for nothing. In a closed loop \
-(--clients) each client waits for its outcome before it goes on. In an open loop (--rate) requests \
-begin on a schedule whether or not earlier ones have ended, and latencies count from when a \
-request should have begun, so that a stall shows in all requests that it held up.
+const AFTER_HELP: &str = "A write counts when it is acknowledged: committed on a quorum of disks \
+and applied. Each run reports whether the machine was quiet (otherwise \
+idle); results from a busy machine are unreliable. In a closed loop \
+(--clients), each client waits for a response before it sends its next \
+request. In an open loop (--rate), requests are sent on a schedule, and \
+latency is measured from the scheduled time, which avoids coordinated \
+omission.
 
-Options of one target alone follow its address: native://127.0.0.1:7400?groups=5&connections=4
+Per-target options follow the address: native://127.0.0.1:7400?groups=5&connections=4
 
 Examples:
   roadstead bench
@@ -57,26 +58,24 @@ Examples:
   roadstead bench --service contract
   roadstead bench --rate 1000,2000,4000 --save open.json
   roadstead bench --target etcd://127.0.0.1:2379 --clients 1,64,256 --connections 1,8,16
-  roadstead bench --compare etcd=etcd://127.0.0.1:2379 roadstead=etcd://127.0.0.1:7400 --rounds 5 \
-  --quiet-wait 120
+  roadstead bench --compare etcd=etcd://127.0.0.1:2379 roadstead=etcd://127.0.0.1:7400 --rounds 5 --quiet-wait 120
   roadstead bench --compare one=native five=native?groups=5 --clients 64
   roadstead bench plot open.json -o open.svg";
 
-/// Measure requests per second, latencies, gaps, syncs and processor time; compare two targets;
-/// plot results
+/// Measure throughput, latency, stalls, fsyncs and CPU time; compare two targets; plot results
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
 pub struct Args {
     #[command(subcommand)]
     action: Option<Action>,
-    /// Whom to ask: native://HOST:PORT,… or etcd://HOST:PORT,…; without endpoints those of
+    /// Cluster to benchmark: native://HOST:PORT,… or etcd://HOST:PORT,…; the addresses default to
     /// --endpoints
     #[arg(long, value_name = "TARGET", default_value = "native", conflicts_with = "compare")]
     target: Target,
-    /// Ask two targets in turn and print the ratios of the second to the first
+    /// Benchmark two targets alternately, and print the ratios of the second to the first
     #[arg(long, value_names = ["NAME=TARGET", "NAME=TARGET"], num_args = 2)]
     compare: Vec<NamedTarget>,
-    /// Runs of each target of --compare
+    /// Number of runs per target with --compare
     #[arg(
         long,
         value_name = "N",
@@ -87,12 +86,11 @@ pub struct Args {
     rounds: u32,
     #[command(flatten)]
     options: Options,
-    /// Add the results as JSON to this file as well
+    /// Also append the results to this file as JSON
     #[arg(long, value_name = "FILE")]
     save: Option<PathBuf>,
-    /// Wait before each run until the machine is quiet, but no longer than this: the load average
-    /// at most 1.5 or, behind an earlier run, whose load it would be, the processors at most 10 %
-    /// busy
+    /// Maximum time to wait for an idle machine before each run. Idle means a load average of at
+    /// most 1.5 or, after an earlier run has raised the load average, CPU usage of at most 10 %
     #[arg(
         long,
         value_name = "SECONDS",
@@ -100,14 +98,15 @@ pub struct Args {
         value_parser = clap::value_parser!(u64).range(0..=86_400)
     )]
     quiet_wait: u64,
-    /// Command of the shell that runs before each run; $1 is the target's name. It may start one
-    /// target and stop the other
+    /// Shell command to run before each run, for example to start one target and stop the other; $1
+    /// is the target's name
     #[arg(long, value_name = "COMMAND")]
     before: Option<String>,
     /// Compare even if the load average is above 1.5
     #[arg(long, requires = "compare")]
     allow_load: bool,
-    /// Folder in which the raw disk's sync is measured: it should be on the nodes' disk
+    /// Directory in which to measure raw fsync latency; it should be on the same disk as the nodes'
+    /// data
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     disk: PathBuf,
     #[command(flatten)]
@@ -158,7 +157,7 @@ fn compare(
 ) -> Result<(), Failure> {
     if a.name == b.name {
         return Err(Failure::Usage(format!(
-            "both targets of --compare are named `{}`; give them two names",
+            "both targets of --compare are named `{}`; give them different names",
             a.name
         )));
     }

@@ -182,7 +182,7 @@ impl Pacer {
             .name("pacer".to_owned())
             .spawn(move || pace(schedule, times, &due));
         let thread = thread.map_err(|error| {
-            Failure::failed(format!("a thread for the schedule cannot start: {error}"))
+            Failure::failed(format!("failed to start the request scheduler thread: {error}"))
         })?;
         Ok(Self { thread, times })
     }
@@ -193,7 +193,7 @@ impl Pacer {
         let rest = self
             .thread
             .join()
-            .map_err(|_| Failure::failed("the thread of the schedule panicked"))?;
+            .map_err(|_| Failure::failed("the request scheduler thread panicked"))?;
         let rest = rest.into_iter().flat_map(move |(first, schedule)| {
             [first].into_iter().chain(schedule.map(move |at| begin + at))
         });

@@ -9,8 +9,8 @@ use roadstead_command::failure::Failure;
 /// The choices of a run; what is absent has the default that its text names.
 #[derive(ClapArgs, Clone, Debug, Default)]
 pub(super) struct Options {
-    /// Closed loop: how many clients, each of which waits for its outcome before it goes on; a run
-    /// for each number [default: 64]
+    /// Number of concurrent clients, each with one request in flight (closed loop); a list gives
+    /// one run per value [default: 64]
     #[arg(
         long,
         value_name = "N,…",
@@ -19,19 +19,19 @@ pub(super) struct Options {
         conflicts_with = "rate"
     )]
     pub(super) clients: Option<Vec<u32>>,
-    /// Open loop: how many requests begin per second, whether or not earlier ones have ended; a run
-    /// for each number
+    /// Requests to send per second, without waiting for responses (open loop); a list gives one run
+    /// per value
     #[arg(long, value_name = "PER_SECOND,…", value_delimiter = ',', value_parser = rate)]
     pub(super) rate: Option<Vec<f64>>,
-    /// Open loop: when requests begin [default: poisson]
+    /// Distribution of request start times with --rate [default: poisson]
     #[arg(long, value_enum)]
     pub(super) arrivals: Option<Arrivals>,
-    /// Open loop: requests under way at most; further ones wait, and their latency counts from when
-    /// they should have begun [default: 4096]
+    /// Maximum in-flight requests with --rate; further requests wait, and the wait counts toward
+    /// their latency [default: 4096]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(super) in_flight_max: Option<u32>,
-    /// Connections, one number for all runs or one for each; client number i uses connection i
-    /// modulo this [default: 1]
+    /// Number of connections, assigned to clients round-robin; give one value for all runs, or one
+    /// per run [default: 1]
     #[arg(
         long,
         value_name = "N,…",
@@ -39,36 +39,41 @@ pub(super) struct Options {
         value_parser = clap::value_parser!(u32).range(1..=4_096)
     )]
     pub(super) connections: Option<Vec<u32>>,
-    /// etcd targets: which endpoints take the requests [default: leader]
+    /// Endpoints to send requests to (etcd targets only) [default: leader]
     #[arg(long, value_enum)]
     pub(super) endpoint_mode: Option<EndpointMode>,
-    /// The first group [default: 1; an etcd target is asked without a group unless this or --groups
-    /// is given]
+    /// Id of the first group to benchmark [default: 1; requests to an etcd target specify no group
+    /// unless this or --groups is given]
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     pub(super) group: Option<i32>,
-    /// How many groups, from --group on; the clients are spread over them [default: 1]
+    /// Number of consecutive groups, starting at --group; the clients are spread over them
+    /// [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub groups: Option<u32>,
     /// Send each request to a random one of --groups, instead of giving each client one group
     /// [default: false]
     #[arg(long, value_name = "BOOL")]
     pub(super) random_group: Option<bool>,
-    /// The groups' service; all but kv are asked for signed transfers [default: kv]
+    /// Service that the groups run; services other than kv are benchmarked with signed transfers
+    /// [default: kv]
     #[arg(long, value_parser = roadstead_command::service::name)]
     pub(super) service: Option<&'static str>,
-    /// The service utxo: file with the secret of an owner who gives each client one coin, permanently
+    /// Private key file of the account that funds a utxo benchmark; it gives each client one coin,
+    /// which is not returned
     #[arg(long, value_name = "FILE")]
     pub(super) from: Option<std::path::PathBuf>,
-    /// Share of the requests that read, 0 to 1 [default: 0]
+    /// Fraction of requests that are reads, 0 to 1 [default: 0]
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(super) read_share: Option<f64>,
-    /// etcd targets: each read is a page of so many keys from its key on, with the count of the rest
+    /// Make each read a range request for this many keys, which also counts the remaining keys
+    /// (etcd targets only)
     #[arg(long, value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) page: Option<u32>,
-    /// etcd targets: each put is a transaction with a comparison that holds [default: false]
+    /// Send each put as a transaction whose comparison succeeds (etcd targets only) [default:
+    /// false]
     #[arg(long, value_name = "BOOL")]
     pub(super) conditional: Option<bool>,
-    /// What reads promise [default: linearizable]
+    /// Consistency level of reads [default: linearizable]
     #[arg(long, value_enum)]
     pub(super) consistency: Option<ReadConsistency>,
     /// Length of a key in bytes [default: 16]
@@ -77,31 +82,31 @@ pub(super) struct Options {
     /// Length of a value in bytes [default: 100]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(0..=8_000_000))]
     pub(super) value_size: Option<u32>,
-    /// How many different keys; each is as likely as any other [default: 100000000, or as many as
-    /// the key size allows]
+    /// Number of distinct keys, chosen uniformly at random [default: 100000000, or as many as the
+    /// key size allows]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) keys: Option<u32>,
-    /// Length of a run [default: 20]
+    /// Duration of each run in seconds [default: 20]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(super) seconds: Option<u64>,
-    /// Time before a run that is not counted, in seconds [default: 2]
+    /// Unmeasured warm-up time before each run, in seconds [default: 2]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3_600))]
     pub(super) warmup: Option<u64>,
-    /// What the random keys, values and arrivals begin with [default: 1]
+    /// Random seed for keys, values and request start times [default: 1]
     #[arg(long, value_name = "NUMBER")]
     pub(super) seed: Option<u64>,
-    /// Closed loop: also report latencies as if a client had meant to ask each so many
-    /// milliseconds, which a stall would have kept from asking
+    /// Also report latencies corrected for coordinated omission, assuming this many milliseconds
+    /// between a client's requests (closed loop only)
     #[arg(long, value_name = "MS", value_parser = interval, conflicts_with = "rate")]
     pub(super) expected_interval_ms: Option<f64>,
-    /// Native targets: sign requests and verify answers, as `roadstead kv --verify` does
+    /// Sign requests and verify responses, as `roadstead kv --verify` does (native targets only)
     #[arg(long, value_name = "FILE")]
     pub(super) verify: Option<std::path::PathBuf>,
-    /// Whether to speak TLS [default: if --cacert is given]
+    /// Connect with TLS [default: true if --cacert is given]
     #[arg(long, value_name = "BOOL")]
     pub(super) tls: Option<bool>,
-    /// Processes whose CPU time is counted [default: those that listen at the endpoints, where they
-    /// can be seen]
+    /// Ids of the processes whose CPU time is measured [default: the visible processes that listen
+    /// on the endpoints]
     #[arg(long, value_name = "PID,…", value_delimiter = ',')]
     pub(super) pids: Option<Vec<u32>>,
 }
@@ -110,9 +115,9 @@ pub(super) struct Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Arrivals {
-    /// At equal distances
+    /// At fixed intervals
     Constant,
-    /// Independently of each other, as those of many users do
+    /// At random intervals, as from many independent users
     Poisson,
 }
 
@@ -120,11 +125,11 @@ pub(super) enum Arrivals {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum EndpointMode {
-    /// The one that leads the group when the run begins
+    /// The group's leader at the start of the run
     Leader,
-    /// All, one after the other
+    /// All endpoints, round-robin
     All,
-    /// The first, whatever its part
+    /// The first endpoint, whether or not it is the leader
     First,
 }
 
@@ -132,9 +137,9 @@ pub(super) enum EndpointMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ReadConsistency {
-    /// It sees every write acknowledged before it began
+    /// A read sees every write acknowledged before it began
     Linearizable,
-    /// It sees what one member has applied
+    /// A read sees one member's local state, which may be stale
     Serializable,
 }
 
@@ -170,7 +175,7 @@ impl Options {
             let first =
                 text.lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
             Failure::Usage(format!(
-                "{target}: {first}; what follows ? are options of this command without their \
+                "{target}: {first}; after `?`, list options of this command without their leading \
                  dashes, such as ?groups=5"
             ))
         })?;
@@ -182,7 +187,7 @@ fn between(text: &str, what: &str, allowed: impl FnOnce(f64) -> bool) -> Result<
     text.parse::<f64>()
         .ok()
         .filter(|number| allowed(*number))
-        .ok_or_else(|| format!("write {what}"))
+        .ok_or_else(|| format!("expected {what}"))
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -192,7 +197,7 @@ fn rate(text: &str) -> Result<f64, String> {
 }
 
 fn share(text: &str) -> Result<f64, String> {
-    between(text, "a share from 0 (only writes) to 1 (only reads), such as 0.9", |share| {
+    between(text, "a fraction from 0 (only writes) to 1 (only reads), such as 0.9", |share| {
         (0.0..=1.0).contains(&share)
     })
 }
@@ -239,7 +244,7 @@ mod tests {
         for (name, value, part) in [
             ("grups", "5", "--grups"),
             ("groups", "0", "1..=100000"),
-            ("read-share", "2", "a share from 0"),
+            ("read-share", "2", "a fraction from 0"),
         ] {
             let text = with(&Options::default(), &[(name, value)]).unwrap_err();
             assert!(text.starts_with("b: ") && text.contains(part), "{text}");

@@ -53,7 +53,7 @@ impl Metric {
             Self::P99 => "p99",
             Self::P999 => "p99.9",
             Self::Max => "max",
-            Self::Cpu => "processor time per request",
+            Self::Cpu => "CPU time per request",
             Self::Syncs => "syncs per second",
         }
     }

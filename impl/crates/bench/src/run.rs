@@ -78,7 +78,8 @@ impl Subject {
             _ => settings.endpoints.with_nodes(&endpoints).tls()?,
         };
         if options.tls == Some(true) && tls.is_none() {
-            let text = "tls=true needs the authority of the nodes' certificates: --cacert FILE";
+            let text = "tls=true requires the CA certificate that signed the nodes' certificates; \
+                        pass --cacert FILE";
             return Err(Failure::Usage(format!("{name}: {text}")));
         }
         if (options.verify.is_some() || options.service.is_some())
@@ -199,7 +200,7 @@ fn prepare(command: &str, target: &str) -> Result<(), Failure> {
         Ok(status) => {
             Err(Failure::failed(format!("--before `{command}` ended with {status} for {target}")))
         }
-        Err(error) => Err(Failure::failed(format!("--before: no shell: {error}"))),
+        Err(error) => Err(Failure::failed(format!("--before: failed to start the shell: {error}"))),
     }
 }
 
@@ -261,7 +262,7 @@ async fn execute<S: Sessions>(
     );
     done?;
     let recorder = Rc::try_unwrap(recorder)
-        .map_err(|_| Failure::failed("a client of the run did not end"))?
+        .map_err(|_| Failure::failed("a benchmark client was still running after the run ended"))?
         .into_inner();
     let cost = cost(recorder.so_far());
     Ok((recorder.finish(workload.expected_interval_seconds.map(Duration::from_secs_f64)), cost))

@@ -57,14 +57,14 @@ impl FromStr for Target {
             "etcd" if cfg!(feature = "etcd") => Protocol::Etcd,
             "etcd" => {
                 return Err(
-                    "this program was built without the feature `etcd`; build it with that, or use \
-                     native://"
+                    "this program was built without the feature `etcd`; rebuild with that \
+                     feature, or use native://"
                         .to_owned(),
                 );
             }
             other => {
                 return Err(format!(
-                    "`{other}` is no protocol; write native://HOST:PORT,… or etcd://HOST:PORT,…"
+                    "unknown protocol `{other}`; use native://HOST:PORT,… or etcd://HOST:PORT,…"
                 ));
             }
         };
@@ -73,7 +73,7 @@ impl FromStr for Target {
             .map(|node| node.parse::<HostPort>().map_err(|error| format!("`{node}`: {error}")));
         let overrides = options.split('&').filter(|option| !option.is_empty()).map(|option| {
             let (name, value) = option.split_once('=').ok_or_else(|| {
-                format!("`{option}`: write OPTION=VALUE behind the question mark")
+                format!("invalid target option `{option}`; expected OPTION=VALUE after the `?`")
             })?;
             Ok((name.to_owned(), value.to_owned()))
         });
@@ -94,7 +94,7 @@ impl FromStr for NamedTarget {
             .filter(|(name, _)| !name.is_empty() && !name.contains(['/', ':', '?']))
             .ok_or_else(|| {
                 format!(
-                    "`{text}` has no name; write NAME=PROTOCOL://HOST:PORT,…, such as \
+                    "target `{text}` has no name; use NAME=PROTOCOL://HOST:PORT,…, such as \
                      etcd=etcd://127.0.0.1:2379"
                 )
             })?;
@@ -127,9 +127,9 @@ mod tests {
     #[test]
     fn wrong_addresses_are_refused_with_what_to_write() {
         for (text, part) in [
-            ("http://127.0.0.1:1", "is no protocol; write native://"),
+            ("http://127.0.0.1:1", "unknown protocol `http`; use native://"),
             ("native://nowhere", "`nowhere`"),
-            ("native://127.0.0.1:1?groups", "write OPTION=VALUE"),
+            ("native://127.0.0.1:1?groups", "expected OPTION=VALUE"),
         ] {
             let error = text.parse::<Target>().unwrap_err();
             assert!(error.contains(part), "{text}: {error}");

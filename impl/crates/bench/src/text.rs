@@ -18,14 +18,14 @@ pub(super) fn heading(run: &Run) -> String {
     let used = if target.used.is_empty() {
         String::new()
     } else {
-        format!(", asked at {}", target.used.join(", "))
+        format!(", requests sent to {}", target.used.join(", "))
     };
     let machine = &run.machine;
     let load = match machine.load_average_before {
         Some(load) if !machine.quiet => {
             format!("LOAD AVERAGE {load:.2} IS ABOVE {LOAD_MAX}: THESE FIGURES COUNT FOR NOTHING")
         }
-        Some(load) if load > LOAD_MAX => format!("load average {load:.2}, of the runs before"),
+        Some(load) if load > LOAD_MAX => format!("load average {load:.2}, caused by earlier runs"),
         Some(load) => format!("load average {load:.2}"),
         None => "load average unknown".to_owned(),
     };
@@ -57,23 +57,22 @@ pub(super) fn outcome(run: &Run) -> String {
         (Pace::Closed { .. }, Some(corrected)) => {
             let _ = writeln!(
                 text,
-                "  corrected for what stalls kept from being asked: {}",
+                "  corrected for coordinated omission: {}",
                 latencies(corrected)
             );
         }
         (Pace::Closed { .. }, None) => {
-            text += "  closed loop: a stall is in the latencies of those who waited, not of those \
-                     who would have asked meanwhile\n"
+            text += "  closed loop: latencies are not corrected for coordinated omission\n"
         }
         (Pace::Open { .. }, _) => {
-            text += "  open loop: latencies count from when a request should have begun\n"
+            text += "  open loop: latencies are measured from each request's scheduled start\n"
         }
     }
     if let Some(open) = &result.open_loop {
         let _ = writeln!(
             text,
-            "  begun late by more than 5 ms: {}, never begun: {}; begun behind their time p50 {}, \
-             p99 {}, max {}",
+            "  started more than 5 ms late: {}, never started: {}; start delay p50 {}, p99 {}, \
+             max {}",
             open.late,
             open.not_started,
             seconds(open.start_delay_p50_seconds),
@@ -93,7 +92,7 @@ pub(super) fn outcome(run: &Run) -> String {
         let example = result.example_failure.as_deref().unwrap_or("no reason");
         let _ = writeln!(
             text,
-            "  FAILED {}, of unknown outcome {}: {kinds}; the first: {example}",
+            "  FAILED {}, with unknown outcome {}: {kinds}; first error: {example}",
             result.failed, result.unknown
         );
     }
@@ -126,7 +125,7 @@ fn costs(run: &Run) -> String {
     }
     if let Some(cpu) = cost.cpu_seconds_per_operation {
         let _ =
-            writeln!(text, "  processor time {:.1} µs per request over all processes:", cpu * 1e6);
+            writeln!(text, "  CPU time {:.1} µs per request over all processes:", cpu * 1e6);
         for process in &cost.processes {
             let threads = process
                 .by_thread
@@ -173,7 +172,7 @@ pub(super) fn comparison(comparison: &Comparison) -> String {
         let between = match ratio.interval95 {
             None => "-".to_owned(),
             Some((low, high)) if high / low > INTERVAL_MAX => {
-                "too far apart: more rounds".to_owned()
+                "too noisy: raise --rounds".to_owned()
             }
             Some((low, high)) => format!("{low:.3} to {high:.3}"),
         };

@@ -88,8 +88,8 @@ impl Workload {
         let connections = options.connections.as_deref().unwrap_or(&[1]);
         if connections.len() != 1 && connections.len() != paces.len() {
             return Err(Failure::Usage(format!(
-                "--connections has {} numbers for {} runs; give one number for all runs, or one \
-                 for each of --clients or --rate",
+                "--connections has {} values for {} runs; give one value for all runs, or one for \
+                 each value of --clients or --rate",
                 connections.len(),
                 paces.len()
             )));
@@ -109,8 +109,8 @@ impl Workload {
         let keys = options.keys.unwrap_or(KEYS.min(possible));
         if keys > possible {
             return Err(Failure::Usage(format!(
-                "--keys {keys} do not fit --key-size {key_bytes}: keys are hexadecimal numbers, so \
-                 there are {possible}; raise --key-size or lower --keys"
+                "--keys {keys} do not fit --key-size {key_bytes}: keys are hexadecimal numbers, \
+                 so only {possible} distinct keys exist; raise --key-size or lower --keys"
             )));
         }
         let groups = options.groups.unwrap_or(1);
@@ -118,7 +118,7 @@ impl Workload {
         let group = (named || protocol == Protocol::Native).then(|| options.group.unwrap_or(1));
         if i64::from(group.unwrap_or(0)) + i64::from(groups) - 1 > i64::from(i32::MAX) {
             return Err(Failure::Usage(
-                "--group and --groups reach beyond 2147483647, the last group id".to_owned(),
+                "--group and --groups exceed the maximum group id, 2147483647".to_owned(),
             ));
         }
         let endpoint_mode = match protocol {
@@ -131,7 +131,7 @@ impl Workload {
             }
             Protocol::Native if options.page.is_some() || options.conditional.is_some() => {
                 return Err(Failure::Usage(
-                    "--page and --conditional are for etcd targets; write --target etcd://HOST:PORT"
+                    "--page and --conditional are for etcd targets; use --target etcd://HOST:PORT"
                         .to_owned(),
                 ));
             }
@@ -177,11 +177,11 @@ impl Workload {
                     Arrivals::Constant => "constant",
                     Arrivals::Poisson => "Poisson",
                 };
-                format!("open loop, {rate}/s ({arrivals}, at most {in_flight_max} under way)")
+                format!("open loop, {rate}/s ({arrivals}, at most {in_flight_max} in flight)")
             }
         };
         let group = match self.group {
-            None => "no group named".to_owned(),
+            None => "no group specified".to_owned(),
             Some(group) if self.groups == 1 => format!("group {group}"),
             Some(group) => {
                 let last = i64::from(group) + i64::from(self.groups) - 1;
@@ -242,7 +242,7 @@ fn paces(options: &Options) -> Result<Vec<Pace>, Failure> {
             .or(options.in_flight_max.map(|_| "--in-flight-max"))
         {
             return Err(Failure::Usage(format!(
-                "{option} is of an open loop; give its --rate as well"
+                "{option} applies only to an open loop; add --rate"
             )));
         }
         let clients = options.clients.as_deref().unwrap_or(&[64]);
@@ -286,15 +286,15 @@ mod tests {
     #[test]
     fn what_does_not_fit_together_is_refused_with_the_way_out() {
         let short = Options { key_size: Some(2), keys: Some(300), ..Options::default() };
-        assert!(refusal(&short, Protocol::Native).contains("there are 256"));
+        assert!(refusal(&short, Protocol::Native).contains("only 256 distinct keys"));
         let uneven = Options {
             clients: Some(vec![1, 2, 3]),
             connections: Some(vec![1, 2]),
             ..Options::default()
         };
-        assert!(refusal(&uneven, Protocol::Native).contains("2 numbers for 3 runs"));
+        assert!(refusal(&uneven, Protocol::Native).contains("2 values for 3 runs"));
         let closed = Options { in_flight_max: Some(3), ..Options::default() };
-        assert!(refusal(&closed, Protocol::Native).contains("--in-flight-max is of an open loop"));
+        assert!(refusal(&closed, Protocol::Native).contains("--in-flight-max applies only to an open loop"));
         let far = Options { group: Some(i32::MAX), groups: Some(2), ..Options::default() };
         assert!(refusal(&far, Protocol::Etcd).contains("2147483647"));
         let mode = Options { endpoint_mode: Some(super::EndpointMode::All), ..Options::default() };

@@ -13,25 +13,25 @@ use roadstead_kv::{
 use roadstead_net::access::Credentials;
 use std::sync::{Arc, OnceLock};
 
-/// A group whose service is `kv`. The requests are those of etcd v3.
+/// A client for a group that runs the `kv` service. Requests have the semantics of etcd v3.
 ///
-/// Where users are on, it asks as [the user it is given](Self::with_user), or else as the one that
-/// its certificate names.
+/// If authentication is enabled, the client authenticates as [the configured
+/// user](Self::with_user), or otherwise as the user in its TLS certificate.
 #[derive(Clone, Debug)]
 pub struct KvClient {
     via: ServiceClient,
     login: OnceLock<Arc<Login>>,
 }
 
-/// Why there is no response. The texts of refusals are etcd's.
+/// The error of a [`KvClient`] request. Service errors use etcd's messages.
 pub type KvFailure = CallFailure<KvError>;
 
 impl KvFailure {
-    /// Makes [`CallFailure::OtherService`], under its name of release 0.1.
+    /// Constructs [`CallFailure::OtherService`] under its name from release 0.1.
     ///
-    /// It serves in expressions, not in patterns: those need a variant, and a further variant would
-    /// break every exhaustive match of a [`CallFailure`].
-    #[deprecated(note = "write `KvFailure::OtherService`")]
+    /// This works in expressions but not in patterns, because adding a variant would break
+    /// exhaustive matches on [`CallFailure`].
+    #[deprecated(note = "use `KvFailure::OtherService`")]
     #[expect(non_snake_case, reason = "it stands in for a variant")]
     pub const fn NotKv(group: roadstead_spec::GroupId) -> Self {
         Self::OtherService(group)
@@ -63,26 +63,27 @@ macro_rules! expect {
 }
 
 impl KvClient {
-    /// Speaks with this group.
+    /// Creates a client for `group`.
     pub const fn new(mut group: GroupClient) -> Self {
         group.required_features = roadstead_kv::required_features;
         Self { via: ServiceClient::OneNode(group), login: OnceLock::new() }
     }
 
-    /// See [`ServiceClient::Verified`].
+    /// Creates a client that verifies responses. See [`ServiceClient::Verified`].
     pub const fn verifying(group: VerifyingClient) -> Self {
         Self { via: ServiceClient::Verified(group), login: OnceLock::new() }
     }
 
-    /// This client as a user. It logs in when the group first asks who is calling, and again when its
-    /// token has ended; clones share the token. Without TLS the password travels unencrypted.
+    /// Sets the user to authenticate as. The client logs in when the group first requires it, and
+    /// again when the token expires. Clones share the token. Without TLS, the password is sent
+    /// unencrypted.
     #[must_use]
     pub fn with_user(self, name: impl Into<String>, password: impl Into<String>) -> Self {
         let credentials = Credentials { user: name.into(), password: password.into() };
         Self { login: Arc::new(Login::with(credentials)).into(), ..self }
     }
 
-    /// The group's number.
+    /// Returns the group id.
     pub fn group(&self) -> roadstead_spec::GroupId {
         self.via.group()
     }
@@ -100,7 +101,7 @@ impl KvClient {
         expect!(self, self.change(&Request::DeleteRange(request)).await?, DeleteRange)
     }
 
-    /// Makes the revisions below one unreadable.
+    /// Compacts the history, making revisions before the given revision unreadable.
     pub async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvFailure> {
         expect!(self, self.change(&Request::Compact(request)).await?, Compact)
     }
@@ -110,8 +111,8 @@ impl KvClient {
         expect!(self, self.change(&Request::Sweep).await?, Sweep)
     }
 
-    /// Several operations, atomically. One that changes nothing is a linearizable query and leaves
-    /// no entry in the log.
+    /// Executes a transaction atomically. A read-only transaction runs as a linearizable query and
+    /// adds no log entry.
     pub async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvFailure> {
         let request = Request::Txn(request);
         let response = if request.is_read_only() {
@@ -131,8 +132,8 @@ impl KvClient {
         expect!(self, self.ask(&Request::Range(request), consistency).await?, Range)
     }
 
-    /// A hash over everything visible at a revision; [`Consistency::Stale`] asks one member,
-    /// whichever it is.
+    /// Hashes all data visible at a revision. [`Consistency::Stale`] reads from an arbitrary
+    /// member.
     pub async fn hash(
         &self,
         request: HashKvRequest,
@@ -141,8 +142,9 @@ impl KvClient {
         expect!(self, self.ask(&Request::HashKv(request), consistency).await?, HashKv)
     }
 
-    /// Reads a page of the data as it is stored. Linearizably, each member that answers has what
-    /// the pages before had; [`Consistency::Stale`] asks one member, whichever it is.
+    /// Reads a page of raw stored records. With linearizable reads, the responding member is at
+    /// least as current as the earlier pages. [`Consistency::Stale`] reads from an arbitrary
+    /// member.
     pub async fn export(
         &self,
         request: ExportRequest,
@@ -168,7 +170,7 @@ impl KvClient {
         Ok(response.kvs.into_iter().next().map(|item| item.value))
     }
 
-    /// The newest `top` versions of a key, newest first, as far as they are not compacted.
+    /// Returns up to `top` uncompacted versions of a key, newest first.
     pub async fn history(&self, key: Bytes, top: usize) -> Result<Vec<KeyValue>, KvFailure> {
         history(key, top, |request| async {
             match self.range(request, Consistency::Linearizable).await {

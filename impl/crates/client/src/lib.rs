@@ -1,10 +1,11 @@
 //! The native client: writes and queries to any group, over one pipelined connection per node, on
 //! the same port as everything else.
 //!
-//! It follows a group's leader and tries again until a request's time is over. A write carries a
-//! number, so it happens once however often it is sent: see [`Outcome`]. Writes to group 0 carry
-//! none, and are sent again only if they certainly did not happen. [`VerifyingClient`] trusts no
-//! single member of a PBFT group. Works on every tokio runtime; clones share their connections.
+//! The client follows each group's leader and retries until the request times out. Writes carry a
+//! sequence number, so a retried write is applied at most once: see [`Outcome`]. Writes to group 0
+//! have no sequence number, and are retried only if they were definitely not applied.
+//! [`VerifyingClient`] trusts no single member of a PBFT group. The client works on any tokio
+//! runtime; clones share their connections.
 //!
 //! ```no_run
 //! # async fn example() {
@@ -15,8 +16,8 @@
 //! let client = Client::new(ClientOptions::of(["127.0.0.1:7400", "127.0.0.1:7401"]));
 //! match client.group(GroupId::new(1).unwrap()).write("a command of your state machine").await {
 //!     Outcome::Committed { index, answer, .. } => println!("entry {index}: {answer:?}"),
-//!     Outcome::Rejected { reason } => println!("it has not happened: {reason}"),
-//!     Outcome::Unknown { why } => println!("it may have happened: {why}"),
+//!     Outcome::Rejected { reason } => println!("not applied: {reason}"),
+//!     Outcome::Unknown { why } => println!("possibly applied: {why}"),
 //! }
 //! # }
 //! ```
@@ -69,7 +70,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// number too.
 const INFLIGHT_UNIT_BYTES: usize = 1024;
 
-/// A client of a cluster. Clones share connections and bounds.
+/// A client of a cluster. Clones share connections and in-flight limits.
 #[derive(Clone, Debug)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -83,7 +84,7 @@ struct Shared {
     inflight_max: u32,
 }
 
-/// One group of a cluster, for requests.
+/// A handle for sending requests to one group.
 #[derive(Clone, Debug)]
 pub struct GroupClient {
     shared: Arc<Shared>,
@@ -97,7 +98,7 @@ pub struct GroupClient {
 }
 
 impl Client {
-    /// A client; it connects when the first request needs it to.
+    /// Creates a client. It connects lazily, on the first request.
     pub fn new(options: ClientOptions) -> Self {
         Self::with(options, Some(discovery::Discovery::default()))
     }
@@ -114,7 +115,7 @@ impl Client {
         Self { shared: Arc::new(shared) }
     }
 
-    /// A handle for one group; cheap to clone, worth keeping.
+    /// Returns a handle for one group. The handle is cheap to clone and should be reused.
     pub fn group(&self, group: GroupId) -> GroupClient {
         let nodes = &self.shared.nodes;
         GroupClient {
@@ -129,12 +130,12 @@ impl Client {
 }
 
 impl GroupClient {
-    /// The group.
+    /// Returns the group id.
     pub const fn id(&self) -> GroupId {
         self.group
     }
 
-    /// This handle with another time for each request, attempts and waits included.
+    /// Sets this handle's timeout per request, including retries and queueing.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
@@ -142,12 +143,12 @@ impl GroupClient {
     }
 
     /// Replicates and applies a command. If the returned future is dropped, the write may or may
-    /// not happen.
+    /// not be applied.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Outcome {
         self.request(Operation::Write(command.as_ref()), Instant::now() + self.timeout).await.into()
     }
 
-    /// Asks the state machine.
+    /// Sends a read-only query to the state machine.
     pub async fn query(
         &self,
         query: impl AsRef<[u8]>,
@@ -159,7 +160,7 @@ impl GroupClient {
             End::Rejected(reason) => Err(reason),
             // Of a query none of these comes: it is checked again, and asked again.
             End::Committed { .. } | End::Unnumbered => {
-                Err(self.timed_out("a write's answer to a query".to_owned()))
+                Err(self.timed_out("received a write response to a query".to_owned()))
             }
             End::Unknown(why) => Err(self.timed_out(why.to_string())),
         }
@@ -180,7 +181,7 @@ impl GroupClient {
         let Ok(_room) = timeout_at(deadline, self.room(bytes.len())).await else {
             return End::Rejected(
                 self.timed_out(
-                    "waiting for room among this client's requests under way".to_owned(),
+                    "waiting for capacity under this client's limit on in-flight requests".to_owned(),
                 ),
             );
         };

@@ -142,7 +142,7 @@ impl Link {
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
         let agreed = timeout(limit, negotiate(&mut stream, address, caller, nonce)).await;
         let (node, version, features) =
-            agreed.map_err(|_| failed(format!("no answer within {limit:?}")))??;
+            agreed.map_err(|_| failed(format!("no response within {limit:?}")))??;
         let state = State {
             out: Vec::new(),
             appended: 0,
@@ -184,7 +184,7 @@ impl Link {
         let id = state.next_id;
         let before = state.out.len();
         if before >= QUEUED_BYTES_MAX {
-            return Err(NotBegun::Gone("the node does not read its requests".to_owned()));
+            return Err(NotBegun::Gone("the node is not reading requests from the connection".to_owned()));
         }
         let needs_numbers = matches!(request.operation, Operation::Numbered(_) | Operation::Floor);
         if needs_numbers && self.features & FEATURE_NUMBERS == 0 {
@@ -222,7 +222,8 @@ impl Link {
         }
         let node = self.node;
         Err(NotBegun::Legacy(format!(
-            "node {node} runs a release that does not know this request; upgrade it, then try again"
+            "node {node} runs a release that does not support this request; upgrade it, then try \
+             again"
         )))
     }
 
@@ -237,8 +238,8 @@ impl Link {
         let refuse = |what: &str| {
             let node = self.node;
             NotBegun::Legacy(format!(
-                "PeerIsLegacy: node {node} speaks the legacy header, which carries writes to group \
-                 0 and {what}; upgrade it"
+                "PeerIsLegacy: node {node} uses the legacy (NuRaft) protocol header, which \
+                 supports writes to group 0 and {what}; upgrade the node"
             ))
         };
         let command = match operation {
@@ -271,7 +272,7 @@ impl Link {
     /// Ends the link if nothing has come on it since `since`: the node may be gone without a word.
     pub(super) fn close_if_silent(&self, since: Instant) {
         if self.lock().heard < since {
-            self.close("the node has said nothing while a request waited");
+            self.close("the node stopped responding while a request was pending");
         }
     }
 
@@ -288,7 +289,7 @@ impl Link {
             biased;
             why = self.read(&mut read, &limits) => why,
             error = self.write(&write, &mut written) => error.to_string(),
-            () = self.closing.notified() => "the client closed it".to_owned(),
+            () = self.closing.notified() => "the client closed the connection".to_owned(),
         };
         self.fail(&why, written);
     }
@@ -361,7 +362,7 @@ impl Link {
                     (id, Reply::Legacy(header, body))
                 }
                 Header::LegacyRequest(_) => {
-                    return Err("the node asks where it should answer".to_owned());
+                    return Err("the node sent a request instead of a response".to_owned());
                 }
             };
             // Nobody waits any more for the answer to a request that was given up.
@@ -394,7 +395,7 @@ impl InFlight {
         self.settled = true;
         reply.unwrap_or_else(|_| Reply::Lost {
             sent: true,
-            why: "the runtime of the client ended".to_owned(),
+            why: "the client's async runtime shut down".to_owned(),
         })
     }
 
@@ -498,7 +499,7 @@ async fn negotiate(
                 }
                 Negotiated::Legacy => Ok((answerer, Version::Legacy, 0)),
                 Negotiated::Client { .. } => {
-                    Err(refused(Refusal::Contradiction("a client answered")))
+                    Err(refused(Refusal::Contradiction("the remote end identified itself as a client, not a node")))
                 }
             };
         }

@@ -15,8 +15,8 @@ use roadstead_spec::{
 /// Numbers that a command may get. Then it goes without one, and no full table keeps it out.
 const NUMBERS_MAX: usize = 3;
 
-/// A command with its number: however often it is [sent](GroupClient::send), it happens at most
-/// once.
+/// A command with a sequence number. It is applied at most once, however often it is
+/// [sent](GroupClient::send).
 #[derive(Debug)]
 pub struct Ticket {
     /// `None` once it was executed.
@@ -27,25 +27,26 @@ pub struct Ticket {
 }
 
 impl GroupClient {
-    /// Numbers a command without sending it, for callers that must learn its outcome even if the
-    /// group is away for longer than a request waits. Not for group 0.
+    /// Assigns a sequence number to a command without sending it. Use this to learn a write's
+    /// outcome even if the group is unavailable for longer than the request timeout. Group 0 does
+    /// not support tickets.
     ///
     /// # Errors
-    /// When no node of the group answers.
+    /// Fails if no member of the group responds.
     pub async fn ticket(&self, command: impl AsRef<[u8]>) -> Result<Ticket, Rejected> {
         let numbered = self.number(command.as_ref(), Instant::now() + self.timeout).await;
         numbered.map_err(|end| match end {
             End::Rejected(reason) => reason,
-            _ => self.timed_out("the node numbers no commands".to_owned()),
+            _ => self.timed_out("the node does not support exactly-once writes".to_owned()),
         })
     }
 
-    /// Writes the command of a ticket of this group. After [`Outcome::Unknown`], or a future that
-    /// was dropped, send it again: the answer is that of its one execution. Once the group has
-    /// forgotten this client the outcome stays unknown.
+    /// Sends the command in a ticket issued for this group. After [`Outcome::Unknown`] or a dropped
+    /// future, send the same ticket again to get the result of its single execution. If the group
+    /// has evicted this client's session, the outcome remains unknown.
     pub async fn send(&self, ticket: &mut Ticket) -> Outcome {
         let expired =
-            || End::Rejected(self.timed_out("the ticket has expired; take another".to_owned()));
+            || End::Rejected(self.timed_out("the ticket has expired; get a new one with `GroupClient::ticket`".to_owned()));
         self.write_numbered(ticket, Instant::now() + self.timeout)
             .await
             .unwrap_or_else(expired)

@@ -4,29 +4,29 @@ use roadstead_net::tls::ClientTls;
 use roadstead_spec::wire::{ClusterId, Limits};
 use std::time::Duration;
 
-/// How a [`super::Client`] finds its cluster, and how much it may hold.
+/// The endpoints, timeouts and limits of a [`super::Client`].
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
-    /// `HOST:PORT` of nodes of the cluster; one that is alive is enough, others are learned from
-    /// answers. Tried in order at first.
+    /// Node addresses as `HOST:PORT`, initially tried in order. One reachable node is enough; the
+    /// client discovers others from responses.
     pub endpoints: Vec<String>,
-    /// The cluster that is meant: nodes of another one are refused. [`ClusterId::ANY`] takes
-    /// whichever answers.
+    /// The expected cluster id. Nodes of other clusters are rejected, unless this is
+    /// [`ClusterId::ANY`].
     pub cluster: ClusterId,
-    /// How long a request may take, attempts and waits included.
-    /// [`super::GroupClient::with_timeout`] sets another for one handle.
+    /// The timeout per request, including retries and queueing.
+    /// [`super::GroupClient::with_timeout`] overrides it for one handle.
     pub timeout: Duration,
-    /// How long connecting to a node may take, and then the negotiation. A look-up of its name may
-    /// take longer: what it finds serves a later request.
+    /// The timeout for connecting to a node, and again for the handshake. A slower DNS lookup
+    /// continues, and a later request uses its result.
     pub connect_timeout: Duration,
-    /// Bytes of requests that have no outcome yet, each counted in whole KiB: further ones wait,
-    /// within their own timeout. One group gets half of them or one larger request, and 1,024
-    /// requests at most.
+    /// The maximum total size of in-flight requests, each rounded up to whole KiB. Further requests
+    /// wait, up to their timeout. One group may use half of this limit (or one larger request), and
+    /// at most 1,024 requests.
     pub inflight_bytes_max: usize,
-    /// Sizes of frames.
+    /// Size limits for protocol frames.
     pub frames: Limits,
-    /// How to speak TLS; `None`: plain text. Learned addresses must be among the names of the
-    /// nodes' certificates, too.
+    /// TLS settings, or `None` for plaintext. The nodes' certificates must also be valid for the
+    /// addresses that the client discovers.
     pub tls: Option<ClientTls>,
 }
 
@@ -45,7 +45,7 @@ impl Default for ClientOptions {
 }
 
 impl ClientOptions {
-    /// Defaults for these nodes.
+    /// Returns the default options with the given endpoints.
     pub fn of(endpoints: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { endpoints: endpoints.into_iter().map(Into::into).collect(), ..Self::default() }
     }

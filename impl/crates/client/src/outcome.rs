@@ -5,170 +5,181 @@ use bytes::Bytes;
 use roadstead_spec::{GroupId, Index, NodeId, Term, wire::negotiation::Refusal};
 use thiserror::Error;
 
-/// How a write ended.
+/// The outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "a write that was rejected has not happened"]
+#[must_use = "the write may have been rejected; check the outcome"]
 pub enum Outcome {
-    /// It is committed on a quorum of disks and applied.
+    /// The write was committed on a quorum of disks and applied.
     Committed {
-        /// Its entry's index.
+        /// The index of the log entry.
         index: Index,
-        /// Its entry's term.
+        /// The term of the log entry.
         term: Term,
-        /// The state machine's answer.
+        /// The state machine's response.
         answer: Bytes,
     },
-    /// It has not happened and never will.
+    /// The write was not applied and never will be, so it is safe to retry.
     Rejected {
-        /// Why.
+        /// The reason for the rejection.
         reason: Rejected,
     },
-    /// It may have happened, or may still happen, at most once. To write the command anew may do it
-    /// twice. With a number that is rare: no quorum has answered for all of the request's time.
-    /// A [`super::Ticket`] can be sent again.
+    /// The write may have been applied, or may still be applied, at most once. Sending the command
+    /// as a new write may apply it twice, but a [`super::Ticket`] is safe to resend. For writes
+    /// with a sequence number this is rare: no quorum responded before the timeout.
     Unknown {
-        /// Why it is not known.
+        /// The reason why the outcome of a write is unknown.
         why: Unknown,
     },
 }
 
-/// A query's answer.
+/// The response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The state that answered had applied this far.
+    /// The applied index of the replica that served the query.
     pub applied: Index,
-    /// The state machine's answer. It shares its memory with other answers of the same read: copy
-    /// what is small and kept for long.
+    /// The state machine's response. It shares a buffer with other responses received at the same
+    /// time, so copy small values that you keep for long.
     pub bytes: Bytes,
 }
 
-/// Why nothing has happened.
+/// The reason why a request was rejected without any effect.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Rejected {
-    /// The time was over, and no attempt was under way.
+    /// The request timed out while no attempt was in flight.
     #[error(
-        "group {group}: there is no outcome in time, and nothing has happened; the last attempt: \
-         {last}"
+        "group {group}: the request timed out and was not applied; last attempt: {last}"
     )]
     TimedOut {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// What the last attempt ended with, in words.
+        /// A description of the last attempt's failure.
         last: String,
     },
-    /// No node has the group.
+    /// None of the contacted nodes hosts the group.
     #[error(
-        "group {group} is on none of the nodes that were asked; `roadstead group members {group}` \
-         looks for it on the others, and `roadstead group add` makes a new one"
+        "group {group} was not found on any contacted node; check the group id and the endpoints, \
+         search the other nodes with `roadstead group members {group}`, or create the group with \
+         `roadstead group add` (`Launcher::add_group` in the library)"
     )]
     NoSuchGroup {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
     },
     /// The request is larger than allowed.
     #[error(
-        "group {group}: the request is larger than the {limit} bytes allowed; split it, or raise \
+        "group {group}: the request exceeds the size limit of {limit} bytes; split it, or raise \
          `limits.max_entry_bytes`"
     )]
     TooLarge {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// The most bytes that are allowed.
+        /// The size limit in bytes.
         limit: u32,
     },
-    /// The answer is larger than a frame carries.
-    #[error("group {group}: the answer has {size} bytes, more than travel at once; ask for less")]
+    /// The response exceeds the maximum frame size.
+    #[error(
+        "group {group}: the response of {size} bytes exceeds the response size limit; narrow the \
+         range, or otherwise request less data"
+    )]
     AnswerTooLarge {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// Bytes of the answer.
+        /// The size of the response in bytes.
         size: u64,
     },
-    /// The request is malformed to the node.
+    /// The node rejected the request as invalid.
     #[error(
-        "group {group}: the node cannot take the request ({why}); check that client and members \
-         are of one release"
+        "group {group}: the node rejected the request as invalid ({why}); check that the client \
+         and the nodes run the same release"
     )]
     Malformed {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// The node's words.
+        /// The node's error message.
         why: String,
     },
-    /// The node gave the request up before proposing it.
+    /// The request timed out on the node before it was proposed.
     #[error(
-        "group {group}: the request waited on the node until its time was over, and it has not \
-         happened; the cluster is overloaded or has no quorum"
+        "group {group}: the request timed out in the node's queue and was not applied; the \
+         cluster is overloaded or has no quorum"
     )]
     DeadlineExceeded {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
     },
-    /// Too little of a disk is free to take writes in. It says so at once and is not tried again:
-    /// room does not come within a request's time.
+    /// A node has too little free disk space to accept writes. The client does not retry, because
+    /// space is unlikely to be freed before the timeout.
     #[error(
-        "group {group}: no space: node {node} keeps the rest of its disk as reserve; free room \
-         there, then write again (reads go on)"
+        "group {group}: no space: node {node} is low on disk space and rejects writes (reads \
+         still work); free disk space on that node, then retry"
     )]
     NoSpace {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// The node whose disk it is.
+        /// The node that is low on disk space.
         node: NodeId,
     },
-    /// The nodes reached speak version 0, the legacy header, or their peers do: it carries writes
-    /// to group 0 and nothing else. Or they run a release that does not know the request.
+    /// The contacted nodes or their peers use the legacy header (protocol version 0), which
+    /// supports only writes to group 0, or they run a release that does not support the request.
     #[error("group {group}: {why}")]
     PeerIsLegacy {
-        /// The group asked.
+        /// The target group.
         group: GroupId,
-        /// Which nodes, and what to do.
+        /// A message that names the nodes and the remedy.
         why: String,
     },
-    /// The client was told of no node.
-    #[error("the client has no endpoints; give it HOST:PORT of at least one node")]
+    /// No endpoints are configured.
+    #[error(
+        "the client has no endpoints; set `ClientOptions::endpoints` to the HOST:PORT of at least \
+         one node"
+    )]
     NoEndpoints,
 }
 
 impl Rejected {
     pub(super) fn unnumbered(group: GroupId) -> Self {
-        Self::Malformed { group, why: "the group takes no numbered commands".to_owned() }
+        Self::Malformed { group, why: "the group does not support exactly-once writes".to_owned() }
     }
 }
 
-/// Why it is not known whether a write happened.
+/// The reason why the outcome of a write is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unknown {
-    /// The node says that it does not know.
+    /// The node reported that the outcome is unknown.
     #[error(
-        "the node does not know whether the write happened: {0}; read the state before you write \
-         again"
+        "the node does not know whether the write was applied: {0}; read the data to check before \
+         you retry"
     )]
     Node(String),
-    /// The connection ended while the request was under way.
+    /// The connection was lost while the request was in flight.
     #[error(
-        "the connection ended while the write was under way ({0}); read the state before you write \
-         again"
+        "the connection was lost during the write ({0}), which may have been applied; read the \
+         data to check before you retry"
     )]
     ConnectionLost(String),
-    /// No answer came in time.
+    /// No response arrived before the timeout.
     #[error(
-        "no answer came in time; the write may still happen: read the state before you write again"
+        "timed out waiting for a response; the write may still be applied, so read the data to \
+         check before you retry"
     )]
     TimedOut,
-    /// An answer came that is malformed.
+    /// The response was malformed.
     #[error(
-        "the node's answer is malformed ({0}); read the state before you write again, and check \
-         that client and node are of one release"
+        "the node's response is malformed ({0}); check whether the write was applied before you \
+         retry, and that the client and the node run the same release"
     )]
     Malformed(String),
-    /// The write has happened, in this entry. Only its answer is not known.
+    /// The write was applied at this log index, but its response was lost.
     #[error(
-        "the write has happened (entry {0}), but its answer was lost, and too large to be kept"
+        "the write was applied (log entry {0}), but its response was lost and was too large to be \
+         cached for retries; do not retry the write"
     )]
     AnswerLost(Index),
-    /// Too few members have signed the same answer.
-    #[error("too few members have signed the same answer ({0}); a write may have happened")]
+    /// Too few members have signed the same response.
+    #[error(
+        "cannot verify the result: too few members signed the same response ({0}); a write may \
+         have been applied"
+    )]
     Unverified(String),
 }
 
@@ -177,6 +188,6 @@ pub enum Unknown {
 pub(crate) enum NoLink {
     #[error("cannot connect to {address}: {why}")]
     Connect { address: String, why: String },
-    #[error("{address} refused the client, or the client it: {refusal}")]
+    #[error("the handshake with {address} failed: {refusal}")]
     Refused { address: String, refusal: Refusal },
 }

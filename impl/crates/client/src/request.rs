@@ -90,10 +90,10 @@ impl From<End> for Outcome {
             End::Rejected(reason) => Self::Rejected { reason },
             End::Unknown(why) => Self::Unknown { why },
             End::Unnumbered => {
-                Self::Unknown { why: Unknown::Node("it takes no numbered commands".to_owned()) }
+                Self::Unknown { why: Unknown::Node("the group does not support exactly-once writes".to_owned()) }
             }
             End::Answered(_) => {
-                Self::Unknown { why: Unknown::Malformed("a query's answer to a write".to_owned()) }
+                Self::Unknown { why: Unknown::Malformed("received a query response to a write".to_owned()) }
             }
         }
     }
@@ -318,7 +318,7 @@ impl<'a> Attempts<'a> {
             Ok(ClientResponse::Committed { .. } | ClientResponse::QueryResult { .. }) => self
                 .interrupted(
                     at,
-                    Unknown::Malformed("the answer is one to another kind of request".to_owned()),
+                    Unknown::Malformed("the response type does not match the request".to_owned()),
                 ),
             Err(error) => self.interrupted(at, Unknown::Malformed(error.to_string())),
         }
@@ -337,7 +337,7 @@ impl<'a> Attempts<'a> {
             Ok(_) => {
                 return self.interrupted(
                     at,
-                    Unknown::Malformed("the answer is one to another kind of request".to_owned()),
+                    Unknown::Malformed("the response type does not match the request".to_owned()),
                 );
             }
             Err(error) => return self.interrupted(at, Unknown::Malformed(error.to_string())),
@@ -347,7 +347,7 @@ impl<'a> Attempts<'a> {
                 Ok(End::Committed { index, term, answer: body.slice_ref(bytes) })
             }
             WriteOutcome::NotLeader(Some(leader)) => {
-                let why = format!("node {leader} leads");
+                let why = format!("node {leader} is the leader");
                 let named = self.nodes.follow(self.target, at, leader, "");
                 if named {
                     Err(Verdict::Elsewhere { why, named })
@@ -363,7 +363,7 @@ impl<'a> Attempts<'a> {
                 }))
             }
             WriteOutcome::Refused(code) => Err(Verdict::Again(format!(
-                "the node refused the write with NuRaft's result code {}",
+                "the node rejected the write with NuRaft's result code {}",
                 code.0
             ))),
             WriteOutcome::Unknown(code) => {
@@ -378,7 +378,7 @@ impl<'a> Attempts<'a> {
         let group = self.request.group;
         match rejection {
             Rejection::NotLeader { leader: Some(leader) } => {
-                let why = format!("node {} leads", leader.node);
+                let why = format!("node {} is the leader", leader.node);
                 let named = self.nodes.follow(self.target, at, leader.node, leader.address);
                 if named {
                     Err(Verdict::Elsewhere { why, named })
@@ -389,7 +389,7 @@ impl<'a> Attempts<'a> {
             Rejection::NotLeader { leader: None } | Rejection::NoLeader => {
                 Err(self.leave(at, "no leader is known".to_owned()))
             }
-            Rejection::ShuttingDown => Err(self.leave(at, "the node shuts down".to_owned())),
+            Rejection::ShuttingDown => Err(self.leave(at, "the node is shutting down".to_owned())),
             Rejection::GroupFailed(why) => {
                 Err(Verdict::Stopped(format!("the group has stopped on the node: {why}")))
             }
@@ -439,8 +439,8 @@ impl<'a> Attempts<'a> {
         if self.is_write() {
             End::Unknown(Unknown::TimedOut)
         } else {
-            let earlier = self.last_failure.as_ref().map(|why| format!("; before that: {why}"));
-            self.timed_out(format!("the node did not answer{}", earlier.unwrap_or_default()))
+            let earlier = self.last_failure.as_ref().map(|why| format!("; previous error: {why}"));
+            self.timed_out(format!("the node did not respond{}", earlier.unwrap_or_default()))
         }
     }
 

@@ -5,40 +5,40 @@ use roadstead_base::call::Call;
 use roadstead_spec::GroupId;
 use serde::de::DeserializeOwned;
 
-/// A group, and whom its client believes.
+/// A client for a group's service, with or without response verification.
 #[derive(Clone, Debug)]
 pub enum ServiceClient {
-    /// The node that answers.
+    /// Trusts the node that responds.
     OneNode(GroupClient),
-    /// Only what enough members have signed. Reads then go through the log, whatever consistency
-    /// they ask for, and have the limits of commands.
+    /// Accepts only responses that enough members have signed. Reads go through the log regardless
+    /// of the requested consistency, and have the same limits as writes.
     Verified(VerifyingClient),
 }
 
-/// Why a call has no result.
+/// The error of a service call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailure<E> {
-    /// It has not happened.
+    /// The request was rejected and had no effect.
     #[error(transparent)]
     Rejected(#[from] Rejected),
-    /// A change may have happened.
+    /// The outcome is unknown: a write may have been applied.
     #[error(transparent)]
     Unknown(#[from] Unknown),
     /// The service refused the request; nothing has changed.
     #[error(transparent)]
     Refused(E),
-    /// The answer is none of this service's, or one to another request. A write may be committed
-    /// all the same.
+    /// The response does not match this service or this request. A write may still have been
+    /// committed.
     #[error(
-        "the answer of group {0} cannot be read: the group has another service (see `roadstead \
-         group list`), a NuRaft server leads it, or client and node are not of one release; a write \
-         may be committed all the same"
+        "cannot decode the response of group {0}: the group runs another service (see `roadstead \
+         group list`), its leader is a NuRaft server, or the client and the node run different \
+         releases; a write may still have been committed"
     )]
     OtherService(GroupId),
 }
 
 impl ServiceClient {
-    /// The group's number.
+    /// Returns the group id.
     pub fn group(&self) -> GroupId {
         match self {
             Self::OneNode(group) => group.id(),
@@ -46,7 +46,7 @@ impl ServiceClient {
         }
     }
 
-    /// Carries a call out. Reads are linearizable.
+    /// Executes a call. Reads are linearizable.
     pub async fn call<T: DeserializeOwned, E: DeserializeOwned>(
         &self,
         call: Call<T, E>,
@@ -54,7 +54,7 @@ impl ServiceClient {
         self.call_with(call, Consistency::Linearizable).await
     }
 
-    /// The same, with this consistency if it is a read.
+    /// Like [`Self::call`], but reads use the given consistency.
     pub async fn call_with<T: DeserializeOwned, E: DeserializeOwned>(
         &self,
         call: Call<T, E>,

@@ -11,22 +11,22 @@ const KEEP: u64 = 24;
 const KEEP_MAX: u64 = 10_000;
 const S3_TIMEOUT_SECONDS_MAX: u64 = 3600;
 
-/// Where and how often a node saves all its groups.
+/// Where and how often a node backs up all its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupSchedule {
     /// A directory, which is created if necessary, or `s3://BUCKET/PREFIX`. Nodes may share it.
     pub folder: PathBuf,
-    /// Time from one good backup to the next.
+    /// The interval between successful backups.
     pub interval: Duration,
-    /// How many good backups of this node stay.
+    /// The number of this node's successful backups to retain.
     pub keep: NonZeroUsize,
     /// How to reach the object store, if `folder` is a URL.
     pub s3: S3Options,
 }
 
 impl BackupSchedule {
-    /// A schedule with these fields. The interval is a second at least.
+    /// Creates a schedule. The minimum interval is one second.
     pub fn new(folder: impl Into<PathBuf>, interval: Duration, keep: NonZeroUsize) -> Self {
         let interval = interval.max(Duration::from_secs(1));
         Self { folder: folder.into(), interval, keep, s3: S3Options::default() }

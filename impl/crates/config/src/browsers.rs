@@ -8,22 +8,21 @@ use roadstead_base::settings::{
 };
 use std::str::FromStr;
 
-/// Where a web page comes from, as browsers name it: `https://app.example`, `http://localhost:3000`.
-/// `*` stands for all.
+/// A web origin for CORS: `https://app.example`, `http://localhost:3000`. `*` matches any origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin(String);
 
-/// A name of a node, without a port: `db1.example`.
+/// A host name of a node, without a port: `db1.example`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostName(String);
 
-/// A text that is no [`Origin`], or no [`HostName`].
+/// The error for an invalid [`Origin`] or [`HostName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("write {0}")]
+#[error("expected {0}")]
 pub struct BadName(&'static str);
 
 const ORIGINS: &str = "origins such as \"https://app.example\" or \"http://localhost:3000\", \
-                       without a path and a default port, or \"*\" for all";
+                       without a path or a default port, or \"*\" for all";
 const HOSTS: &str = "names such as \"db1.example\", without a port";
 
 fn is_name(text: &str) -> bool {

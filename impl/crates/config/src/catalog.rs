@@ -14,8 +14,8 @@ const REPLACE_AFTER_SECONDS_MAX: u64 = 10 * 366 * 86_400;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CatalogOptions {
-    /// The nodes that create it at their first start; the same on all nodes. Empty if the cluster
-    /// gets its catalog later, or has none.
+    /// The nodes that create the catalog at their first start; the same on all nodes. Empty if the
+    /// cluster gets its catalog later, or has none.
     pub founders: Vec<NodeId>,
     /// How long a node must be down before its replicas are rebuilt elsewhere.
     pub replace_after: Duration,
@@ -40,7 +40,7 @@ impl CatalogOptions {
 
     pub(super) fn read(top: &Section<'_>, config: &NodeConfig) -> Result<Self, ConfigError> {
         let (table, mut options) = (top.table("catalog", &keys_of("catalog"))?, Self::default());
-        let allowed = "a time of one second to ten years, such as \"10m\"";
+        let allowed = "a duration from one second to ten years, such as \"10m\"";
         let replace_after = table.parsed("replace_after", allowed, |text| {
             input::duration(text, Duration::from_secs(1))
                 .filter(|it| (1..=REPLACE_AFTER_SECONDS_MAX).contains(&it.as_secs()))
@@ -54,7 +54,7 @@ impl CatalogOptions {
         let rule = if ids.is_empty() {
             return Ok(options);
         } else if !VOTERS.contains(&ids.len()) || ids.windows(2).any(|it| it[0] == it[1]) {
-            "a catalog has 1, 3 or 5 different founders".to_owned()
+            "the catalog needs 1, 3 or 5 distinct founders (its initial member nodes)".to_owned()
         } else if let Some(id) = options
             .founders
             .iter()
@@ -63,9 +63,10 @@ impl CatalogOptions {
         {
             format!("node {id} has no address; add a [[peer]] with id = {id}")
         } else if config.header == HeaderPolicy::Legacy {
-            "the legacy header cannot carry a catalog; remove `founders` or `header`".to_owned()
+            "the legacy header does not support the cluster catalog; remove `founders` or `header`".to_owned()
         } else if config.groups.iter().any(|it| it.id.get() == GROUP) {
-            format!("the catalog is group {GROUP}; give that [[group]] another id")
+            format!("group id {GROUP} is reserved for the cluster catalog; give that [[group]] \
+                 another id")
         } else {
             return Ok(options);
         };

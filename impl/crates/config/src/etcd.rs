@@ -11,22 +11,22 @@ use roadstead_base::settings::{
 };
 use roadstead_kv::jwt::Jwt;
 
-/// How keys are spread over groups for clients that name none. Every node should be given the same:
-/// keys are looked for where they were written.
+/// Settings for the etcd API, including how keys are routed when a request specifies no group. Use
+/// the same routes on every node, so that reads go to the group that stores the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EtcdConfig {
-    /// The group of keys that no route covers, and of requests without a key. Absent: the
+    /// The group of keys that no route covers, and of requests without a key. Defaults to the
     /// configured kv group, if there is exactly one.
     pub default_group: Option<GroupId>,
-    /// Prefixes with groups of their own; each prefix once. Of several that cover a key the longest
-    /// counts.
+    /// Routes from unique key prefixes to groups. The longest matching prefix wins.
     pub routes: Vec<Route>,
-    /// How long superseded values and deleted keys can be read and watched. Absent: until a client
-    /// compacts.
+    /// How long superseded values and deleted keys can be read and watched. With `None`, they are
+    /// kept until a client compacts.
     pub history: Option<Duration>,
     /// See [`EtcdConfig::progress_interval`].
     pub progress: Option<Duration>,
-    /// Keys of users' tokens. Absent: the groups sign tokens themselves, which do not expire.
+    /// The keys for JWT authentication tokens. With `None`, groups sign their own tokens, which do
+    /// not expire.
     pub jwt: Option<Jwt>,
 }
 
@@ -56,19 +56,19 @@ pub struct EtcdExtras {
     pub abandon_keys: Vec<(GroupId, String)>,
 }
 
-/// All keys with a prefix belong to a group. The group need not be on this node: requests for it
-/// then go to a peer that has it, never to another group.
+/// Routes all keys with a prefix to a group. If this node does not host the group, it forwards
+/// requests to a peer that does, never to another group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// Bytes that the keys begin with; not empty.
+    /// The key prefix. Must not be empty.
     pub prefix: String,
-    /// Their group.
+    /// The group that stores the keys.
     pub group: GroupId,
 }
 
 impl EtcdConfig {
-    /// Time between the progress notifications of a watch that asks for them and has no events. By
-    /// default ten minutes, as etcd's `--watch-progress-notify-interval`.
+    /// Returns the interval between the progress notifications of a watch that asks for them and
+    /// has no events. The default is ten minutes, like etcd's `--watch-progress-notify-interval`.
     pub fn progress_interval(&self) -> Duration {
         self.progress.unwrap_or(Duration::from_secs(600))
     }
@@ -108,8 +108,7 @@ fn read_routes(top: &Section<'_>) -> Result<Vec<Route>, ConfigError> {
     let mut routes = Vec::new();
     let mut seen = BTreeSet::new();
     for mut section in top.tables("route", &keys_of("route"))? {
-        let allowed = "a string that is not empty: what the keys begin with (other keys are [etcd] \
-                       default_group's)";
+        let allowed = "a non-empty key prefix (keys that match no route go to [etcd] default_group)";
         let prefix = section.string("prefix", allowed)?;
         let prefix = section.required("prefix", "\"/orders/\"", prefix)?;
         if prefix.is_empty() {

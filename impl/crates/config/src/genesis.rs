@@ -15,10 +15,10 @@ use std::{
     path::Path,
 };
 
-/// Most bytes of a genesis. It is kept with the group's record.
+/// The maximum size of a genesis file in bytes. The genesis is stored in the group's metadata.
 pub const GENESIS_BYTES_MAX: usize = 32 << 10;
 
-/// What `sha256sum` prints for a file with this text.
+/// Returns the hexadecimal SHA-256 of `text`, as `sha256sum` prints it.
 pub fn genesis_sha256(text: &str) -> String {
     hex::encode(&Sha256::digest(text))
 }
@@ -47,17 +47,17 @@ pub(super) fn of_group(group: &Section<'_>) -> Result<String, ConfigError> {
         group.refuse("genesis", Problem::Conflict { value: file.display().to_string(), rule })
     };
     let text =
-        read_genesis(&file).map_err(|error| refuse(format!("it cannot be read: {error}")))?;
+        read_genesis(&file).map_err(|error| refuse(format!("the genesis file cannot be read: {error}")))?;
     if text.len() > GENESIS_BYTES_MAX {
-        return Err(refuse(format!("a genesis has at most {GENESIS_BYTES_MAX} bytes")));
+        return Err(refuse(format!("the genesis file is too large: at most {GENESIS_BYTES_MAX} bytes are allowed")));
     }
     let found = genesis_sha256(&text);
     let expected =
         group.required("genesis_sha256", format!("\"{found}\" on all members"), expected)?;
     if !found.eq_ignore_ascii_case(expected.trim()) {
         return Err(refuse(format!(
-            "its SHA-256 is {found}, and genesis_sha256 is {expected}; copy the file from another \
-             member, byte for byte: an editor may change the ends of its lines"
+            "the genesis file's SHA-256 is {found}, but genesis_sha256 is {expected}; copy the \
+             file from another member, byte for byte: an editor may change line endings"
         )));
     }
     Ok(text)

@@ -9,23 +9,25 @@ use roadstead_spec::{GroupId, NodeId};
 use roadstead_base::settings::error::{Invalid, Problem};
 use roadstead_services as service;
 
-/// Members a group may have at most: the core keeps votes and progress for up to seven voters.
+/// The maximum number of initial members of a group. The consensus core supports up to seven
+/// voters.
 pub const MEMBERS_MAX: usize = 7;
 
-/// The protocol of a group.
+/// The consensus protocol of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Protocol {
-    /// Crash faults: any minority of the members may stop.
+    /// Tolerates crashes of any minority of the members.
     Raft,
-    /// Byzantine faults: fewer than a third of the members may stop or lie.
+    /// Tolerates Byzantine faults (crashes or arbitrary behavior) in fewer than a third of the
+    /// members.
     Pbft,
 }
 
 impl Protocol {
-    /// What [`Protocol::choose`] understands.
+    /// The values that [`Protocol::choose`] accepts.
     pub const ALLOWED: &'static str = "\"raft\" or \"pbft\"";
 
-    /// The word in configuration, status and data folders.
+    /// Returns the name used in configuration files, status output and data directories.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Raft => "raft",
@@ -33,7 +35,7 @@ impl Protocol {
         }
     }
 
-    /// How many of so many members a write needs.
+    /// Returns the quorum size for a group with this many members.
     pub fn quorum(self, members: usize) -> usize {
         use roadstead_spec::pbft::{Paper, Rules};
         match self {
@@ -42,19 +44,18 @@ impl Protocol {
         }
     }
 
-    /// The protocol of this name, in any letter case.
+    /// Parses a protocol name, ignoring case.
     pub fn parse(word: &str) -> Option<Self> {
         [Self::Raft, Self::Pbft].into_iter().find(|it| it.name().eq_ignore_ascii_case(word))
     }
 
     /// How an error names what was asked for.
     pub(super) fn asked(word: Option<&str>) -> &'static str {
-        if word.is_some() { "\"pbft\" is asked for" } else { "absent means \"pbft\"" }
+        if word.is_some() { "\"pbft\" was requested" } else { "the default is \"pbft\"" }
     }
 
-    /// Chooses by the configured word (any letter case). Absent means `pbft`: a group that was
-    /// never told otherwise must not get weaker guarantees than the word's absence promises, so
-    /// there is no falling back.
+    /// Selects the protocol by its configured name, ignoring case. The default is `pbft`. It never
+    /// falls back to Raft, which would silently weaken the group's guarantees.
     pub fn choose(word: Option<&str>, members: usize) -> Result<Self, Problem> {
         let protocol = word.map_or(Some(Self::Pbft), Self::parse).ok_or_else(|| {
             let value = format!("{:?}", word.unwrap_or_default());
@@ -72,29 +73,29 @@ impl Protocol {
     }
 }
 
-/// A group as its members agreed on it. Two members that were configured differently have different
-/// incarnations and never talk.
+/// A group's validated configuration, which must be identical on all members. Members with
+/// different configurations belong to different incarnations of the group and do not communicate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
-    /// Its number on the wire.
+    /// The group id.
     pub id: GroupId,
-    /// 1 at first; a higher one makes a new group under an id that was removed before.
+    /// Starts at 1. Use a higher generation to reuse the id of a removed group.
     pub generation: u64,
-    /// What it replicates: the name of one of the node's services. Whether there is such a service,
-    /// the node knows that opens the group: a program may bring its own.
+    /// The name of the service (state machine) to replicate. It is checked when the node opens the
+    /// group, because an application may register its own services.
     pub service: String,
-    /// How.
+    /// The consensus protocol.
     pub protocol: Protocol,
-    /// Who: ascending, each once, `1..=MEMBERS_MAX` of them.
+    /// The members' node ids: `1..=MEMBERS_MAX` distinct ids in ascending order.
     pub members: Vec<NodeId>,
-    /// The text of its genesis; empty if it has none.
+    /// The contents of the genesis file, or empty if there is none.
     pub genesis: String,
 }
 
-/// A group as somebody wrote it: nothing is checked yet.
+/// A group configuration that has not been validated yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupDraft<'d> {
-    /// `id`.
+    /// The group id.
     pub id: i64,
     /// `generation`, default 1.
     pub generation: Option<u64>,
@@ -132,7 +133,7 @@ impl GroupDraft<'_> {
             return Err(refuse(
                 "generation",
                 "0".to_owned(),
-                "a whole number from 1 on".to_owned(),
+                "a whole number, 1 or greater".to_owned(),
             ));
         }
         let service = self.service.unwrap_or(service::DEFAULT).to_owned();
@@ -178,7 +179,7 @@ impl GroupDraft<'_> {
 }
 
 impl GroupConfig {
-    /// Checks what depends on the node: it is a member, and it knows how to reach the others.
+    /// Checks that the node is a member of the group and has addresses for all other members.
     pub fn check_on(
         &self,
         node: NodeId,

@@ -28,7 +28,7 @@ pub(super) fn read(
     (cluster, node): (ClusterId, NodeId),
     mut nodes: BTreeMap<NodeId, PublicKey>,
 ) -> Result<Option<Arc<Keyring>>, ConfigError> {
-    let Some(file) = top.path("key", "the path of a file that `roadstead keys new` made")? else {
+    let Some(file) = top.path("key", "the path of a key file created by `roadstead keys new`")? else {
         return Ok(None);
     };
     let own = SecretKey::load(&file)
@@ -36,8 +36,8 @@ pub(super) fn read(
     let public = own.public();
     if let Some(listed) = nodes.insert(node, public).filter(|listed| *listed != public) {
         let why = format!(
-            "{} holds the secret of {public}, but the [[peer]] of this node lists {listed}; write \
-             `key = \"{public}\"` there, in the files of all nodes",
+            "{} contains the private key for {public}, but the [[peer]] of this node lists \
+             {listed}; set `key = \"{public}\"` there, in the configuration files of all nodes",
             file.display()
         );
         return Err(top.refuse("key", Problem::Key { why }));
@@ -48,8 +48,8 @@ pub(super) fn read(
     });
     if let Some((one, other)) = twice {
         let why = format!(
-            "nodes {one} and {other} have the same key, so one could sign for the other; make one \
-             of them a key of its own (`roadstead keys new`)"
+            "nodes {one} and {other} have the same key, so one could impersonate the other; \
+             generate a new key for one of them with `roadstead keys new`"
         );
         return Err(top.refuse("key", Problem::Key { why }));
     }
@@ -63,14 +63,14 @@ pub(super) fn missing(group: &GroupConfig, keys: Option<&Keyring>) -> Option<Str
     }
     let Some(keys) = keys else {
         return Some(
-            "this node has no key (`roadstead keys new n1.key` makes one; then write `key = \
-             \"n1.key\"` at the top of the file)"
+            "this node has no key for signing (create one with `roadstead keys new n1.key`, then \
+             set `key = \"n1.key\"` at the top of the configuration file)"
                 .to_owned(),
         );
     };
     let lacks = group.members.iter().find(|member| !keys.nodes.contains_key(member))?;
     Some(format!(
-        "member {lacks} has no key (add the line that `roadstead keys show` prints there to its \
-         [[peer]])"
+        "member {lacks} has no key configured (run `roadstead keys show` on that node's key file, \
+         and add the printed line to its [[peer]])"
     ))
 }

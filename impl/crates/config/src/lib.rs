@@ -1,8 +1,9 @@
-//! The configuration of a node: TOML in, a checked [`NodeConfig`] out, or an error that names file,
-//! line, key, value and what is allowed.
+//! Node configuration. Parses TOML into a validated [`NodeConfig`], or returns an error with the
+//! file, line, key, value and allowed values.
 //!
-//! It is read whole before anything is opened: no unknown key is passed over, nothing is silently
-//! corrected. What a data folder records is compared later, by whoever opens it.
+//! The whole file is validated before anything is opened. Unknown keys are errors, and no value is
+//! silently corrected. The configuration is compared with the data directory later, when the node
+//! opens it.
 
 mod backup;
 mod browsers;
@@ -56,40 +57,41 @@ pub use roadstead_base::settings::{
     NotHostPort, PBFT_MEMBERS_MIN, Parameter, Problem, S3Credentials, S3Options, Timers, Token,
 };
 
-/// A checked configuration: everything in it can be used as it stands.
+/// A validated node configuration.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// The cluster that it belongs to.
+    /// The id of the node's cluster.
     pub cluster: ClusterId,
-    /// The one port for peers, clients and the admin API.
+    /// The listen address for peers, clients and the admin API.
     pub listen: SocketAddr,
-    /// Its data folder; relative paths of a file are relative to the file.
+    /// The data directory. A relative path is resolved against the configuration file's directory.
     pub data: PathBuf,
-    /// Where the other nodes are reached. Never contains `node`.
+    /// The addresses of the other nodes. Never contains `node`.
     pub peers: BTreeMap<NodeId, HostPort>,
-    /// This node's key and those of all nodes; absent: it has none.
+    /// This node's signing key and all nodes' public keys, or `None` if it has no key.
     pub keys: Option<Arc<Keyring>>,
-    /// Which frame header to speak with peers.
+    /// The frame header to use with peers.
     pub header: HeaderPolicy,
     /// The groups to open at start, ascending by id, each id once. This node is a member of each
     /// and knows an address of every other member.
     pub groups: Vec<GroupConfig>,
-    /// Which group serves clients of etcd's API.
+    /// Settings for the etcd API.
     pub etcd: EtcdConfig,
-    /// When things happen.
+    /// Timeouts and intervals.
     pub timers: Timers,
-    /// How much of everything there may be.
+    /// Resource and size limits.
     pub limits: Limits,
-    /// Bytes of the data folder's disk that stay free; absent: what suits the disk.
+    /// The disk space in bytes to keep free on the data directory's disk. The default depends on
+    /// the disk's size.
     pub reserve_bytes: Option<u64>,
-    /// TLS on the port; absent: all is plain text.
+    /// TLS settings, or `None` for plaintext.
     pub tls: Option<TlsOptions>,
-    /// Makes whoever shows it an operator. With it, coming over loopback or showing a client's
-    /// certificate no longer does.
+    /// The token that grants operator access. If it is set, loopback connections and client
+    /// certificates no longer grant that access.
     pub admin_token: Option<Token>,
-    /// What to write about all this, and how.
+    /// Logging settings.
     pub log: LogConfig,
 }
 
@@ -130,15 +132,16 @@ pub struct Extras {
     pub etcd: EtcdExtras,
 }
 
-/// Which frame header a node speaks with its peers; clients always get the extended one.
+/// The frame header that a node uses with its peers; clients always get the extended one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HeaderPolicy {
-    /// Offer the extended header, speak the legacy one with a peer that does not know it.
+    /// Offer the extended header, and fall back to the legacy (NuRaft) header if the peer does not
+    /// support it.
     #[default]
     Auto,
-    /// Neither offer the extended header nor answer an offer.
+    /// Never offer or accept the extended header.
     Legacy,
-    /// Refuse peers that do not speak the extended header.
+    /// Reject peers that do not support the extended header.
     Extended,
 }
 
@@ -155,20 +158,20 @@ impl HeaderPolicy {
     }
 }
 
-/// What the log on stderr looks like.
+/// Settings for logging to stderr.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogConfig {
-    /// Lines for people, or one JSON object per line.
+    /// The format of log lines.
     pub format: LogFormat,
-    /// The least important lines that are written.
+    /// The minimum level to log.
     pub level: LogLevel,
 }
 
-/// Form of a log line.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
     /// One JSON object per line.
@@ -187,13 +190,13 @@ impl LogFormat {
     }
 }
 
-/// Importance of a log line. The level says what an operator should do.
+/// The severity of a log line, which indicates whether an operator needs to act.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 pub enum LogLevel {
-    /// Someone must act.
+    /// Operator action is required.
     Error,
-    /// Unexpected, but the node goes on.
+    /// Something unexpected happened, but the node keeps running.
     Warn,
     /// Changes of role, groups and snapshots.
     #[default]
@@ -219,8 +222,8 @@ impl LogLevel {
     }
 }
 
-/// Keys of each table, apart from the numbers of [`Timers`] and [`Limits`]. The empty name is the
-/// top of the file.
+/// The configuration keys of each table, except those of [`Timers`] and [`Limits`]. The empty name
+/// stands for the top level.
 pub const KEYS: &[(&str, &[&str])] = &[
     (
         "",
@@ -297,7 +300,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("tenants", &["domain"]),
 ];
 
-/// Every key that a table may have: what the documentation must explain.
+/// Returns all keys that are allowed in a configuration table.
 pub fn keys_of(table: &str) -> Vec<&'static str> {
     let mut keys: Vec<&str> =
         KEYS.iter().find(|(name, _)| *name == table).map_or(Vec::new(), |(_, keys)| keys.to_vec());
@@ -323,7 +326,7 @@ fn note_misplaced_key(mut error: ConfigError) -> ConfigError {
 }
 
 impl NodeConfig {
-    /// Reads and checks a file.
+    /// Reads and validates a configuration file.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         Sources::read(Some(file), [])?.load_without_extras()
     }
@@ -338,8 +341,8 @@ impl NodeConfig {
         Sources::read(Some(file), variables)?.load_alone()
     }
 
-    /// Checks a file's text. `file` is named in errors, and relative paths are relative to its
-    /// folder.
+    /// Parses and validates configuration text. `file` is used in error messages, and relative
+    /// paths are resolved against its directory.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
         Sources::of_text(file, text.to_owned()).load_without_extras()
     }
@@ -352,7 +355,7 @@ impl NodeConfig {
         let node = node_id(top.required("node", 1, node)?);
         let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
         let cluster = top.required("cluster", "\"example\"", cluster)?;
-        let data = top.path("data", "the path of a folder")?;
+        let data = top.path("data", "the path of a directory")?;
         let data = top.required("data", "\"data\"", data)?;
         let header =
             top.parsed("header", HeaderPolicy::ALLOWED, HeaderPolicy::parse)?.unwrap_or_default();
@@ -452,7 +455,7 @@ fn address<'s>(table: &Section<'s>, has_tls: bool) -> Result<Option<&'s str>, Co
     let Some(text) = table.string("addr", "HOST:PORT")? else { return Ok(None) };
     let (address, is_https) = input::url(text);
     if is_https == Some(true) && !has_tls {
-        let rule = "https:// needs a table [tls] (docs/operate/tls.md)".to_owned();
+        let rule = "https:// needs a [tls] section (docs/operate/tls.md)".to_owned();
         return Err(table.refuse("addr", Problem::Conflict { value: format!("{text:?}"), rule }));
     }
     Ok(Some(address))
@@ -567,7 +570,7 @@ fn read_token(admin: &Section<'_>) -> Result<Option<Token>, ConfigError> {
             ("token_file", text?)
         }
         (Some(_), Some(_)) => {
-            let why = "`token` is set, too; keep one of the two".to_owned();
+            let why = "`token` and `token_file` are both set; remove one of them".to_owned();
             return Err(admin.refuse("token_file", Problem::Key { why }));
         }
     };

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-/// The one service of release 0.1. It compares with, and converts to, the name in
+/// The only service in release 0.1. It compares with, and converts to, the name in
 /// [`GroupConfig::service`](super::GroupConfig::service).
 #[deprecated(note = "a service is named by a string, such as \"kv\"")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -13,17 +13,17 @@ pub enum Service {
 }
 
 impl Service {
-    /// What [`Service::parse`] understands.
+    /// The values that [`Service::parse`] accepts.
     pub const ALLOWED: &'static str = "\"kv\"";
 
-    /// The word in configuration and status.
+    /// Returns the name used in configuration files and status output.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Kv => "kv",
         }
     }
 
-    /// The service of this name; `None` for every name but `kv`.
+    /// Parses a service name. Returns `None` for anything but `kv`.
     pub fn parse(word: &str) -> Option<Self> {
         (word == Self::Kv.name()).then_some(Self::Kv)
     }

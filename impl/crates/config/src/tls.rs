@@ -11,7 +11,7 @@ use roadstead_net::{
 };
 
 const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
-const DEMANDS_ON_PEERS: &str = "\"plain\" (while a cluster turns TLS on) or \"certificate\"";
+const DEMANDS_ON_PEERS: &str = "\"plain\" (while migrating a cluster to TLS) or \"certificate\"";
 const DOMAINS: &str = "a domain of lower-case letters, digits, dots and hyphens";
 
 /// `None` without the table. Whether its files are there is seen at the start.

@@ -16,34 +16,35 @@ const RECORD: &[u8] = b"\0alarms";
 /// Alarms of one group. Whoever raises one chooses its member, so their number needs a bound.
 const ALARMS_MAX: usize = 64;
 
-/// An alarm, with the id of the member that it is about. It holds for the whole group.
+/// An alarm, with the id of the member that it concerns. It applies to the whole group.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Alarm {
     /// Puts and new leases are refused.
     NoSpace(u64),
-    /// Keys are neither read nor changed.
+    /// Reads and writes of keys are rejected.
     Corrupt(u64),
 }
 
-/// What is asked about alarms. The order of the variants is part of the stored format: append only.
+/// A request to list, raise or clear alarms. The order of the variants is part of the stored
+/// format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AlarmRequest {
-    /// Answers all alarms; changes nothing.
+    /// Lists all alarms. Read-only.
     List,
-    /// Raises an alarm, and answers it.
+    /// Raises an alarm, and returns it.
     Activate(Alarm),
-    /// Ends an alarm, and answers it if it was raised.
+    /// Clears an alarm, and returns it if it was active.
     Deactivate(Alarm),
 }
 
-/// The answer to an [`AlarmRequest`].
+/// The response to an [`AlarmRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
-    /// See the request.
+    /// The alarms that were listed, raised or cleared.
     pub alarms: Vec<Alarm>,
 }
 

@@ -30,7 +30,7 @@ const END: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 const BLOCK: u64 = 512;
 const HASH_BYTES: u64 = 32;
 
-/// Makes the bytes of a file.
+/// Encodes a backup file in the `kv save` format of releases 0.2 and 0.3.
 #[derive(Clone, Debug, Default)]
 pub struct BackupWriter {
     hash: Sha256,
@@ -38,13 +38,14 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// What a file begins with.
+    /// Returns the file header.
     pub fn begin(&mut self) -> Bytes {
         self.count(BEGIN);
         Bytes::from_static(BEGIN)
     }
 
-    /// What comes before an answer to [`super::Request::Export`], which follows as it is.
+    /// Returns the header of a page. Write the encoded response to [`super::Request::Export`] after
+    /// it, unchanged.
     pub fn page(&mut self, group: GroupId, answer: &[u8]) -> Bytes {
         let head = [group.get().to_le_bytes(), (answer.len() as u32).to_le_bytes()].concat();
         self.count(&head);
@@ -52,7 +53,7 @@ impl BackupWriter {
         head.into()
     }
 
-    /// What a file ends with.
+    /// Returns the file trailer.
     pub fn end(mut self) -> Bytes {
         self.count(&END);
         let zeros = vec![0; (self.bytes.next_multiple_of(BLOCK) - self.bytes) as usize];
@@ -66,29 +67,29 @@ impl BackupWriter {
     }
 }
 
-/// Why a file cannot be read.
+/// An error while reading a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It is not there, or the disk fails.
+    /// The file is missing, or an I/O error occurred.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It begins with something else.
+    /// The file format is not recognized.
     #[error(
         "not a `kv save` file of release 0.2 or 0.3; `roadstead backup restore` reads later \
          backups and etcd's snapshots"
     )]
     Foreign,
-    /// Its hash is another one.
-    #[error("the file is damaged or not whole; take another one")]
+    /// The checksum does not match.
+    #[error("the file is corrupt or truncated; use another backup")]
     Damaged,
 }
 
-/// Reads a file whose hash was checked.
+/// Reads a backup file whose checksum has been verified.
 #[derive(Debug)]
 pub struct BackupReader(BufReader<File>);
 
 impl BackupReader {
-    /// Reads the whole file once.
+    /// Opens a file, and reads it completely to verify its checksum.
     pub fn open(path: &Path) -> Result<Self, BackupError> {
         Self::of_file(fs::open(path, Mode::Read)?)
     }
@@ -125,7 +126,7 @@ impl BackupReader {
         Ok(Self(file))
     }
 
-    /// The next page and its group; `None` behind the last one.
+    /// Returns the next page and its group, or `None` after the last page.
     pub fn page(&mut self) -> Result<Option<(GroupId, ExportResponse)>, BackupError> {
         let mut head = [0; 8];
         self.0.read_exact(&mut head)?;

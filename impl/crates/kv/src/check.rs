@@ -12,8 +12,8 @@ use super::{
 };
 
 impl<B: AsRef<[u8]>> Request<B> {
-    /// Whether the request is well-formed. Whoever passes it on may ask before it takes a
-    /// place in the log; the state machine asks in any case.
+    /// Checks that the request is well-formed. Call this before proposing to keep invalid requests
+    /// out of the log. The state machine always repeats the check.
     pub fn check(&self) -> Result<(), KvError> {
         self.check_within(TXN_OPS_MAX)
     }

@@ -39,10 +39,10 @@ pub(super) const ENVELOPE: [u8; 2] = [FORMAT_NODE, 0x7e];
 /// First byte of a [`Refusal`](crate::tenant::Refusal).
 pub(super) const FORMAT_REFUSAL: u8 = 4;
 
-/// Bytes that are no request or answer of a known format.
+/// The error for bytes that are not a request or response in a known format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the bytes are no key-value message of format {FORMAT}; use the same version on client and \
+    "malformed key-value message (expected format {FORMAT}); use the same version on client and \
      server"
 )]
 pub struct Malformed;
@@ -110,8 +110,8 @@ impl<T: Serialize> Serialize for Untagged<T> {
     }
 }
 
-/// Decodes a [`super::Request`] or an [`super::Answer`]. With `&[u8]` for their byte strings
-/// nothing is copied; with [`Bytes`] each is.
+/// Decodes a [`super::Request`] or an [`super::Answer`]. Byte strings are borrowed with `&[u8]`,
+/// and copied with [`Bytes`].
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Malformed> {
     match bytes.split_first() {
         Some((&FORMAT, body)) => whole(body),

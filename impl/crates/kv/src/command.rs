@@ -22,20 +22,21 @@ use super::{
 };
 use roadstead_base::call::Call;
 
-/// Most compares, success operations or failure operations in one transaction; a nested transaction
-/// has what its parent left. Source: etcd `--max-txn-ops`, default 128.
+/// The maximum number of compares, success operations or failure operations in one transaction; a
+/// nested transaction gets the remainder of its parent's limit. Source: etcd `--max-txn-ops`,
+/// default 128.
 pub const TXN_OPS_MAX: usize = 128;
 
-/// Deepest nesting of transactions, the outermost counted as 1. At the bound decoding fails (the
-/// bytes come from clients, decoding recurses, and the stack is finite); etcd has no such limit.
+/// The maximum nesting depth of transactions, where the outermost has depth 1. Deeper requests fail
+/// to decode, which prevents stack overflows. etcd has no such limit.
 pub const TXN_DEPTH_MAX: u8 = 16;
 
-/// Largest command in bytes, unless its node has raised the limit. Source: etcd
+/// The maximum size of a command in bytes, unless its node has raised the limit. Source: etcd
 /// `--max-request-bytes`, default 1.5 MiB.
 pub const COMMAND_BYTES_MAX: usize = 1536 * 1024;
 
-/// Any request. As a command it goes through the log; a [read-only](Request::is_read_only) one may
-/// also be a query.
+/// A key-value request. As a command it goes through the log; a [read-only](Request::is_read_only)
+/// one may also be a query.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +49,8 @@ pub enum Request<B = Bytes> {
     DeleteRange(DeleteRangeRequest<B>),
     /// Several operations, atomically, depending on comparisons.
     Txn(#[serde(deserialize_with = "codec::nested")] TxnRequest<B>),
-    /// Makes all revisions below one unreadable, and their superseded data removable.
+    /// Makes all revisions before the given revision unreadable, and their superseded data
+    /// removable.
     Compact(CompactRequest),
     /// Removes superseded data of the last compaction, up to a bound
     /// ([`super::SWEEP_COMMAND_MAX`]). The group's leader proposes it by itself; a caller that
@@ -57,17 +59,17 @@ pub enum Request<B = Bytes> {
     Sweep,
     /// A hash over all revisions that are visible at a revision; equal on all members.
     HashKv(HashKvRequest),
-    /// Changes in the order in which they happened.
+    /// Reads changes in revision order.
     Changes(ChangesRequest<B>),
-    /// Leases.
+    /// Manages leases.
     Lease(LeaseRequest),
-    /// Users and roles.
+    /// Manages users and roles.
     Auth(AuthRequest),
-    /// Reads the data as it is stored.
+    /// Reads a page of raw stored records.
     Export(ExportRequest<B>),
-    /// Writes data as it is stored, into an empty group.
+    /// Writes raw stored records into an empty group.
     Import(ImportRequest<B>),
-    /// Alarms.
+    /// Manages alarms.
     Alarm(AlarmRequest),
 }
 
@@ -88,8 +90,8 @@ impl<B> Request<B> {
         }
     }
 
-    /// Whether the request deletes and sets nothing. What it deletes goes with the next compaction,
-    /// which does so, too.
+    /// Returns whether the request can free space, such as a deletion without puts or a compaction.
+    /// The space of deleted keys is reclaimed by the next compaction.
     pub fn makes_room(&self) -> bool {
         match self {
             Self::DeleteRange(_) | Self::Compact(_) | Self::Sweep => true,
@@ -108,12 +110,13 @@ impl<B> Request<B> {
 }
 
 impl Request {
-    /// The bytes of a command or query: the format byte, then the request in postcard.
+    /// Encodes a command or query: the format byte, then the request in postcard.
     pub fn encode(&self) -> Bytes {
         codec::encode(self)
     }
 
-    /// The same, made on behalf of somebody: who that is counts while authentication is on.
+    /// Like [`Self::encode`], but includes the caller's identity, which is checked while
+    /// authentication is enabled.
     pub fn encode_for(&self, asker: &Asker) -> Bytes {
         codec::encode_asked(asker, self)
     }
@@ -134,7 +137,7 @@ impl Request {
         sweep.slice(..sweep.len() - 1)
     }
 
-    /// Either of the two, with the type of the answer.
+    /// Encodes the request as a typed call, optionally with the caller's identity.
     pub fn call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
         let bytes = asker.map_or_else(|| self.encode(), |asker| self.encode_for(asker));
         Call::new(codec::FORMAT, bytes, !self.is_read_only())
@@ -146,16 +149,16 @@ impl Request {
 pub struct RangeRequest<B = Bytes> {
     /// First key. Never empty.
     pub key: B,
-    /// End of the half-open range. Empty: `key` alone. A single zero byte: every key from `key` on.
-    /// [`prefix_end`] makes a prefix's end.
+    /// The exclusive end of the range. If empty, only `key` matches. A single zero byte matches all
+    /// keys from `key` onward. Use [`prefix_end`] to match a prefix.
     pub range_end: B,
-    /// Most keys to return; 0 or less: all.
+    /// The maximum number of keys to return; 0 or less means no limit.
     pub limit: i64,
-    /// Read as of this revision; 0 or less: the newest.
+    /// Read as of this revision; 0 or less means the current revision.
     pub revision: i64,
-    /// Order of the answer.
+    /// The sort order of a range's results.
     pub sort_order: SortOrder,
-    /// What the order looks at.
+    /// The field to sort a range's results by.
     pub sort_target: SortTarget,
     /// Leave values out.
     pub keys_only: bool,
@@ -208,11 +211,11 @@ impl<B> RangeRequest<B> {
     }
 }
 
-/// Order of a range's answer.
+/// The sort order of a range's results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SortOrder {
-    /// By key: key order. By another target: of the first `limit + 1` keys in key order, the lowest
-    /// `limit` (an oddity of etcd's).
+    /// Key order, if the sort target is the key. For other targets, as in etcd, sorts the first
+    /// `limit + 1` keys and returns the lowest `limit`.
     #[default]
     None,
     /// Lowest first.
@@ -221,7 +224,7 @@ pub enum SortOrder {
     Descend,
 }
 
-/// What a range's order looks at.
+/// The field to sort a range's results by.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SortTarget {
     /// The key, bytewise.
@@ -242,15 +245,15 @@ pub enum SortTarget {
 pub struct PutRequest<B = Bytes> {
     /// The key. Never empty.
     pub key: B,
-    /// Its new value; empty with `ignore_value`.
+    /// The new value; empty with `ignore_value`.
     pub value: B,
-    /// The lease to attach; 0: none.
+    /// The lease to attach, or 0 for none.
     pub lease: i64,
-    /// Return what was there before.
+    /// Return the previous key-value pair.
     pub prev_kv: bool,
-    /// Keep the value that is there; the key must exist.
+    /// Keep the current value; the key must exist.
     pub ignore_value: bool,
-    /// Keep the lease that is there; the key must exist.
+    /// Keep the current lease; the key must exist.
     pub ignore_lease: bool,
 }
 
@@ -280,7 +283,7 @@ pub struct DeleteRangeRequest<B = Bytes> {
     pub key: B,
     /// As in [`RangeRequest::range_end`].
     pub range_end: B,
-    /// Return what was deleted.
+    /// Return the deleted key-value pairs.
     pub prev_kv: bool,
 }
 
@@ -297,7 +300,8 @@ impl DeleteRangeRequest {
     }
 }
 
-/// If all compares hold, does `success`, else `failure`, as one revision.
+/// A transaction. Executes `success` if all comparisons succeed and `failure` otherwise, in one
+/// revision.
 ///
 /// The compares of the whole tree, nested transactions included, look at the data before the
 /// transaction; the operations see the writes of the operations before them. A key may be put once
@@ -305,13 +309,13 @@ impl DeleteRangeRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(deserialize = "B: Deserialize<'de>"))]
 pub struct TxnRequest<B = Bytes> {
-    /// All must hold; none: holds.
+    /// The comparisons, which must all succeed. An empty list succeeds.
     #[serde(deserialize_with = "codec::operations")]
     pub compare: Vec<Compare<B>>,
-    /// What to do if they hold.
+    /// The operations to execute if all comparisons succeed.
     #[serde(deserialize_with = "codec::operations")]
     pub success: Vec<RequestOp<B>>,
-    /// What to do otherwise.
+    /// The operations to execute otherwise.
     #[serde(deserialize_with = "codec::operations")]
     pub failure: Vec<RequestOp<B>>,
 }
@@ -337,8 +341,8 @@ impl<B> TxnRequest<B> {
 }
 
 impl TxnRequest {
-    /// Every key and range that the transaction touches, nested ones included: its compares count,
-    /// too.
+    /// Returns every key and range in the transaction's operations and comparisons, including
+    /// nested transactions.
     pub fn ranges(&self) -> Vec<(&Bytes, &Bytes)> {
         static ALONE: Bytes = Bytes::new();
         let mut ranges: Vec<_> =
@@ -380,13 +384,13 @@ pub struct Compare<B = Bytes> {
     pub key: B,
     /// As in [`RangeRequest::range_end`].
     pub range_end: B,
-    /// How what is stored must compare with `target`.
+    /// The operator that compares the stored value with the given value.
     pub result: CompareResult,
-    /// What is compared, with what.
+    /// The field to compare, and the value to compare it with.
     pub target: CompareTarget<B>,
 }
 
-/// How what is stored compares with what is given.
+/// The operator that compares the stored value with the given value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareResult {
     /// Stored = given.
@@ -399,7 +403,7 @@ pub enum CompareResult {
     NotEqual,
 }
 
-/// What a comparison looks at, and the value given.
+/// The field to compare, and the value to compare it with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareTarget<B = Bytes> {
     /// Number of puts since the key was created.
@@ -414,23 +418,23 @@ pub enum CompareTarget<B = Bytes> {
     Lease(i64),
 }
 
-/// Makes all revisions below `revision` unreadable. For each key the newest of them stays if it is
-/// the key's state at `revision`.
+/// Makes all revisions below `revision` unreadable. Each key keeps the version that is current at
+/// `revision`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompactRequest {
     /// Oldest revision that stays readable.
     pub revision: i64,
 }
 
-/// Asks for [`Request::HashKv`].
+/// The parameters of [`Request::HashKv`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashKvRequest {
-    /// Hash what is visible at this revision; 0 or less: the newest.
+    /// Hash what is visible at this revision; 0 or less means the current revision.
     pub revision: i64,
 }
 
-/// Asks for changes of a range of keys, from a revision on. The answer ends behind some hundred
-/// changes, and says with [`super::ChangesResponse::through`] where to go on.
+/// Reads the changes to a key range, starting at a revision. A response contains up to a few
+/// hundred changes; continue after [`super::ChangesResponse::through`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangesRequest<B = Bytes> {
     /// First key. Never empty.
@@ -439,13 +443,13 @@ pub struct ChangesRequest<B = Bytes> {
     pub range_end: B,
     /// The first revision whose changes are wanted.
     pub from: i64,
-    /// Return what was there before each change, unless it is compacted.
+    /// Return the previous key-value pair of each change, unless it is compacted.
     pub prev_kv: bool,
 }
 
-/// The `range_end` under which a range from `prefix` holds exactly the keys with that prefix: the
-/// prefix with its last byte that is not 0xff raised and the rest cut off, or a single zero byte
-/// ("to the last key") if there is none.
+/// Returns the `range_end` that matches exactly the keys with `prefix`. It increments the last byte
+/// that is not 0xff and drops the rest. If there is no such byte, it returns a single zero byte,
+/// which means no upper bound.
 pub fn prefix_end(prefix: &[u8]) -> Bytes {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {

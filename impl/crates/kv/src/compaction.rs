@@ -32,7 +32,8 @@ const STEP_EVERY: u64 = 16;
 /// than [`STEP_EVERY`] removals, so that a sweep overtakes them.
 const STEP: usize = 64 * REMOVAL_COST;
 
-/// Most removals by one [`super::Request::Sweep`]: some ten milliseconds.
+/// The maximum number of records that one [`super::Request::Sweep`] removes, which takes on the
+/// order of ten milliseconds.
 pub const SWEEP_COMMAND_MAX: usize = 10_000;
 
 /// A sweep that was not applied for so long is proposed again: it may have been dropped.
@@ -112,16 +113,16 @@ impl Compaction {
         match postcard::from_bytes::<Self>(&stored) {
             Ok(compaction) if compaction.format == 1 => Ok(compaction),
             Ok(compaction) => Err(corrupt(format_args!(
-                "its compaction state has format {}, known is 1",
+                "the compaction state has unsupported format {} (expected 1)",
                 compaction.format
             ))),
-            Err(error) => Err(corrupt(format_args!("its compaction state: {error}"))),
+            Err(error) => Err(corrupt(format_args!("the compaction state cannot be decoded: {error}"))),
         }
     }
 
     fn store(&self, state: &mut dyn StateWrite) -> Result<(), StateMachineError> {
         let bytes = postcard::to_allocvec(self).map_err(|error| {
-            corrupt(format_args!("its compaction state cannot be encoded: {error}"))
+            corrupt(format_args!("the compaction state cannot be encoded: {error}"))
         })?;
         state.put(Bytes::from_static(META_KEY), bytes.into());
         Ok(())

@@ -28,39 +28,37 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 /// needs some more bytes around it than the write did.
 pub(super) const IMPORT_BYTES_MAX: usize = COMMAND_BYTES_MAX + 1024;
 
-/// Asks for stored items.
+/// Reads a page of raw stored records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportRequest<B = Bytes> {
-    /// Those behind this one, which is [`ExportResponse::through`] of the page before; empty: from
-    /// the first on.
+    /// The cursor: [`ExportResponse::through`] of the previous page, or empty for the first page.
     pub after: B,
-    /// The revision that is copied: [`ExportResponse::revision`] of the first page, and 0 to get
-    /// that one.
+    /// The revision to export: 0 for the first page, then that page's [`ExportResponse::revision`].
     pub revision: i64,
 }
 
 /// A page of stored items.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportResponse<B = Bytes> {
-    /// The revision that is copied.
+    /// The exported revision.
     pub revision: i64,
-    /// Where the next page begins; empty: this is the last one.
+    /// The cursor for the next page, or empty on the last page.
     pub through: B,
     /// Stored keys and values, in order.
     pub items: Vec<(B, B)>,
     /// On the first page: the leases, each with its time to live in seconds.
     pub leases: Vec<(i64, i64)>,
-    /// On the first page: users and roles, if there ever were some.
+    /// On the first page: users and roles, if any were ever created.
     pub users: Option<Box<Users>>,
 }
 
 /// Writes stored items into a group that was empty before the first import.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportRequest<B = Bytes> {
-    /// The last item that is there, as its stored key; empty: there is none. Otherwise nothing is
-    /// written.
+    /// The stored key of the last record imported so far, or empty for the first page. If it does
+    /// not match, nothing is written.
     pub after: B,
-    /// Leases to be granted, each with its time to live; before the items that belong to them.
+    /// The leases to grant, each with its TTL. A lease must precede the records attached to it.
     pub leases: Vec<(i64, i64)>,
     /// Stored keys and values, in order.
     pub items: Vec<(B, B)>,
@@ -68,10 +66,10 @@ pub struct ImportRequest<B = Bytes> {
     pub users: Option<Box<Users>>,
 }
 
-/// The items were written.
+/// The response to an [`ImportRequest`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
 }
 

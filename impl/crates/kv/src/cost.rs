@@ -15,17 +15,17 @@ use super::{
     view::View,
 };
 
-/// Keys that one command may read, set or delete, over its whole tree of transactions. A key that
-/// is only counted, or compared by number, counts a sixteenth; one with a large value once more for
-/// every KiB of it.
+/// The maximum number of keys that one command may read, put or delete, including nested
+/// transactions. A key costs 1/16 if it is only counted or compared by a numeric field. Each KiB of
+/// a value costs one additional key.
 pub const COMMAND_KEYS_MAX: u64 = 100_000;
 
-/// Most bytes that the answer to a command may take, previous values and reads of a transaction
-/// included. It fits a frame between nodes.
+/// The maximum size of a command's response in bytes, including previous values and reads in a
+/// transaction. It fits in one frame between nodes.
 pub const COMMAND_ANSWER_BYTES_MAX: u64 = 32 << 20;
 
-/// Most bytes that the answer to a query may take: a range of that size is to be read in parts.
-/// etcd stops at 2 GiB, the largest message of gRPC.
+/// The maximum size of a query's response in bytes. Paginate larger ranges. etcd's limit is 2 GiB,
+/// the maximum gRPC message size.
 pub const ANSWER_BYTES_MAX: usize = 512 << 20;
 
 /// Steps for a key whose item is read or written; looking at a key in the index is one.

@@ -60,7 +60,7 @@ impl Revision {
             };
             (tag == ITEMS && revision.main > 1).then_some(revision)
         };
-        parse().ok_or_else(|| corrupt(format_args!("the key {key:02x?} is no revision")))
+        parse().ok_or_else(|| corrupt(format_args!("the stored key {key:02x?} is not a valid revision")))
     }
 }
 
@@ -99,7 +99,7 @@ impl<'a> Item<'a> {
         };
         let mut buffer = [0; HEAD_LEN_MAX];
         let head = postcard::to_slice(&head, &mut buffer)
-            .map_err(|error| corrupt(format_args!("an item cannot be encoded: {error}")))?;
+            .map_err(|error| corrupt(format_args!("a record cannot be encoded: {error}")))?;
         Ok([head, self.key, value].concat().into())
     }
 
@@ -114,7 +114,7 @@ impl<'a> Item<'a> {
             Some(Self { key, change: Change::Put { create, version, lease, value } })
         };
         parse().ok_or_else(|| {
-            corrupt(format_args!("an item of {} bytes cannot be decoded", stored.len()))
+            corrupt(format_args!("a record of {} bytes cannot be decoded", stored.len()))
         })
     }
 }
@@ -139,8 +139,9 @@ pub(super) fn key_value(
 /// The store's content contradicts itself.
 pub(super) fn corrupt(what: std::fmt::Arguments<'_>) -> StateMachineError {
     StateMachineError::Corrupt(format!(
-        "the group's key-value data is damaged: {what}; remove this group's data on this node and \
-         let it come back by a snapshot from the leader"
+        "the group's key-value data is damaged: {what}; stop the node, remove this group's data \
+         with `roadstead repair DATA --group N --yes`, and restart the node to rebuild the \
+         replica from the other members"
     ))
 }
 

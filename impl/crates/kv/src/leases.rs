@@ -38,55 +38,57 @@ const RECORDS_END: &[u8] = b"\0leasf";
 pub(super) const LENDERS: &[u8] = b"\0lender";
 const LENDERS_END: &[u8] = b"\0lendes";
 
-/// Shortest time to live in seconds; a lease that asks for less gets this. Source: etcd's minimum
-/// with default timers.
+/// The minimum lease TTL in seconds. Shorter TTLs are rounded up. Source: etcd's minimum with
+/// default timers.
 pub const LEASE_TTL_MIN: i64 = 2;
-/// Longest time to live in seconds. Source: etcd's `MaxLeaseTTL`.
+/// The maximum lease TTL in seconds. Source: etcd's `MaxLeaseTTL`.
 pub const LEASE_TTL_MAX: i64 = 9_000_000_000;
 /// Keys that one proposal deletes at most, if it ends more than one lease.
 const EXPIRED_KEYS_MAX: usize = 1_000;
 /// Proposals at one reading of the clock. Writes of clients wait behind them.
 const PROPOSALS_MAX: usize = 10;
 
-/// What is asked about leases. Ids are chosen by whoever asks.
+/// A lease request. The caller chooses lease ids.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseRequest {
-    /// Makes a lease that lives for `ttl` seconds, from [`LEASE_TTL_MIN`] to [`LEASE_TTL_MAX`].
+    /// Grants a lease that expires after `ttl` seconds, from [`LEASE_TTL_MIN`] to
+    /// [`LEASE_TTL_MAX`].
     Grant {
-        /// Its id; not 0.
+        /// The lease id. Must not be 0.
         id: i64,
-        /// Seconds.
+        /// The TTL in seconds.
         ttl: i64,
     },
-    /// Ends a lease and deletes its keys, under one revision.
+    /// Revokes a lease and deletes its keys in one revision.
     Revoke {
-        /// Its id.
+        /// The lease id.
         id: i64,
     },
-    /// The time to live of these leases begins anew.
+    /// Renews leases, restarting their TTLs.
     Renew {
-        /// Their ids.
+        /// The lease ids.
         ids: Vec<i64>,
     },
-    /// Ends leases unless they were renewed since. Made by state machines, when time has passed.
+    /// Expires leases, unless they have been renewed in the meantime. The state machine proposes
+    /// this when a TTL elapses.
     Expire {
-        /// Each with the index of its last renewal.
+        /// Lease ids, each with the log index of its last renewal.
         leases: Vec<(i64, u64)>,
     },
-    /// How long a lease will live, as this member counts; changes nothing.
+    /// Returns a lease's remaining TTL by this member's clock. Read-only.
     Get {
-        /// Its id.
+        /// The lease id.
         id: i64,
-        /// Return its keys.
+        /// Return the attached keys.
         keys: bool,
     },
-    /// All leases; changes nothing.
+    /// Lists all leases. Read-only.
     List,
-    /// Refused if the asker may not revoke a lease; changes nothing.
+    /// Fails if the caller may not revoke the lease. Read-only.
     MayRevoke {
-        /// Its id.
+        /// The lease id.
         id: i64,
     },
 }
@@ -101,20 +103,20 @@ impl LeaseRequest {
     }
 }
 
-/// The answer to a [`LeaseRequest`].
+/// The response to a [`LeaseRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
-    /// The seconds that it was granted; 0 if there is no such lease.
+    /// The granted TTL in seconds, or 0 if the lease does not exist.
     pub ttl: i64,
-    /// Seconds that are left.
+    /// The remaining TTL in seconds.
     pub remaining: i64,
-    /// Its keys, if asked for, in order.
+    /// The attached keys in sorted order, if requested.
     pub keys: Vec<Bytes>,
-    /// To [`LeaseRequest::List`]: the ids.
+    /// The lease ids, for [`LeaseRequest::List`].
     pub ids: Vec<i64>,
-    /// To [`LeaseRequest::Renew`]: the seconds of each; 0 if there is no such lease.
+    /// For [`LeaseRequest::Renew`], each lease's TTL in seconds, or 0 if it does not exist.
     pub ttls: Vec<i64>,
 }
 
@@ -173,7 +175,7 @@ impl Leases {
         state.scan(LENDERS..LENDERS_END, &mut |key, value| {
             let id = key.strip_prefix(LENDERS).and_then(|id| id.try_into().ok());
             let (Some(id), Ok(lender)) = (id, value[..].try_into()) else {
-                return Err(corrupt(format_args!("the lender {key:02x?} cannot be read")));
+                return Err(corrupt(format_args!("the record {key:02x?} of a lease granted by another group cannot be decoded")));
             };
             leases.lenders.insert(i64::from_be_bytes(id), i32::from_be_bytes(lender));
             Ok(ControlFlow::Continue(()))

@@ -1,13 +1,12 @@
 //! A key-value store with the semantics of etcd v3, as a [state
 //! machine](roadstead_base::state_machine::StateMachine).
 //!
-//! Every change has a revision; a command's changes share the main one. The store holds one item
-//! per change, by revision; memory holds, by key, which revisions there are. A read finds its
-//! revisions in memory and fetches the items. What etcd does is the specification (3.5,
-//! `server/etcdserver/txn` and `server/storage/mvcc`); where we differ, the type or function
-//! concerned says so.
+//! Every change has a revision, and the changes of one command share a main revision. Storage holds
+//! one record per change, ordered by revision. An in-memory index maps keys to revisions, which
+//! reads use to fetch the records. The behavior follows etcd (3.5, `server/etcdserver/txn` and
+//! `server/storage/mvcc`); differences are documented on the affected type or function.
 //!
-//! Watches are made of [`ChangesRequest`]s, by whoever serves them.
+//! Servers implement watches with [`ChangesRequest`]s.
 
 #![cfg_attr(
     test,

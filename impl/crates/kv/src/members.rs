@@ -54,7 +54,7 @@ fn records<T: DeserializeOwned>(
     let mut all = BTreeMap::new();
     state.scan(RECORDS..RECORDS_END, &mut |key, value| {
         if key.get(RECORDS.len() + size_of::<u32>()..) == Some(kind) {
-            let unread = |error| corrupt(format_args!("a member cannot be read: {error}"));
+            let unread = |error| corrupt(format_args!("a member record cannot be read: {error}"));
             all.extend([postcard::from_bytes::<(u32, T)>(&value).map_err(unread)?]);
         }
         Ok(ControlFlow::Continue(()))

@@ -11,44 +11,44 @@ use super::{
     leases::LeaseResponse,
 };
 
-/// The answer to every command and query.
+/// The response to every command and query.
 pub type Answer<B = Bytes> = Result<Response<B>, KvError>;
 
-/// A request that was carried out. `revision` is in each of them the content of etcd's response
-/// header: the newest revision of the data when the answer was made.
+/// The result of a successful request. As in etcd's response header, each `revision` is the store's
+/// revision at the time of the response.
 ///
 /// The order of the variants is part of the wire format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response<B = Bytes> {
-    /// To [`super::Request::Range`].
+    /// The result of [`super::Request::Range`].
     Range(RangeResponse<B>),
-    /// To [`super::Request::Put`].
+    /// The result of [`super::Request::Put`].
     Put(PutResponse<B>),
-    /// To [`super::Request::DeleteRange`].
+    /// The result of [`super::Request::DeleteRange`].
     DeleteRange(DeleteRangeResponse<B>),
-    /// To [`super::Request::Txn`].
+    /// The result of [`super::Request::Txn`].
     Txn(#[serde(deserialize_with = "codec::nested")] TxnResponse<B>),
-    /// To [`super::Request::Compact`].
+    /// The result of [`super::Request::Compact`].
     Compact(CompactResponse),
-    /// To [`super::Request::Sweep`].
+    /// The result of [`super::Request::Sweep`].
     Sweep(SweepResponse),
-    /// To [`super::Request::HashKv`].
+    /// The result of [`super::Request::HashKv`].
     HashKv(HashKvResponse),
-    /// To [`super::Request::Changes`].
+    /// The result of [`super::Request::Changes`].
     Changes(ChangesResponse<B>),
-    /// To [`super::Request::Lease`].
+    /// The result of [`super::Request::Lease`].
     Lease(LeaseResponse),
-    /// To [`super::Request::Auth`].
+    /// The result of [`super::Request::Auth`].
     Auth(AuthResponse),
-    /// To [`super::Request::Export`].
+    /// The result of [`super::Request::Export`].
     Export(ExportResponse<B>),
-    /// To [`super::Request::Import`].
+    /// The result of [`super::Request::Import`].
     Import(ImportResponse),
-    /// To [`super::Request::Alarm`].
+    /// The result of [`super::Request::Alarm`].
     Alarm(AlarmResponse),
 }
 
-/// A key with its value and history.
+/// A key with its value and revision metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyValue<B = Bytes> {
     /// The key.
@@ -59,81 +59,82 @@ pub struct KeyValue<B = Bytes> {
     pub mod_revision: i64,
     /// Number of puts since it was created; the first is 1.
     pub version: i64,
-    /// The value; empty if the request said `keys_only`.
+    /// The value; empty if the request set `keys_only`.
     pub value: B,
-    /// The attached lease; 0: none.
+    /// The attached lease, or 0 for none.
     pub lease: i64,
 }
 
-/// The keys of a range.
+/// The response to a range request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeResponse<B = Bytes> {
-    /// Newest revision (not the one read at).
+    /// The store's current revision, which may differ from the revision that was read.
     pub revision: i64,
-    /// What was found; empty if the request said `count_only`.
+    /// The matching key-value pairs; empty if the request set `count_only`.
     pub kvs: Vec<KeyValue<B>>,
-    /// Whether the limit cut something off.
+    /// Whether more keys match than the limit allowed.
     pub more: bool,
-    /// Number of keys in the range, whatever limit and filters say.
+    /// Number of keys in the range, ignoring the limit and filters.
     pub count: i64,
 }
 
-/// A key was set.
+/// The response to a put.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutResponse<B = Bytes> {
     /// The put's revision.
     pub revision: i64,
-    /// What was there before, if asked for and if there was something.
+    /// The previous key-value pair, if it was requested and existed.
     pub prev_kv: Option<KeyValue<B>>,
 }
 
-/// A range was deleted.
+/// The response to a delete request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteRangeResponse<B = Bytes> {
-    /// The deletion's revision; if nothing was there, the newest one.
+    /// The revision of the deletion, or the current revision if nothing was deleted.
     pub revision: i64,
     /// Number of keys deleted.
     pub deleted: i64,
-    /// What was there before, if asked for.
+    /// The deleted key-value pairs, if requested.
     pub prev_kvs: Vec<KeyValue<B>>,
 }
 
-/// A transaction was carried out.
+/// The response to a transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TxnResponse<B = Bytes> {
-    /// Newest revision afterwards; 0 in a nested transaction (etcd leaves that header empty).
+    /// The store's revision after the transaction; 0 in a nested transaction (etcd leaves that
+    /// header empty).
     pub revision: i64,
-    /// Whether all compares held.
+    /// Whether all comparisons succeeded.
     pub succeeded: bool,
-    /// One for each operation of the branch that was done.
+    /// One response per operation of the executed branch.
     pub responses: Vec<ResponseOp<B>>,
 }
 
-/// The answer to one operation of a transaction. The order of the variants is part of the wire
+/// The response to one operation of a transaction. The order of the variants is part of the wire
 /// format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseOp<B = Bytes> {
-    /// To [`super::RequestOp::Range`].
+    /// The result of [`super::RequestOp::Range`].
     Range(RangeResponse<B>),
-    /// To [`super::RequestOp::Put`].
+    /// The result of [`super::RequestOp::Put`].
     Put(PutResponse<B>),
-    /// To [`super::RequestOp::DeleteRange`].
+    /// The result of [`super::RequestOp::DeleteRange`].
     DeleteRange(DeleteRangeResponse<B>),
-    /// To [`super::RequestOp::Txn`].
+    /// The result of [`super::RequestOp::Txn`].
     Txn(#[serde(deserialize_with = "codec::nested")] TxnResponse<B>),
 }
 
-/// Revisions were made unreadable.
+/// The response to a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CompactResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
 }
 
-/// Superseded data was removed.
+/// The response to a sweep, which removes compacted data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SweepResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
     /// Whether there is more to remove.
     pub pending: bool,
@@ -142,7 +143,7 @@ pub struct SweepResponse {
 /// The hash of all visible revisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HashKvResponse {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
     /// CRC-32 (IEEE) over the visible items in revision order: 12 bytes of revision, then the
     /// stored item.
@@ -156,45 +157,45 @@ pub struct HashKvResponse {
 /// Changes of a range of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangesResponse<B = Bytes> {
-    /// Newest revision.
+    /// The store's current revision.
     pub revision: i64,
-    /// All changes through this revision are there; the next request begins behind it.
+    /// The last revision that this response covers. Start the next request after it.
     pub through: i64,
-    /// Not 0: the changes from the wanted revision on are gone, and this is the oldest one from
-    /// which on there are all. Then there are none in the answer.
+    /// If nonzero, the requested revision has been compacted, `changes` is empty, and this is the
+    /// oldest revision from which all changes are available.
     pub compact_revision: i64,
-    /// In the order in which they happened; all of a revision or none.
+    /// The changes in revision order. A revision is never split across responses.
     pub changes: Vec<KeyChange<B>>,
 }
 
 /// A key was set or deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyChange<B = Bytes> {
-    /// What was set; of a deletion the key and its revision only.
+    /// The new key-value pair. For a deletion, only the key and its revision are set.
     pub kv: KeyValue<B>,
     /// Whether the key was deleted.
     pub deleted: bool,
-    /// What was there before, if asked for.
+    /// The previous key-value pair, if it was requested and existed.
     pub prev_kv: Option<KeyValue<B>>,
 }
 
 impl Response {
-    /// The bytes of an answer: the format byte, then the answer in postcard.
+    /// Encodes a response: the format byte, then the response in postcard.
     pub fn encode(answer: &Answer) -> Bytes {
         codec::encode(answer)
     }
 }
 
-/// Why a request was not carried out; nothing was changed. The texts that begin with `etcdserver:`
+/// The error of a rejected request, which had no effect. The messages that begin with `etcdserver:`
 /// are etcd's own: clients match on them.
 ///
 /// The order of the variants is part of the wire format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum KvError {
-    /// A read, hash or compaction at a revision that is gone.
+    /// A read, hash or compaction at a revision that has been compacted.
     #[error("etcdserver: mvcc: required revision has been compacted")]
     Compacted,
-    /// A read, hash or compaction at a revision that is yet to come.
+    /// A read, hash or compaction at a revision that does not exist yet.
     #[error("etcdserver: mvcc: required revision is a future revision")]
     FutureRevision,
     /// An empty key.
@@ -218,41 +219,41 @@ pub enum KvError {
     /// A transaction that puts a key twice, or puts and deletes it.
     #[error("etcdserver: duplicate key given in txn request")]
     DuplicateKey,
-    /// Bytes that are no request.
+    /// The request cannot be decoded.
     #[error(
-        "roadstead: the bytes are no key-value request (format 1, transactions at most 16 deep); \
-         use the same version on client and server"
+        "roadstead: malformed key-value request (expected format 1, with transactions nested at \
+         most 16 deep); use the same version on client and server"
     )]
     Malformed,
     /// A command of more than [`super::COMMAND_BYTES_MAX`].
     #[error("etcdserver: request is too large")]
     TooLarge,
     /// A query that writes.
-    #[error("roadstead: a query must not write; propose it as a command")]
+    #[error("roadstead: a read-only query cannot modify keys; send the request as a write")]
     QueryWrites,
-    /// An answer of more than [`super::ANSWER_BYTES_MAX`], to a command of more than
-    /// [`super::COMMAND_ANSWER_BYTES_MAX`].
+    /// The response exceeds [`super::ANSWER_BYTES_MAX`] for a query, or
+    /// [`super::COMMAND_ANSWER_BYTES_MAX`] for a command.
     #[error(
-        "roadstead: the answer is too large; ask for less, with a limit and from the last key on"
+        "roadstead: the response is too large; narrow the range, or paginate by setting a limit \
+         and continuing after the last key"
     )]
     AnswerTooLarge,
-    /// A command that touches more than [`super::COMMAND_KEYS_MAX`] keys, or a query that looks at
-    /// far more than that again and again.
+    /// A command that touches more than [`super::COMMAND_KEYS_MAX`] keys, or a query that touches
+    /// more than 100 times as many.
     #[error("roadstead: the request touches too many keys at once; split it into several ranges")]
     TooManyKeys,
-    /// A lease with an id that is taken, or 0.
+    /// The lease id is 0 or already in use.
     #[error("etcdserver: lease already exists")]
     LeaseExists,
     /// A lease of more than [`super::LEASE_TTL_MAX`] seconds.
     #[error("etcdserver: too large lease TTL")]
     LeaseTtlTooLarge,
-    /// Users, roles and permissions.
+    /// An authentication or authorization error.
     #[error(transparent)]
     Auth(#[from] AuthError),
-    /// An import that does not follow what is there.
+    /// An import does not continue from the group's existing data.
     #[error(
-        "roadstead: the group holds other data already; restore into a new group that nobody uses \
-         yet"
+        "roadstead: the group already contains other data; restore into a new, empty group"
     )]
     NotEmpty,
     /// [`super::Alarm::NoSpace`] is raised.
@@ -261,7 +262,7 @@ pub enum KvError {
     /// [`super::Alarm::Corrupt`] is raised.
     #[error("etcdserver: corrupt cluster")]
     Corrupt,
-    /// The group has as many alarms as it may.
-    #[error("roadstead: too many alarms are raised; end some with `etcdctl alarm disarm`")]
+    /// The group has reached its limit of active alarms.
+    #[error("roadstead: too many alarms are raised; clear them with `etcdctl alarm disarm`")]
     TooManyAlarms,
 }

@@ -31,7 +31,7 @@ pub fn genesis(policy: &Policy) -> String {
 /// If the text is not a policy.
 pub fn parse_genesis(text: &str) -> Result<Policy, String> {
     serde_json::from_str(text)
-        .map_err(|error| format!("not a tenant's policy ({error}); use `roadstead tenant create`"))
+        .map_err(|error| format!("invalid tenant policy ({error}); use `roadstead tenant create`"))
 }
 
 /// Attributes an encoded command or query to a client.

@@ -6,16 +6,17 @@ use super::{
 };
 use bytes::Bytes;
 
-/// A key has another version than a writer has expected. 0 stands for a key that does not exist.
+/// A key's version differs from the version that the writer expected. Version 0 means that the key
+/// does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("version conflict: the current version is {current}; read the key again")]
 pub struct Conflict {
-    /// The version that it has.
+    /// The key's current version.
     pub current: i64,
 }
 
 impl Compare {
-    /// Holds if the key has this version.
+    /// Returns a comparison that succeeds if the key has this version.
     pub const fn version(key: Bytes, version: i64) -> Self {
         let (result, target) = (CompareResult::Equal, CompareTarget::Version(version));
         Self { key, range_end: Bytes::new(), result, target }
@@ -23,7 +24,8 @@ impl Compare {
 }
 
 impl PutRequest {
-    /// The same, if the key has this version. [`TxnResponse::conflict`] reads the answer.
+    /// Converts the put into a transaction that writes only if the key has this version. Check the
+    /// response with [`TxnResponse::conflict`].
     pub fn if_version(self, version: i64) -> TxnRequest {
         let current = RangeRequest { keys_only: true, ..RangeRequest::key(self.key.clone()) };
         TxnRequest {
@@ -35,19 +37,19 @@ impl PutRequest {
 }
 
 impl TxnResponse {
-    /// Why [`PutRequest::if_version`] has written nothing.
+    /// Returns the conflict that prevented a [`PutRequest::if_version`] write, if any.
     pub fn conflict(&self) -> Option<Conflict> {
         let ResponseOp::Range(found) = self.responses.first()? else { return None };
         Some(Conflict { current: found.kvs.first().map_or(0, |item| item.version) })
     }
 }
 
-/// The newest versions of a key since it was created, newest first. `read` finds nothing at a
-/// revision that is compacted. All reads but the first are of the past, so the result is that of
-/// one moment.
+/// Returns the latest versions of a key since its creation, newest first. `read` must return `None`
+/// for a compacted revision. All reads after the first are historical, so the result is a
+/// consistent snapshot.
 ///
 /// # Errors
-/// The first one of `read`.
+/// Returns the first error from `read`.
 pub async fn history<E, F: Future<Output = Result<Option<KeyValue>, E>>>(
     key: Bytes,
     top: usize,

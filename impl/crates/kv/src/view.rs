@@ -268,7 +268,7 @@ fn decode_put(revision: Revision, stored: &Bytes) -> Result<KeyValue, StateMachi
 }
 
 fn gone(Revision { main, sub }: Revision) -> StateMachineError {
-    corrupt(format_args!("revision {main}.{sub} is indexed, but its item is gone"))
+    corrupt(format_args!("revision {main}.{sub} is indexed, but its record is missing from storage"))
 }
 
 /// A count as etcd's signed number.
@@ -284,7 +284,7 @@ fn passes(request: &RangeRequest<&[u8]>, kv: &KeyValue) -> bool {
 }
 
 /// Sorts `kvs`, which must be in key order. Ties keep that order, so that members agree; etcd
-/// leaves it open.
+/// leaves their order unspecified.
 pub fn sort_range(kvs: &mut [KeyValue], order: SortOrder, target: SortTarget) {
     let by_target = |a: &KeyValue, b: &KeyValue| match target {
         SortTarget::Key => a.key.cmp(&b.key),

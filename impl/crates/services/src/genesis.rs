@@ -28,7 +28,7 @@ impl<'de, T: FromStr> Deserialize<'de> for Number<T> {
             type Value = String;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("a whole number; write a large one in quotes, with all its digits")
+                f.write_str("a whole number (put large numbers in quotes, with all their digits)")
             }
             fn visit_str<E>(self, text: &str) -> Result<String, E> {
                 Ok(text.trim().to_owned())
@@ -48,7 +48,7 @@ impl<'de, T: FromStr> Deserialize<'de> for Number<T> {
         }
         let text = from.deserialize_any(Digits)?;
         let refusal =
-            |_| D::Error::custom(format!("{text:?} is no whole number in the allowed range"));
+            |_| D::Error::custom(format!("{text:?} is not a whole number in the allowed range"));
         text.parse().map(Self).map_err(refusal)
     }
 }
@@ -65,7 +65,7 @@ pub fn check_new_genesis(service: &str, text: &str) -> Result<(), String> {
         let (account, here) = (name.get_ref().to_lowercase(), line(text, name.span().start));
         if let Some(other) = lines.insert(account.trim_start_matches("0x").to_owned(), here) {
             let (first, second) = (other.min(here), other.max(here));
-            return Err(format!("lines {first} and {second} name {account}; give it one balance"));
+            return Err(format!("lines {first} and {second} both set the balance of {account}; give it one balance"));
         }
     }
     Ok(())

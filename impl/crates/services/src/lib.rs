@@ -1,7 +1,7 @@
 //! The built-in services (replicated state machines), by their names in the configuration.
 //!
-//! [`SERVICES`] is the one list: configuration, `roadstead dev`, the nodes and the tests of all
-//! services read it.
+//! [`SERVICES`] is the registry used by the configuration, `roadstead dev`, the nodes and the
+//! service tests.
 
 #![cfg_attr(
     test,
@@ -26,7 +26,7 @@ pub use roadstead_base::call::Call;
 #[doc(inline)]
 pub use roadstead_kv as kv;
 
-/// Makes a service's state machine, empty.
+/// A constructor for a service's empty state machine.
 pub type Make = fn() -> Box<dyn StateMachine>;
 
 /// All services, by name.
@@ -48,11 +48,10 @@ pub fn lacking(services: &[(&str, Make)]) -> &'static str {
     }
 }
 
-/// The service of a group that names none.
+/// The service of a group that does not specify one.
 pub const DEFAULT: &str = "kv";
 
-/// A new state machine of the service with this name; `None` if there is none such (the names are
-/// [`names`]).
+/// Creates a state machine for the named service. Returns `None` if the name is not in [`names`].
 pub fn create(name: &str) -> Option<Box<dyn StateMachine>> {
     SERVICES.iter().find(|(known, _)| *known == name).map(|(_, make)| make())
 }

@@ -50,7 +50,7 @@ pub(super) fn checksum(fields: &[u8]) -> [u8; 8] {
 }
 
 fn outside() -> Error {
-    damaged("a page of the database points outside of itself")
+    damaged("a database page contains an out-of-bounds offset")
 }
 
 impl Database {
@@ -70,8 +70,8 @@ impl Database {
         let meta = newest.ok_or_else(|| damaged("no meta page of the database is intact"))?;
         if number(meta, 20, 4)? != VERSION || page_bytes < 512 {
             return Err(Error::Unfit(
-                "this kind of database is not read; etcd 3.4 to 3.6 on a little-endian machine \
-                 write the one that is"
+                "unsupported database format; only snapshots written by etcd 3.4 to 3.6 on a \
+                 little-endian machine can be read"
                     .to_owned(),
             ));
         }
@@ -99,7 +99,7 @@ impl Database {
     }
 
     fn page(&self, id: u64) -> Result<Bytes, Error> {
-        let wrong = || damaged(format!("page {id} of the database is not what it should be"));
+        let wrong = || damaged(format!("database page {id} is invalid"));
         let start = (id < self.pages).then(|| id * self.page_bytes).ok_or_else(wrong)?;
         let mut header = [0; HEADER];
         self.file.read_exact_at(&mut header, start)?;
@@ -121,7 +121,7 @@ impl Database {
         (depth, budget): (usize, &mut u64),
         visit: Visit<'_>,
     ) -> Result<(), Error> {
-        let circle = || damaged("the pages of the database lead in a circle");
+        let circle = || damaged("the database pages form a cycle");
         *budget = budget.checked_sub(1).filter(|_| depth < DEPTH_MAX).ok_or_else(circle)?;
         let (kind, count) = (number(page, 8, 2)?, number(page, 10, 2)? as usize);
         for at in (0..count).map(|index| HEADER + index * ELEMENT) {
@@ -138,7 +138,7 @@ impl Database {
                         .ok_or_else(outside)?;
                     visit(page.slice(key..value), page.slice(value..end))?;
                 }
-                _ => return Err(damaged("a page of the database is of no known kind")),
+                _ => return Err(damaged("a database page has an unknown type")),
             }
         }
         Ok(())

@@ -66,7 +66,7 @@ pub fn write_etcd_snapshot(
         }
     };
     if measured != written {
-        return Err(damaged("it changed while it was read"));
+        return Err(damaged("the data changed while it was being read"));
     }
     to.finish()?;
     Ok(written.revision)

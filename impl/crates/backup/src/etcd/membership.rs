@@ -49,7 +49,7 @@ impl EtcdMembership {
     pub(super) fn read(listed: &Bucket, removed: &Bucket, meta: &Bucket) -> Result<Self, Error> {
         let members: Result<Vec<EtcdMember>, _> =
             listed.values().map(|json| serde_json::from_slice(json)).collect();
-        let members = members.map_err(|_| damaged("a member cannot be read"))?;
+        let members = members.map_err(|_| damaged("a member record cannot be decoded"))?;
         let ids = |learners| {
             members.iter().filter(|it| it.is_learner == learners).map(|it| it.id).collect()
         };

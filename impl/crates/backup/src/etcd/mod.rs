@@ -61,7 +61,7 @@ struct Lease {
 }
 
 fn decode<T: Message + Default>(what: &str, bytes: Bytes) -> Result<T, Error> {
-    T::decode(bytes).map_err(|_| damaged(format!("{what} cannot be read")))
+    T::decode(bytes).map_err(|_| damaged(format!("{what} cannot be decoded")))
 }
 
 /// The main and the sub revision of a key of the bucket `key`, and whether it is a deletion's.
@@ -71,7 +71,7 @@ fn revision(key: &[u8]) -> Result<(i64, u32, bool), Error> {
         let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
         Some((i64::from_be_bytes(*main), u64::from_be_bytes(*sub).try_into().ok()?, mark == b"t"))
     };
-    parse().ok_or_else(|| damaged("a revision cannot be read"))
+    parse().ok_or_else(|| damaged("a revision cannot be decoded"))
 }
 
 /// For a database from a data directory. `etcdutl snapshot restore` gives all members the same
@@ -102,12 +102,12 @@ impl Snapshot {
         let (sha256, mut expected) = (<[u8; 32]>::from(hash.finalize()), Vec::new());
         file.read_to_end(&mut expected)?;
         if has_hash && expected != sha256 {
-            return Err(damaged("its hash is another one"));
+            return Err(damaged("SHA-256 checksum mismatch"));
         }
         let database = Database::open(file)?;
         if needs_hash && !has_hash {
             return Err(Error::Unfit(
-                "the file does not end with a hash, so it is not whole, or was copied from etcd's \
+                "the snapshot has no integrity hash, so it is truncated or was copied from etcd's \
                  data directory; take a snapshot with `etcdctl snapshot save`, or restore with \
                  --skip-hash-check"
                     .to_owned(),
@@ -174,10 +174,10 @@ impl Snapshot {
             let kv = KeyValue { key, create_revision, mod_revision: main, version, value, lease };
             let item = restore::item(&kv, sub, is_deletion);
             let (key, value) =
-                item.ok_or_else(|| damaged(format!("revision {main} contradicts itself")))?;
+                item.ok_or_else(|| damaged(format!("the record of revision {main} is inconsistent")))?;
             if value.len() > VALUE_BYTES_MAX {
                 return Err(Error::Unfit(format!(
-                    "{} has more than {} MiB at revision {main}; delete it in etcd, compact, and \
+                    "{} is larger than {} MiB at revision {main}; delete it in etcd, compact, and \
                      take a new snapshot",
                     shown(&kv.key),
                     VALUE_BYTES_MAX >> 20
@@ -186,7 +186,7 @@ impl Snapshot {
             sink(part, Event::Item(key, value))
         })?;
         if !has_keys {
-            return Err(Error::Unfit("this database is none of etcd".to_owned()));
+            return Err(Error::Unfit("not an etcd database: the `key` bucket is missing".to_owned()));
         }
 
         // A compaction that was under way is finished here, as etcd would at its start.
@@ -205,7 +205,7 @@ impl Snapshot {
         let route = routes.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
         let nowhere = || {
             Error::Unfit(format!(
-                "no group is meant for {}; set default_group under [etcd] on all nodes",
+                "no group is configured for {}; set default_group under [etcd] on all nodes",
                 shown(key)
             ))
         };
@@ -216,7 +216,7 @@ impl Snapshot {
     /// import must write the same; the nodes replace it at once.
     fn users(&self) -> Result<Option<Box<Users>>, Error> {
         let text = |bytes: Bytes| {
-            String::from_utf8(bytes.into()).map_err(|_| damaged("a user or role is no text"))
+            String::from_utf8(bytes.into()).map_err(|_| damaged("a user or role contains invalid UTF-8"))
         };
         let (mut users, mut roles) = (Vec::new(), Vec::new());
         for bytes in self.small_bucket("authUsers")?.into_values() {
@@ -230,7 +230,7 @@ impl Snapshot {
                 let access = [Access::Read, Access::Write, Access::ReadWrite]
                     .get(it.perm_type as usize)
                     .copied();
-                let access = access.ok_or_else(|| damaged("a permission is of no known kind"))?;
+                let access = access.ok_or_else(|| damaged("a permission has an unknown type"))?;
                 Ok(Permission { access, key: it.key, range_end: it.range_end })
             };
             roles.push((

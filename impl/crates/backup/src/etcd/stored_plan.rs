@@ -30,8 +30,8 @@ impl Plan {
     pub fn of_stored(snapshot: &Path, stored: &[u8]) -> Result<Self, Error> {
         let changed = || {
             Error::Unfit(
-                "it, or the plan beside it, has changed since the import; repeat `roadstead etcd \
-                 import` with the snapshot that the other members have"
+                "the snapshot or its import plan file has changed since the import; repeat \
+                 `roadstead etcd import` with the snapshot that the other members have"
                     .to_owned(),
             )
         };

@@ -16,7 +16,7 @@ impl Source {
     /// error names the files.
     pub fn merge(mut sources: Vec<Self>) -> Result<Self, Error> {
         if sources.len() < 2 {
-            return sources.pop().ok_or_else(|| Error::Unfit("no file is named".to_owned()));
+            return sources.pop().ok_or_else(|| Error::Unfit("no backup file was specified".to_owned()));
         }
         sources.sort_by(|a, b| a.files[0].name().cmp(b.files[0].name()));
         check_files(&sources)?;
@@ -53,8 +53,8 @@ impl Source {
 fn check_files(sources: &[Source]) -> Result<(), Error> {
     if let Some(other) = sources.iter().find(|it| it.format != Format::Backup) {
         return Err(Error::Unfit(format!(
-            "{} does not say where its data comes from, so it cannot be combined with other \
-             files; name it alone",
+            "{} was not written by `roadstead backup save` and does not record its source \
+             cluster, so it cannot be combined with other files; restore it separately",
             other.files[0]
         )));
     }

@@ -13,26 +13,25 @@ use self::series::Figure;
 use super::report::{FORMAT, Results};
 use roadstead_command::{failure::Failure, output::Output};
 
-const AFTER_HELP: &str = "\
-The files hold what --save or --json wrote: one value per line. Runs of one name and one workload \
-are one series; of several rounds the medians are
-drawn, and whiskers from the least to the most.
+const AFTER_HELP: &str = "The input files contain the JSON Lines output of --save or --json. Runs \
+with the same name and workload form one series. For several rounds, the \
+median is drawn, with whiskers from the minimum to the maximum.
 
 Examples:
   roadstead bench --compare one=native five=native?groups=5 --save groups.json
   roadstead bench plot groups.json -o groups.svg --title \"One group and five\"";
 
-/// Draw throughput and latencies of results as SVG
+/// Plot throughput and latency from saved results as SVG
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// Results
+    /// Result files written by `roadstead bench --save` or `--json`
     #[arg(required = true, value_name = "RESULTS")]
     files: Vec<PathBuf>,
-    /// The picture
+    /// SVG file to write
     #[arg(short, long, value_name = "FILE.svg")]
     output: PathBuf,
-    /// What stands above it
+    /// Chart title
     #[arg(long, default_value = "roadstead bench")]
     title: String,
 }
@@ -52,7 +51,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         for value in serde_json::Deserializer::from_str(&text).into_iter::<Results>() {
             let value = value.map_err(|error| {
                 Failure::Usage(format!(
-                    "{}: this is no result of `roadstead bench`: {error}",
+                    "{}: not a `roadstead bench` result file: {error}",
                     file.display()
                 ))
             })?;
@@ -61,13 +60,13 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let figure = Figure::of(results).map_err(|format| {
         Failure::Usage(format!(
-            "a result has format {format}, and this program knows {FORMAT}; plot it with the \
-             release that wrote it"
+            "a result has format {format}, but this program supports format {FORMAT}; plot it \
+             with the release that wrote it"
         ))
     })?;
     if figure.cases.is_empty() {
         return Err(Failure::Usage(
-            "the files hold no results; write some with `roadstead bench --save FILE`".to_owned(),
+            "the files contain no results; save results with `roadstead bench --save FILE`".to_owned(),
         ));
     }
     let svg =

@@ -116,7 +116,7 @@ pub(super) async fn connect(
     channel.connect_with_connector(connector).await.map_err(|error| {
         Failure::unavailable(
             format!("{endpoint}: {}", innermost(&error)),
-            "name endpoints that speak etcd's v3 API over gRPC",
+            "specify endpoints that serve etcd's v3 API over gRPC",
         )
     })
 }
@@ -173,7 +173,7 @@ impl Ask for EtcdSession {
         let status = match outcome {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(status)) => status,
-            Err(_) => Status::deadline_exceeded(format!("no answer within {:?}", self.timeout)),
+            Err(_) => Status::deadline_exceeded(format!("no response within {:?}", self.timeout)),
         };
         Err(Failed {
             kind: kind(status.code()),

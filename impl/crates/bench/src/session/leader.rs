@@ -129,9 +129,9 @@ impl Leaders {
                         format!(" ({})", reasons.join("; "))
                     };
                     return Err(Failure::unavailable(
-                        format!("none of the endpoints leads{reasons}"),
-                        "name all members of the cluster, or ask wherever you like with \
-                         --endpoint-mode all",
+                        format!("none of the endpoints is the leader{reasons}"),
+                        "list all cluster members as endpoints, or allow requests to followers \
+                         with --endpoint-mode all",
                     ));
                 };
                 vec![self.place(leader.endpoint)]
@@ -169,7 +169,7 @@ async fn statuses(
         statuses.push(match answer {
             Ok(Ok(status)) => Ok(status.into_inner()),
             Ok(Err(status)) => Err(format!("{}: {}", node.endpoint, status.message())),
-            Err(_) => Err(format!("{}: no answer within {:?}", node.endpoint, node.timeout)),
+            Err(_) => Err(format!("{}: no response within {:?}", node.endpoint, node.timeout)),
         });
     }
     statuses

@@ -21,7 +21,7 @@ impl<S> Signers<S> {
         open: impl AsyncFn(ServiceClient) -> Result<S, Failure>,
     ) -> Result<Self, Failure> {
         let (Pace::Closed { clients }, 0.0) = (workload.pace, workload.read_share) else {
-            return Err(Failure::Usage("--rate and --read-share are for the service kv".into()));
+            return Err(Failure::Usage("--rate and --read-share work only with the kv service".into()));
         };
         if workload.random_group {
             return Err(Failure::Usage("--random-group works only with the kv service".into()));
@@ -64,7 +64,8 @@ impl Spender {
         let outputs = vec![Output { owner: key.public().into(), amount: 1 }];
         let (_, first) = if about.coin.is_some() {
             let from = from
-                .ok_or_else(|| Failure::Usage("name somebody who has coins: --from FILE".into()))?;
+                .ok_or_else(|| Failure::Usage("a utxo benchmark needs an account that has coins; pass its private key file \
+                     with --from FILE".into()))?;
             pay(&client, &[SecretKey::load(from)?], None, outputs, "").await?
         } else {
             let operation = Operation::Create { issuer: key.public().into(), data: "bench".into() };

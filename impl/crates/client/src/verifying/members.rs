@@ -7,30 +7,35 @@ use roadstead_spec::{
 };
 use serde::Deserialize;
 
-/// All members of a PBFT group: `HOST:PORT` and key of each.
+/// The address (`HOST:PORT`) and public key of every member of a PBFT group.
 #[derive(Clone, Debug)]
 pub struct Members(Vec<(String, PublicKey)>);
 
-/// Why answers of these members could not be verified.
+/// The reason why a member list cannot be used to verify responses.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadMembers {
-    /// The text is not what a node's configuration has.
+    /// The text is not a valid node configuration.
     #[error("{0}")]
     Syntax(String),
-    /// The text does not say who the members are.
-    #[error("group {0} is not listed; add a [[group]] with its `id` and its `members`")]
-    NoGroup(GroupId),
-    /// A member is not described.
+    /// The configuration does not list the group's members.
     #[error(
-        "member {0} needs a [[peer]] with `id`, `addr` and its public `key`, as a pbft group has \
-         them"
+        "group {0} is not listed in the configuration; add a [[group]] with its `id` and its \
+         `members`"
+    )]
+    NoGroup(GroupId),
+    /// A member has no `[[peer]]` with an address and a public key.
+    #[error(
+        "member {0} of the PBFT group needs a [[peer]] with `id`, `addr` and its public `key`"
     )]
     NoKey(u32),
-    /// Too few to tolerate one that lies.
-    #[error("a pbft group has at least {PBFT_MEMBERS_MIN} members; list all of them")]
+    /// There are too few members to tolerate one Byzantine fault.
+    #[error(
+        "too few members are listed: a PBFT group has at least {PBFT_MEMBERS_MIN} members; list \
+         all of them"
+    )]
     TooFew,
-    /// One signature would count twice.
-    #[error("two members have the same key; list each member once, with its own")]
+    /// Two members share a key, so one signature would count twice.
+    #[error("two members have the same key; list each member once, with its own public key")]
     SameKey,
 }
 
@@ -56,10 +61,10 @@ struct Group {
 }
 
 impl Members {
-    /// These, in the order in which they are asked at first.
+    /// Creates a member list. Members are initially contacted in the given order.
     ///
     /// # Errors
-    /// When they are too few, or two have the same key.
+    /// Fails if there are too few members, or if two share a key.
     pub fn new(members: Vec<(String, PublicKey)>) -> Result<Self, BadMembers> {
         let owners = |key| members.iter().filter(|(_, other)| other == key).count();
         if members.iter().any(|(_, key)| owners(key) > 1) {
@@ -68,11 +73,11 @@ impl Members {
         if members.len() < PBFT_MEMBERS_MIN { Err(BadMembers::TooFew) } else { Ok(Self(members)) }
     }
 
-    /// From the tables `[[peer]]` and `[[group]]` of a node's configuration; the rest may be
-    /// missing.
+    /// Parses the `[[peer]]` and `[[group]]` tables of a node configuration. Other settings may be
+    /// omitted.
     ///
     /// # Errors
-    /// When they do not describe the group and all its members.
+    /// Fails if the tables do not describe the group and all its members.
     pub fn parse(toml: &str, group: GroupId) -> Result<Self, BadMembers> {
         let file: File =
             toml::from_str(toml).map_err(|error| BadMembers::Syntax(error.message().to_owned()))?;

@@ -39,7 +39,8 @@ const HEDGE_PARTS: u32 = 8;
 /// A request that takes this long, or such a part, asks whether the members have changed.
 const DOUBT: Duration = Duration::from_millis(500);
 
-/// One PBFT group, for commands whose answers are verified. Clones share their connections.
+/// A client for one PBFT group that verifies the members' signatures on responses. Clones share
+/// their connections.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -71,9 +72,9 @@ struct Shared {
 }
 
 impl VerifyingClient {
-    /// It connects when a request needs it to, and follows changes of the members. The endpoints of
-    /// `options` are only asked about those, and are not trusted: they help when none of `members`
-    /// is left.
+    /// Creates a client that connects lazily and follows membership changes. The endpoints in
+    /// `options` are not trusted. They are used only to discover membership changes, which helps
+    /// once all of `members` have been replaced.
     pub fn new(group: GroupId, members: Members, options: &ClientOptions) -> Self {
         Self(Arc::new(Shared {
             group,
@@ -87,7 +88,7 @@ impl VerifyingClient {
         }))
     }
 
-    /// The group.
+    /// Returns the group id.
     pub fn id(&self) -> GroupId {
         self.0.group
     }
@@ -99,8 +100,8 @@ impl VerifyingClient {
         self.0.known().clients.clone()
     }
 
-    /// Has a command executed once. There are no verified queries: members would answer them from
-    /// different states. To read, send a command that changes nothing.
+    /// Executes a command at most once. Queries cannot be verified, because members would serve
+    /// them from different states. To read, send a command that changes nothing.
     pub async fn write(&self, command: impl AsRef<[u8]>) -> Outcome {
         let (shared, deadline) = (&*self.0, Instant::now() + self.0.options.timeout);
         let floor = match shared.floor(deadline).await {

@@ -23,7 +23,7 @@ impl<'a> Tally<'a> {
             members,
             request,
             signed: AnswerVotes::default(),
-            failure: "they disagree".to_owned(),
+            failure: "the members' responses differ".to_owned(),
         }
     }
 
@@ -40,7 +40,7 @@ impl<'a> Tally<'a> {
                     self.signed.count(member, in_short(receipt), whole);
                     return;
                 }
-                "its answer is not signed with the listed key".to_owned()
+                "the response is not signed with the member's configured key".to_owned()
             }
             Outcome::Rejected { reason } => reason.to_string(),
             Outcome::Unknown { why } => why.to_string(),

@@ -24,27 +24,29 @@ pub(super) use self::permits::{Auth, PROVENANCE, RECORD, Rules};
 pub use self::provenance::{Decider, Origin, Provenance, UsersVersion};
 pub use self::users::Users;
 
-/// The user that authentication needs, and the role that may do everything.
+/// The name of the user that is required to enable authentication, and of the role that has all
+/// permissions.
 pub const ROOT: &str = "root";
-/// Users and roles of a group take so many bytes at most; they must fit one command.
+/// The maximum total size of a group's users and roles in bytes. They must fit in one command.
 pub const USERS_BYTES_MAX: usize = 1 << 20;
 
-/// On whose behalf a request is made.
+/// The identity of a request's caller.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Asker<S = String> {
-    /// Somebody with a token of [`Login`].
+    /// A caller with a token from [`Login`].
     Token(S),
-    /// The user whose certificate a node has checked. Taken from nodes only.
+    /// The user whose certificate a node has verified. Accepted only from nodes.
     Certificate(S),
-    /// A node itself, which may do everything. Taken from nodes only.
+    /// A cluster node, which has all permissions. Accepted only from nodes.
     Node,
-    /// The user whose [JWT](crate::jwt) a node has checked. Taken from nodes only.
+    /// The user whose [JWT](crate::jwt) a node has verified. Accepted only from nodes.
     Jwt {
         /// The user.
         user: S,
-        /// Of [`Users`], when the token was made. A later password ends the token.
+        /// The revision of [`Users`] when the token was issued. A later password change invalidates
+        /// the token.
         revision: u64,
     },
 }
@@ -68,21 +70,22 @@ impl Asker {
     }
 }
 
-/// What a permission opens. The order of the variants is part of the stored format: append only.
+/// The kind of access that a permission grants. The order of the variants is part of the stored
+/// format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Access {
     /// Reading and watching.
     Read,
     /// Setting and deleting.
     Write,
-    /// Both.
+    /// Both read and write access.
     ReadWrite,
 }
 
-/// Opens a range of keys.
+/// Grants access to a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Permission {
-    /// For what.
+    /// The kind of access.
     pub access: Access,
     /// First key.
     pub key: Bytes,
@@ -90,52 +93,53 @@ pub struct Permission {
     pub range_end: Bytes,
 }
 
-/// What is asked about users and roles. While authentication is on, all of it is for users with the
-/// role [`ROOT`], unless it says otherwise. Source: etcd's service `Auth`.
+/// A request to manage users and roles, modeled on etcd's `Auth` service. While authentication is
+/// enabled, these requests require the [`ROOT`] role unless noted otherwise.
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthRequest {
-    /// From now on requests need permission. There must be a user [`ROOT`] with that role.
+    /// Enables authentication. The user [`ROOT`] must exist and have the root role.
     Enable {
         /// Random bytes that tokens are signed with.
         secret: [u8; 32],
     },
-    /// From now on they need none.
+    /// Disables authentication.
     Disable,
     /// Adds a user without roles.
     AddUser {
-        /// Its name; not empty.
+        /// The user name. Must not be empty.
         name: String,
-        /// The hash of its password, by bcrypt; `None` if it only comes with a certificate.
+        /// The bcrypt hash of the password, or `None` for a user who authenticates only by
+        /// certificate.
         password: Option<String>,
     },
     /// Deletes a user.
     DeleteUser(String),
-    /// Gives a user another password; one that has none keeps having none.
+    /// Changes a user's password. A user who was created without a password remains without one.
     SetPassword {
         /// The user.
         name: String,
-        /// The hash, by bcrypt.
+        /// The bcrypt hash of the user's password.
         password: String,
     },
-    /// Gives a user a role.
+    /// Grants a role to a user.
     GrantRole {
         /// The user.
         user: String,
         /// The role. [`ROOT`] need not have been added.
         role: String,
     },
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     RevokeRole {
         /// The user.
         user: String,
         /// The role.
         role: String,
     },
-    /// Adds a role that opens nothing.
+    /// Adds a role without permissions.
     AddRole(String),
-    /// Deletes a role, and takes it from all users.
+    /// Deletes a role, and revokes it from all users.
     DeleteRole(String),
     /// Adds a permission to a role, or changes its access.
     GrantPermission {
@@ -144,7 +148,7 @@ pub enum AuthRequest {
         /// The permission.
         permission: Permission,
     },
-    /// Takes a permission from a role.
+    /// Revokes a permission from a role.
     RevokePermission {
         /// The role.
         role: String,
@@ -153,31 +157,33 @@ pub enum AuthRequest {
         /// End of its range.
         range_end: Bytes,
     },
-    /// Whether authentication is on. Changes nothing, as all that follow but the last.
+    /// Returns whether authentication is enabled. This and the following requests are read-only,
+    /// except [`Self::Install`].
     Status,
-    /// The roles of a user; for that user, too.
+    /// Returns a user's roles. Users may also query themselves.
     GetUser(String),
-    /// The names of all users.
+    /// Lists the names of all users.
     ListUsers,
-    /// The permissions of a role; for users who have it, too.
+    /// Returns a role's permissions. Users may also query their own roles.
     GetRole(String),
-    /// The names of all roles.
+    /// Lists the names of all roles.
     ListRoles,
-    /// Nothing, if the asker may read these keys.
+    /// Succeeds if the caller may read these keys.
     MayRead {
         /// First key.
         key: Bytes,
         /// End of the range.
         range_end: Bytes,
     },
-    /// What a node needs to let a user in. For nodes only.
+    /// Returns the data needed to authenticate a user. Accepted only from nodes.
     Login(String),
-    /// Everything, if there is something newer than this revision of [`Users`]. For nodes only.
+    /// Returns all [`Users`] if they are newer than the given revision. Accepted only from nodes.
     Read {
-        /// The revision that is known; 0 for none.
+        /// The revision that the caller already has, or 0 for none.
         newer_than: u64,
     },
-    /// Takes over the users of another group, if they are newer than what is there. For nodes only.
+    /// Installs the users of another group if they are newer than the current ones. Accepted only
+    /// from nodes.
     Install(Box<Users>),
 }
 
@@ -197,68 +203,69 @@ impl AuthRequest {
     }
 }
 
-/// The answer to an [`AuthRequest`].
+/// The response to an [`AuthRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthResponse {
-    /// Newest revision of the data.
+    /// The store's current revision.
     pub revision: i64,
-    /// Whether authentication is on.
+    /// Whether authentication is enabled.
     pub enabled: bool,
     /// Revision of [`Users`].
     pub users_revision: u64,
-    /// The users, or the roles, that were asked for, in order.
+    /// The requested user or role names, sorted.
     pub names: Vec<String>,
-    /// To [`AuthRequest::GetRole`].
+    /// The result of [`AuthRequest::GetRole`].
     pub permissions: Vec<Permission>,
-    /// To [`AuthRequest::Login`].
+    /// The result of [`AuthRequest::Login`].
     pub login: Option<Login>,
-    /// To [`AuthRequest::Read`], if there is something newer.
+    /// The result of [`AuthRequest::Read`], if there is something newer.
     pub users: Option<Box<Users>>,
 }
 
-/// What a node needs to let a user in.
+/// The data that a node needs to authenticate a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
-    /// The hash of the user's password, by bcrypt.
+    /// The bcrypt hash of the user's password.
     pub password: String,
-    /// What the user gets for the password.
+    /// The token to return if the password is correct.
     pub token: String,
 }
 
-/// Why somebody may not do something, or why users and roles cannot be changed so. The texts are
-/// etcd's own: clients match on them. Source: etcd's `rpctypes/error.go`.
+/// An authentication, authorization or user management error. The messages are etcd's own: clients
+/// match on them. Source: etcd's `rpctypes/error.go`.
 ///
 /// The order of the variants is part of the wire format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum AuthError {
-    /// To enable authentication somebody must be able to disable it.
+    /// Authentication cannot be enabled, because the root user does not exist.
     #[error("etcdserver: root user does not exist")]
     NoRootUser,
-    /// The same.
+    /// Authentication cannot be enabled, because the root user lacks the root role.
     #[error("etcdserver: root user does not have root role")]
     NoRootRole,
-    /// A second user of a name.
+    /// A user with this name already exists.
     #[error("etcdserver: user name already exists")]
     UserExists,
-    /// A user without a name; or nobody says who asks, and authentication is on.
+    /// The user name is empty, or authentication is enabled and the request has no credentials.
     #[error("etcdserver: user name is empty")]
     NoUserName,
     /// No such user.
     #[error("etcdserver: user name not found")]
     UserNotFound,
-    /// A second role of a name.
+    /// A role with this name already exists.
     #[error("etcdserver: role name already exists")]
     RoleExists,
-    /// A role without a name.
+    /// The role name is empty.
     #[error("etcdserver: role name is empty")]
     NoRoleName,
     /// No such role.
     #[error("etcdserver: role name not found")]
     RoleNotFound,
-    /// No such user, or another password.
+    /// The user does not exist, or the password is wrong.
     #[error("etcdserver: authentication failed, invalid user ID or password")]
     Failed,
-    /// The user's roles do not open these keys, or it is not for users without [`ROOT`].
+    /// The user's roles do not grant access to these keys, or the request requires the [`ROOT`]
+    /// role.
     #[error("etcdserver: permission denied")]
     Denied,
     /// A role that the user does not have.
@@ -267,22 +274,22 @@ pub enum AuthError {
     /// A permission that the role does not have.
     #[error("etcdserver: permission is not granted to the role")]
     PermissionNotGranted,
-    /// There is nothing to log in to.
+    /// Login failed because authentication is not enabled.
     #[error("etcdserver: authentication is not enabled")]
     NotEnabled,
-    /// Not signed here, or the user has another password since.
+    /// The token's signature is invalid, or the user's password has changed since it was issued.
     #[error("etcdserver: invalid auth token")]
     InvalidToken,
-    /// Nobody could disable authentication any more.
+    /// The change would leave no user who can disable authentication.
     #[error("etcdserver: invalid auth management")]
     InvalidManagement,
-    /// All users and roles together have more than [`USERS_BYTES_MAX`].
-    #[error("roadstead: users and roles take more than 1 MiB; delete some first")]
+    /// All users and roles together would exceed [`USERS_BYTES_MAX`].
+    #[error("roadstead: users and roles exceed the size limit of 1 MiB; delete some first")]
     TooMany,
-    /// A client of the port asks what only nodes may.
-    #[error("roadstead: this is for nodes only")]
+    /// A client sent a request that only nodes may send.
+    #[error("roadstead: this request is internal; only cluster nodes may send it")]
     NodesOnly,
-    /// A password for a user who has none.
+    /// A password was given for a user who has none.
     #[error("auth: authentication failed, password was given for no password user")]
     NoPassword,
 }

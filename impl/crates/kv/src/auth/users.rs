@@ -10,7 +10,7 @@ use super::{
     Access, AuthError, AuthRequest, Login, Permission, ROOT, USERS_BYTES_MAX, token::Token,
 };
 
-/// All users and roles, and whether they count.
+/// All users and roles, and whether authentication is enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Users {
     /// Grows with every change; 0 if there never was one.
@@ -35,7 +35,7 @@ pub(super) struct User {
 pub(super) struct Role(pub(super) BTreeMap<(Bytes, Bytes), Access>);
 
 impl Users {
-    /// Grows with every change; 0 if there never was one.
+    /// Returns the auth revision, which starts at 0 and increases with every change.
     pub const fn revision(&self) -> u64 {
         self.revision
     }

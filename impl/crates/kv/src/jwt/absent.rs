@@ -5,7 +5,7 @@ use crate::Asker;
 use roadstead_spec::tenant::TenantId;
 use std::time::Duration;
 
-/// Keys of tokens. There are none in this build.
+/// The keys that sign and verify JWTs. Not supported in this build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Jwt {}
 

@@ -11,7 +11,7 @@ use std::{fmt, ops::Range, sync::Arc, time::Duration};
 /// Longer tokens are refused before they are parsed.
 const TOKEN_BYTES_MAX: usize = 8 << 10;
 
-/// Keys of tokens. Cheap to clone; equal to its clones only.
+/// The keys that sign and verify JWTs. Cheap to clone, and equal only to its clones.
 #[derive(Clone)]
 pub struct Jwt {
     keys: Arc<Keys>,
@@ -51,11 +51,11 @@ enum Subject {
 const SKEW_SECONDS_MAX: u64 = 5 * 60;
 
 impl Jwt {
-    /// Keys as PEM, for one of [`super::ALGORITHMS`]. A token that is signed here holds for `ttl`.
-    /// Without a private key nobody logs in here, and somebody else signs tokens.
+    /// Loads PEM keys for one of [`super::ALGORITHMS`]. Issued tokens are valid for `ttl`. Without
+    /// a private key, login is disabled and the node only verifies tokens issued elsewhere.
     ///
     /// # Errors
-    /// When algorithm and keys do not go together.
+    /// Fails if the keys do not match the algorithm or each other.
     pub fn new(
         algorithm: &str,
         public: &[u8],
@@ -106,7 +106,7 @@ impl Jwt {
         Ok(jwt)
     }
 
-    /// A token for a user who has shown the password of this revision of users and roles. `None`
+    /// Issues a token for a user who authenticated at the given auth revision. Returns `None`
     /// without a private key.
     pub fn sign(&self, user: String, revision: u64) -> Option<String> {
         self.sign_at(user, revision, jsonwebtoken::get_current_timestamp())

@@ -1,8 +1,8 @@
-//! Tokens of etcd's users as JSON Web Tokens (RFC 7519), with etcd's claims.
+//! Authentication tokens as JSON Web Tokens (RFC 7519), with etcd's claims.
 //!
-//! The node that a client talks to checks signature and time, since no command looks at a clock.
-//! The state machine checks the rest: the user, its password and its permissions
-//! (`docs/design/services.md`).
+//! The node that receives a request verifies the signature and expiry, because replicated commands
+//! cannot read a clock. The state machine checks the rest: the user, its password and its
+//! permissions (`docs/design/services.md`).
 
 #[cfg_attr(not(feature = "jwt"), path = "absent.rs")]
 mod keys;
@@ -12,38 +12,41 @@ mod method;
 pub use self::keys::Jwt;
 use crate::Asker;
 
-/// Why tokens cannot be checked or signed with some keys.
+/// An error in the JWT algorithm or keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
-    /// No such algorithm.
-    #[error("the algorithm is none of {ALGORITHMS}")]
+    /// The algorithm is not supported.
+    #[error("unsupported JWT algorithm; use one of {ALGORITHMS}")]
     Algorithm,
-    /// The public key does not fit the algorithm.
+    /// The public key does not match the algorithm.
     #[error(
-        "this is no public key for the algorithm; `openssl pkey -in PRIVATE -pubout` makes one"
+        "not a valid public key for the JWT algorithm; derive one from the private key with \
+         `openssl pkey -in PRIVATE -pubout`"
     )]
     PublicKey,
-    /// The private key does not fit the algorithm.
+    /// The private key does not match the algorithm.
     #[error(
-        "this is no private key for the algorithm (RSA needs 2048 bits or more); `openssl pkey -in \
-         FILE` converts other formats to PKCS #8"
+        "not a valid private key for the JWT algorithm (RSA needs 2048 bits or more); `openssl \
+         pkey -in FILE` converts other formats to PKCS #8"
     )]
     PrivateKey,
-    /// What the one signs, the other refuses.
+    /// The private key does not match the public key.
     #[error(
-        "it does not belong to the public key; `openssl pkey -in FILE -pubout` prints the one that \
-         does"
+        "the private key does not match the public key; `openssl pkey -in FILE -pubout` prints \
+         the matching public key"
     )]
     NoPair,
-    /// This build has no JWT.
-    #[error("this program was built without the cargo feature `etcd`")]
+    /// This build has no JWT support.
+    #[error("JWT is not supported: this program was built without the cargo feature `etcd`")]
     NotBuilt,
 }
 
-/// The algorithms of [`Jwt::new`]. None has a shared secret: who can check a token cannot make one.
+/// The algorithms that [`Jwt::new`] supports. All are asymmetric, so a verifier cannot issue
+/// tokens.
 pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA";
 
-/// Who asks with a token. Where JWT is on, no other token counts: those never expire.
+/// Returns the caller identity for a token. If JWT is enabled, other tokens are not accepted,
+/// because they never expire.
 pub fn asker(jwt: Option<&Jwt>, token: &str) -> Asker {
     // As HTTP clients write it. Source: etcd's `AuthInfoFromCtx`.
     let token = token.strip_prefix("Bearer ").unwrap_or(token);

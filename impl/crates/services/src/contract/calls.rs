@@ -31,27 +31,27 @@ pub(super) enum OfState {
     Estimate(Message),
 }
 
-/// A group.
+/// The chain's parameters and latest block number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
-    /// What transactions are signed for.
+    /// The chain id that transactions must be signed for.
     pub chain_id: u64,
-    /// Most gas of a transaction or a call.
+    /// The gas limit of a transaction or a call.
     pub gas_limit: u64,
-    /// Least price of gas, in wei.
+    /// The minimum gas price in wei.
     pub base_fee: u64,
     /// Number of the latest block.
     pub latest: u64,
 }
 
-/// An account. One that was never used is the default.
+/// An account. Unused accounts have the default value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// In wei.
+    /// The balance in wei.
     pub balance: U256,
-    /// That of its next transaction.
+    /// The nonce of the account's next transaction.
     pub nonce: u64,
-    /// Keccak-256 of its code, if it has some.
+    /// The Keccak-256 hash of the account's code, if any.
     pub code: Option<B256>,
 }
 
@@ -60,58 +60,59 @@ pub struct Account {
 pub struct Message {
     /// The sender.
     pub from: Address,
-    /// `None` deploys `data`.
+    /// The recipient, or `None` to deploy `data` as a contract.
     pub to: Option<Address>,
-    /// In wei.
+    /// The amount to transfer, in wei.
     pub value: U256,
     /// Selector and arguments, or code.
     pub data: Data,
-    /// Most gas; `None`: all that is allowed.
+    /// The gas limit, or `None` for the maximum allowed.
     pub gas: Option<u64>,
 }
 
 /// A block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Block {
-    /// From 0, the genesis.
+    /// The block number. The genesis block is 0.
     pub number: u64,
     /// Keccak-256 of its parent's hash, its time and its transaction's hash, if it has one.
     pub hash: B256,
-    /// That of the block before.
+    /// The hash of the parent block.
     pub parent: B256,
-    /// Seconds since 1970; not below its parent's.
+    /// The Unix timestamp in seconds. Never earlier than the parent's.
     pub time: u64,
-    /// The genesis and empty blocks have none.
+    /// The receipt of the block's transaction, or `None` for the genesis and empty blocks.
     pub receipt: Option<Receipt>,
 }
 
-/// A transaction, and what became of it.
+/// A transaction and its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// As it was sent.
+    /// The transaction as it was submitted.
     pub transaction: Data,
-    /// Its name.
+    /// The transaction hash.
     pub hash: B256,
-    /// Who signed it.
+    /// The sender's address.
     pub from: Address,
-    /// What it has paid for.
+    /// The gas that was charged.
     pub gas_used: u64,
-    /// Why it has changed nothing but its sender's nonce and balance; `None`: it has succeeded.
+    /// The reason for failure, or `None` on success. A failed transaction changes only the sender's
+    /// nonce and balance.
     pub failure: Option<String>,
-    /// The contract that it has deployed.
+    /// The address of the deployed contract, if any.
     pub created: Option<Address>,
-    /// Ethereum's logs.
+    /// The emitted events (Ethereum logs).
     pub events: Vec<Event>,
 }
 
-/// What a contract has emitted.
+/// An event (log) emitted by a contract.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// The contract.
     pub address: Address,
-    /// At most four.
+    /// Up to four indexed topics.
     pub topics: Vec<B256>,
-    /// The rest.
+    /// The non-indexed data.
     pub data: Data,
 }
 
@@ -122,34 +123,34 @@ impl Event {
     }
 }
 
-/// Which events. An empty set admits all.
+/// An event filter. An empty set matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
     /// The first block.
     pub from: Option<u64>,
-    /// The last one.
+    /// The last block.
     pub to: Option<u64>,
-    /// Contracts.
+    /// The contract addresses to match.
     pub addresses: BTreeSet<Address>,
-    /// For each position.
+    /// The topics to match at each position.
     pub topics: Vec<BTreeSet<B256>>,
 }
 
-/// An event with its place.
+/// An event and its position in the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
-    /// Number and hash.
+    /// The block's number and hash.
     pub block: (u64, B256),
-    /// Its transaction's hash.
+    /// The transaction hash.
     pub transaction: B256,
-    /// Its place there, from 0.
+    /// The zero-based index of the event in its transaction.
     pub index: u64,
     /// The event.
     pub event: Event,
 }
 
 impl Block {
-    /// Its events.
+    /// Returns the block's events.
     pub fn events(&self) -> impl Iterator<Item = Found> {
         self.receipt.iter().flat_map(|receipt| {
             receipt.events.iter().cloned().zip(0..).map(|(event, index)| Found {
@@ -162,8 +163,8 @@ impl Block {
     }
 }
 
-/// Executes a signed transaction; the answer is its hash, and whether it has succeeded. Sent again,
-/// it gets the same answer; [`super::Wallet::sign_unique`] keeps equal payments apart.
+/// Executes a signed transaction, and returns its hash and whether it succeeded. Resending it
+/// returns the same result; use [`super::Wallet::sign_unique`] to distinguish identical payments.
 pub fn send(transaction: Data) -> Call<(B256, bool), Refusal> {
     of(&Request::Send(transaction))
 }
@@ -173,42 +174,43 @@ pub fn about() -> Call<About, Refusal> {
     of(&Request::About)
 }
 
-/// A block by its number.
+/// Returns a block by number.
 pub fn block(at: Option<u64>) -> Call<Option<Block>, Refusal> {
     of(&Request::Block(at))
 }
 
-/// The block that has this hash, or whose transaction has.
+/// Finds a block by its hash or by its transaction's hash.
 pub fn find(hash: B256) -> Call<Option<Block>, Refusal> {
     of(&Request::Find(hash))
 }
 
-/// Events, oldest first.
+/// Returns the matching events, oldest first.
 pub fn events(filter: Filter) -> Call<Vec<Found>, Refusal> {
     of(&Request::Events(filter))
 }
 
-/// An account.
+/// Returns an account.
 pub fn account(address: Address, at: Option<u64>) -> Call<Account, Refusal> {
     of(&Request::At(at, OfState::Account(address)))
 }
 
-/// Its code.
+/// Returns an account's code.
 pub fn code(address: Address, at: Option<u64>) -> Call<Data, Refusal> {
     of(&Request::At(at, OfState::Code(address)))
 }
 
-/// A word of its storage.
+/// Returns the value of an account's storage slot.
 pub fn storage(address: Address, slot: U256, at: Option<u64>) -> Call<U256, Refusal> {
     of(&Request::At(at, OfState::Storage(address, slot)))
 }
 
-/// What a message returns in that block, or with `None` in the next. It changes and costs nothing.
+/// Simulates a message in block `at`, or in the next block if `None`, and returns its output. It
+/// changes no state and charges no gas.
 pub fn call(message: Message, at: Option<u64>) -> Call<Data, Refusal> {
     of(&Request::At(at, OfState::Call(message)))
 }
 
-/// Gas with which it would succeed there.
+/// Estimates the gas that a message needs to succeed in block `at`.
 pub fn estimate(message: Message, at: Option<u64>) -> Call<u64, Refusal> {
     of(&Request::At(at, OfState::Estimate(message)))
 }

@@ -7,14 +7,15 @@ use roadstead_base::state_machine::StateWrite;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};
 
-/// Most gas that a genesis may allow. It bounds the time and the memory of one execution. Source:
-/// EIP-7825.
+/// The highest gas limit that a genesis may set. It bounds the time and the memory of one
+/// execution. Source: EIP-7825.
 pub const GAS_MAX: u64 = 1 << 24;
 /// What the cheapest transaction takes.
 pub(super) const GAS_MIN: u64 = 21_000;
 
 const EXAMPLE: &str =
-    "a contract group needs a genesis with lines such as chain_id = 7401 and hard_fork = \"osaka\"";
+    "a contract group needs a genesis file with lines such as chain_id = 7401 and hard_fork = \
+     \"osaka\"";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -55,7 +56,7 @@ impl FromStr for Word {
             .ok()
             .filter(|_| !is_unclear)
             .map(Self)
-            .ok_or("write a number, or 0x and a word")
+            .ok_or("expected a number, or 0x followed by a 256-bit word in hexadecimal")
     }
 }
 
@@ -77,7 +78,7 @@ where
         let key =
             text.trim().parse().map_err(|why| D::Error::custom(format!("{text:?}: {why}")))?;
         if table.insert(key, value).is_some() {
-            return Err(D::Error::custom(format!("{text:?} is named twice; keep one")));
+            return Err(D::Error::custom(format!("duplicate entry {text:?}; remove one")));
         }
     }
     Ok(table)
@@ -107,10 +108,10 @@ impl Rules {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let rules: Self = parse(text, EXAMPLE)?;
         if !(GAS_MIN..=GAS_MAX).contains(&rules.gas_limit()) {
-            return Err(format!("gas_limit is {GAS_MIN} to {GAS_MAX}"));
+            return Err(format!("gas_limit must be between {GAS_MIN} and {GAS_MAX}"));
         }
         let all = rules.balances.values().try_fold(U256::ZERO, |sum, it| sum.checked_add(it.0));
-        all.map(|_| rules).ok_or_else(|| "the sum of all balances must fit 256 bits".to_owned())
+        all.map(|_| rules).ok_or_else(|| "the sum of all balances must fit in 256 bits".to_owned())
     }
 
     pub(super) fn put_accounts(&self, state: &mut dyn StateWrite) {

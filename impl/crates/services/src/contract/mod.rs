@@ -1,8 +1,9 @@
 //! The service `contract`: smart contracts for the Ethereum Virtual Machine, run by revm.
 //!
-//! A command is a signed transaction in Ethereum's encoding (EIP-2718). Each valid one makes a
-//! block of its own, which is final at once. A batch cannot be a block, since members split the log
-//! into batches differently. Block time is the time that a member last wrote to the log.
+//! A command is a signed transaction in Ethereum's encoding (EIP-2718). Each valid transaction
+//! produces its own block, which is final immediately. A batch cannot be a block, since members
+//! split the log into batches differently. Block time is the timestamp that a member last wrote to
+//! the log.
 
 pub mod calls;
 mod chain;
@@ -26,8 +27,8 @@ pub use machine::Contracts;
 pub use refusal::Refusal;
 pub use signed::{Wallet, envelope};
 
-/// Most bytes of a transaction, of its events, and of what a call returns. Source: geth's limit for
-/// transactions.
+/// The maximum size in bytes of a transaction, of its events, and of a call's output. Source:
+/// geth's limit for transactions.
 pub const BYTES_MAX: usize = 128 << 10;
 
 /// First byte of requests, answers and stored values.

@@ -4,61 +4,62 @@ use super::{BYTES_MAX, Data};
 use roadstead_base::call::Stop;
 use serde::{Deserialize, Serialize};
 
-/// Nothing has changed. Texts begin as geth's do where clients look for them. The order of the
-/// variants is the format of answers: append only.
+/// The error of a rejected transaction or a failed call, which had no effect. Messages that clients
+/// match on begin like geth's. The order of the variants is part of the wire format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The bytes are no request, or a query that writes.
-    #[error("this is no request to a contract group; use the same release on client and node")]
+    /// The request cannot be decoded, or a write was sent as a query.
+    #[error("malformed request to a contract group; use the same release on client and node")]
     Malformed,
-    /// See [`BYTES_MAX`].
+    /// The size exceeds [`BYTES_MAX`].
     #[error(
-        "oversized data: a transaction, its events and the result of a call have at most \
+        "oversized data: a transaction, its events and the result of a call are limited to \
          {BYTES_MAX} bytes each"
     )]
     TooLarge,
-    /// The bytes are no transaction, or one with blobs or authorizations.
+    /// The transaction cannot be decoded, or has blobs or authorizations, which are not supported.
     #[error("transaction type not supported: send a signed transaction of type 0, 1 or 2")]
     Type,
-    /// No key has made the signature, or it is not canonical (EIP-2).
+    /// The signature is invalid or not canonical (EIP-2).
     #[error("invalid sender: the signature is wrong or not canonical")]
     Signature,
-    /// It is signed for another chain than this one, or for all (EIP-155).
+    /// The transaction is signed for another chain, or has no chain id (EIP-155).
     #[error("invalid chain id: sign the transaction for chain {0}")]
     ChainId(u64),
-    /// The nonce is used; this is the next.
+    /// The nonce was already used. Contains the expected nonce.
     #[error("nonce too low: next nonce {0}")]
     NonceLow(u64),
-    /// An earlier one is not used yet; this is the next.
+    /// The nonce would leave a gap. Contains the expected nonce.
     #[error(
-        "nonce too high: next nonce {0}; send the transactions of an account one after the other"
+        "nonce too high: next nonce {0}; send an account's transactions in nonce order"
     )]
     NonceHigh(u64),
-    /// The sender has too little.
+    /// The sender has insufficient funds.
     #[error("insufficient funds for gas * price + value")]
     Funds,
-    /// It asks for more gas than the genesis allows.
+    /// The transaction requests more gas than the genesis allows.
     #[error("exceeds block gas limit of {0}")]
     Gas(u64),
-    /// Another rule of Ethereum, in revm's words.
+    /// The transaction violates another Ethereum rule. Contains revm's message.
     #[error("invalid transaction: {0}")]
     Invalid(String),
     /// A call was executed and did not succeed.
     #[error("{reason}")]
     Failed {
-        /// For people.
+        /// A human-readable reason.
         reason: String,
-        /// What it has reverted with.
+        /// The revert data.
         data: Option<Data>,
     },
-    /// The block does not exist, or its state is no longer kept; this is the latest.
+    /// The block does not exist, or its state is no longer kept. Contains the latest block number.
     #[error(
-        "historical state is not available: the latest block is {0}, and only recent ones keep \
-         theirs, from when all members run release 0.3; ask for \"latest\""
+        "historical state is not available: the latest block is {0}, and state is kept only for \
+         recent blocks, once all members run release 0.3 or later; use \"latest\""
     )]
     NotLatest(u64),
-    /// There is too much to read or to answer; through this block there is not.
-    #[error("too many blocks or events; ask through block {0}, and then for the rest")]
+    /// The query covers too many blocks or events. Contains the last block that fits within the
+    /// limits.
+    #[error("too many blocks or events; query up to block {0}, then query the rest separately")]
     Range(u64),
 }
 

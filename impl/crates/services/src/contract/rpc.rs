@@ -69,7 +69,7 @@ impl From<Message> for Unsigned {
 /// A group, as of the asked member's clock.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Status {
-    /// Its rules and its latest block.
+    /// The chain's parameters and latest block number.
     pub about: About,
     /// See [`upgrade`].
     pub is_upgraded: bool,

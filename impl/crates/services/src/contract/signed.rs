@@ -14,14 +14,15 @@ use std::path::Path;
 /// Decodes a transaction.
 ///
 /// # Errors
-/// Unless it has type 0, 1 or 2, and no other bytes say the same: it has one hash only.
+/// Fails unless the transaction has type 0, 1 or 2 and is canonically encoded, which makes its hash
+/// unique.
 pub fn envelope(bytes: &[u8]) -> Result<TxEnvelope, Refusal> {
     let decoded = TxEnvelope::decode_2718_exact(bytes).map_err(|_| Refusal::Type)?;
     let is_known = decoded.is_legacy() || decoded.is_eip2930() || decoded.is_eip1559();
     if is_known && decoded.encoded_2718() == bytes { Ok(decoded) } else { Err(Refusal::Type) }
 }
 
-/// Who has signed.
+/// Recovers the sender's address from the signature.
 pub fn sender(transaction: &TxEnvelope) -> Option<Address> {
     let signature = Some(transaction.signature()).filter(|it| it.normalize_s().is_none())?;
     let parity = if signature.v() { RecoveryId::One } else { RecoveryId::Zero };
@@ -34,15 +35,16 @@ fn address(key: PublicKey) -> Address {
     Address::from_raw_public_key(&key.serialize_uncompressed()[1..])
 }
 
-/// The secret of an account. Its file holds `0x` and 64 digits, as other wallets import them.
+/// An account's private key. Its file contains `0x` and 64 hexadecimal digits, which other wallets
+/// can import.
 #[derive(Clone)]
 pub struct Wallet(SecretKey);
 
 impl Wallet {
-    /// A new one.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// Fails if the system's random number generator is unavailable.
     pub fn generate() -> Result<Self, KeyError> {
         loop {
             if let Some(wallet) = Self::from_bytes(keys::random()?) {
@@ -51,24 +53,25 @@ impl Wallet {
         }
     }
 
-    /// The one with this secret, unless that is 0 or not below the order of the curve.
+    /// Creates a wallet from a private key. Returns `None` if the key is 0 or not below the curve
+    /// order.
     pub fn from_bytes(secret: [u8; 32]) -> Option<Self> {
         SecretKey::from_byte_array(secret).ok().map(Self)
     }
 
-    /// Makes a new one, and a file for it that only its owner may read.
+    /// Generates a key and saves it to a file that only its owner can read.
     ///
     /// # Errors
-    /// When the file is there already, or cannot be written.
+    /// Fails if the file already exists or cannot be written.
     pub fn create(file: &Path) -> Result<Self, KeyError> {
         let wallet = Self::generate()?;
         keys::write_secret(file, &B256::from(wallet.0.secret_bytes()).to_string()).map(|()| wallet)
     }
 
-    /// Reads one from its file.
+    /// Loads a key from a file.
     ///
     /// # Errors
-    /// When others than the owner may read the file, or when it is no such key.
+    /// Fails if other users can read the file, or if it does not contain a valid key.
     pub fn load(file: &Path) -> Result<Self, KeyError> {
         let secret = keys::read_secret(file)?.trim().parse::<B256>().ok();
         secret
@@ -76,22 +79,22 @@ impl Wallet {
             .ok_or_else(|| KeyError::NoWallet(file.to_owned()))
     }
 
-    /// Its account.
+    /// Returns the account's address.
     pub fn address(&self) -> Address {
         address(self.0.public_key(SECP256K1))
     }
 
-    /// A transaction of type 2 that pays the least price.
+    /// Signs a type 2 transaction that pays the minimum gas price.
     pub fn sign(&self, group: &About, nonce: u64, message: Message) -> Data {
         self.sign_with(group, nonce, message, None)
     }
 
-    /// The same with a randomized signature, so that each result has a hash of its own. If two
-    /// programs make equal payments with one nonce, one of them is refused. With [`Self::sign`] they
-    /// would send the same transaction, and both would see it succeed.
+    /// Like [`Self::sign`], but with a randomized signature, so that each result has a hash of its
+    /// own. If two programs make equal payments with one nonce, one of them is refused. With
+    /// [`Self::sign`] they would send the same transaction, and both would see it succeed.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// Fails if the system's random number generator is unavailable.
     pub fn sign_unique(
         &self,
         group: &About,

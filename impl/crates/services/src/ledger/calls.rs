@@ -4,7 +4,8 @@ use super::{FORMAT, Id, Operation, OutputId, Owner, Refusal, Transaction};
 use roadstead_base::call::{Call, encode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// Most items of an answer. One with large transactions has fewer: only an empty one is the last.
+/// The maximum number of items in a page. Pages with large transactions have fewer, so only an
+/// empty page marks the end.
 pub const PAGE_MAX: u32 = 100;
 
 /// The order of the variants is the format of logs: append only.
@@ -17,30 +18,31 @@ pub(super) enum Request {
     Unspent { owner: Owner, asset: Option<Id>, after: Option<OutputId> },
 }
 
-/// A group.
+/// Information about a ledger group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
-    /// What transactions are signed for: [`Genesis::id`](roadstead_base::state_machine::Genesis::id).
+    /// The id that transactions are signed for:
+    /// [`Genesis::id`](roadstead_base::state_machine::Genesis::id).
     pub group: Id,
-    /// The one asset of a `utxo` group.
+    /// The only asset of a `utxo` group.
     pub coin: Option<Id>,
-    /// How many are recorded.
+    /// The number of recorded transactions.
     pub transactions: u64,
 }
 
-/// A transaction that has happened.
+/// A committed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded {
-    /// Its place among all of the group, from 1.
+    /// The transaction's sequence number in the group, starting at 1.
     pub number: u64,
-    /// Its name.
+    /// The transaction id.
     pub id: Id,
-    /// As it was submitted.
+    /// The transaction as it was submitted.
     pub transaction: Transaction,
 }
 
 impl Recorded {
-    /// The asset of its outputs.
+    /// Returns the asset of the transaction's outputs.
     pub const fn asset(&self) -> Id {
         match self.transaction.body.operation {
             Operation::Create { .. } => self.id,
@@ -52,15 +54,15 @@ impl Recorded {
 /// An output that its owner may spend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unspent {
-    /// Which.
+    /// The output id.
     pub id: OutputId,
-    /// Of what.
+    /// The asset id.
     pub asset: Id,
-    /// How much.
+    /// The number of units.
     pub amount: u64,
 }
 
-/// Records a transaction; the answer is its number and its id.
+/// Records a transaction, and returns its sequence number and id.
 pub fn submit(transaction: Transaction) -> Call<(u64, Id), Refusal> {
     call(&Request::Submit(transaction))
 }
@@ -70,18 +72,18 @@ pub fn about() -> Call<About, Refusal> {
     call(&Request::About)
 }
 
-/// One transaction.
+/// Returns a transaction by id.
 pub fn transaction(id: Id) -> Call<Option<Recorded>, Refusal> {
     call(&Request::Transaction(id))
 }
 
-/// Transactions with numbers above `after`, oldest first: all, or the history of one asset.
+/// Lists transactions with numbers above `after`, oldest first: all, or the history of one asset.
 pub fn list(asset: Option<Id>, after: u64, limit: u32) -> Call<Vec<Recorded>, Refusal> {
     call(&Request::List { asset, after, limit })
 }
 
-/// What somebody owns, of all assets or of one, ordered by asset and id. `after` is the last output
-/// of the answer before.
+/// Lists an owner's unspent outputs, optionally for one asset, ordered by asset and id. `after` is
+/// the last output of the previous page.
 pub fn unspent(
     owner: Owner,
     asset: Option<Id>,

@@ -5,8 +5,8 @@ use crate::genesis::{self, Number};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-const EXAMPLE: &str = "a utxo group needs a genesis with a table [balances] and lines such as \
-                       \"ed25519:…\" = 1000";
+const EXAMPLE: &str = "a utxo group needs a genesis file with a [balances] table and lines such \
+                       as \"ed25519:…\" = 1000";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

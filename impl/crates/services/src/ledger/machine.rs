@@ -15,7 +15,7 @@ use roadstead_base::{
     },
 };
 
-/// See the [module](super). By default it is the service `ledger`.
+/// The ledger state machine, which defaults to the `ledger` service. See the [module](super).
 #[derive(Debug, Default)]
 pub struct Ledger {
     group: Id,
@@ -25,7 +25,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// The service `utxo`.
+    /// Creates the state machine of the `utxo` service.
     pub fn utxo() -> Self {
         Self { coin: Some(Id::default()), ..Self::default() }
     }

@@ -9,52 +9,52 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::{fmt, str::FromStr};
 
-/// Most inputs of a transaction, most outputs, and most signatures.
+/// The maximum number of inputs, of outputs, and of signatures in a transaction.
 pub const PARTS_MAX: usize = 64;
-/// Most bytes of an encoded transaction, data and metadata included.
+/// The maximum size in bytes of an encoded transaction, data and metadata included.
 pub const TRANSACTION_BYTES_MAX: usize = 32 << 10;
 
-/// A SHA-256. It names a group, a transaction, and the asset that a transaction creates.
+/// A SHA-256 hash that identifies a group, a transaction, or the asset that a transaction creates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Id(pub [u8; 32]);
 
-/// The bytes of a public key. Whether they are one is seen when a signature is checked.
+/// An owner's public key. It is not validated until a signature is verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Owner(pub [u8; 32]);
 
-/// Names an output.
+/// Identifies a transaction output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OutputId {
-    /// The transaction that made it.
+    /// The transaction that created the output.
     pub transaction: Id,
-    /// Its place there, from 0.
+    /// The zero-based index of the output in that transaction.
     pub index: u16,
 }
 
-/// Units of an asset that belong to somebody.
+/// An amount of an asset, assigned to an owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Output {
-    /// Who may spend them.
+    /// The owner who may spend the output.
     pub owner: Owner,
-    /// How many; at least 1.
+    /// The number of units, at least 1.
     pub amount: u64,
 }
 
 /// Where the units of a transaction's outputs come from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// They are all that there will ever be of a new asset.
+    /// Creates a new asset. The outputs are its entire supply.
     Create {
-        /// Who signs; all zeros in a genesis.
+        /// The issuer, who must sign. All zeros in a genesis.
         issuer: Owner,
-        /// What the asset is.
+        /// A description of the asset.
         data: String,
     },
-    /// From outputs whose owners sign.
+    /// Spends existing outputs, whose owners must sign.
     Transfer {
-        /// The asset of all of them.
+        /// The asset that all inputs belong to.
         asset: Id,
-        /// Each is spent whole.
+        /// The outputs to spend, each in full.
         inputs: Vec<OutputId>,
     },
 }
@@ -62,26 +62,27 @@ pub enum Operation {
 /// A transaction without its signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
-    /// What it takes.
+    /// The source of the units: a new asset, or existing outputs.
     pub operation: Operation,
-    /// What it gives.
+    /// The outputs to create.
     pub outputs: Vec<Output>,
     /// Any text.
     pub metadata: String,
 }
 
-/// What is submitted.
+/// A signed transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// What is to happen.
+    /// The signed contents.
     pub body: Body,
-    /// Of the issuer, or one of each owner of an input, over the 32 bytes of [`Body::id`].
+    /// The issuer's signature, or one signature per input owner, over the 32 bytes of [`Body::id`].
     pub signatures: Vec<(Owner, Signature)>,
 }
 
 impl Body {
-    /// Its name in the group with this [`About::group`](super::About::group). It covers every
-    /// field. What is hashed is a text, so that clients in any language can make it.
+    /// Returns the transaction id in the group with this [`About::group`](super::About::group). It
+    /// covers every field. The hash input is plain text, so clients in any language can compute the
+    /// id.
     pub fn id(&self, group: Id) -> Id {
         let mut text = format!("roadstead transaction 1\ngroup {group}\n");
         match &self.operation {
@@ -97,14 +98,14 @@ impl Body {
         Id::of(&(text + &format!("metadata {}\n", Id::of(&self.metadata))))
     }
 
-    /// Signs it for one group.
+    /// Signs the transaction for one group.
     pub fn sign<'k>(self, group: Id, keys: impl IntoIterator<Item = &'k SecretKey>) -> Transaction {
         let Id(id) = self.id(group);
         let signatures = keys.into_iter().map(|key| (key.public().into(), key.sign(&id))).collect();
         Transaction { body: self, signatures }
     }
 
-    /// The outputs that it spends.
+    /// Returns the outputs that the transaction spends.
     pub fn inputs(&self) -> &[OutputId] {
         match &self.operation {
             Operation::Create { .. } => &[],
@@ -119,9 +120,11 @@ impl Id {
     }
 }
 
-/// The text names no transaction, asset or output.
+/// The error for an invalid transaction, asset or output id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("an id has 64 hexadecimal digits; that of an output has a colon and its index behind them")]
+#[error(
+    "invalid id: expected 64 hexadecimal digits, followed by `:INDEX` for a transaction output"
+)]
 pub struct NotId;
 
 impl FromStr for Id {

@@ -35,7 +35,7 @@ use std::time::Duration;
 /// No way to write a command of nodes is longer.
 const NODE_COMMAND_BYTES_MAX: usize = 16;
 
-/// See the [module](super).
+/// The state machine of the `contract` service. See the [module](super).
 #[derive(Debug, Default)]
 pub struct Contracts {
     rules: Rules,
