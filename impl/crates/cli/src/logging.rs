@@ -1,5 +1,7 @@
 //! The log of a node: levels, form, where it goes.
 
+#[cfg(test)]
+mod summary_tests;
 mod tenants;
 
 use std::{env, io::IsTerminal, sync::OnceLock};
@@ -40,7 +42,7 @@ const MODULES: &[(&str, &str)] = &[
     ("shard::pbft::state", "shard::pbft::state_transfer"),
     ("shard::replica", "shard::raft::apply"),
     ("shard::replica", "shard::raft::step"),
-    ("shard::transfer", "shard::raft::snapshots"),
+    ("shard::transfer", "shard::raft::snapshot"),
     ("store", "store"),
     ("tls", "net::tls"),
     ("trace", "shard::trace"),
@@ -65,7 +67,7 @@ pub(super) fn init(config: LogConfig) {
     let writer = || fmt::layer().with_writer(std::io::stderr).with_ansi(has_colour);
     let targets = filter(level);
     let databases = Databases::of(&targets);
-    let targets = targets.with_target(DATABASE, databases.finest());
+    let targets = cap_dependencies(&targets.with_target(DATABASE, databases.finest()));
     databases.install();
     let registry = tracing_subscriber::registry().with(targets);
     let _ = match config.format {
@@ -92,12 +94,27 @@ fn filter(level: LevelFilter) -> Targets {
         Some(Ok(targets)) => targets.with_default(level),
         Some(Err(error)) => {
             eprintln!(
-                "warning: {FILTER_VARIABLE} is ignored: {error}; write, for example, \
+                "warning: ignoring invalid {FILTER_VARIABLE}: {error}; expected a filter such as \
                  info,roadstead::port=debug"
             );
             Targets::new().with_default(level)
         }
     }
+}
+
+/// Limits other crates to `debug`, even if the filter names them. At `trace` they may log what they
+/// send and receive, including passwords, tokens and values.
+///
+/// The result is a static filter, so a disabled line costs one comparison with its maximum level.
+fn cap_dependencies(filter: &Targets) -> Targets {
+    const OWN: &str = "roadstead";
+    let default = filter.default_level().unwrap_or(LevelFilter::OFF);
+    let named = filter.iter().map(|(target, level)| {
+        (target, if target.starts_with(OWN) { level } else { level.min(LevelFilter::DEBUG) })
+    });
+    let own = (default == LevelFilter::TRACE).then_some((OWN, default));
+    let capped = Targets::new().with_default(default.min(LevelFilter::DEBUG));
+    capped.with_targets(own).with_targets(named)
 }
 
 /// A filter names modules by their public paths. Lines have the path inside the crate that wrote
@@ -157,7 +174,7 @@ impl log::Log for Databases {
             log::Level::Error => tracing::error!(target: DATABASE, module, "{text}"),
             log::Level::Warn => tracing::warn!(target: DATABASE, module, "{text}"),
             log::Level::Info => tracing::info!(target: DATABASE, module, "{text}"),
-            // A release build has nothing finer.
+            // See `cap_dependencies`.
             _ => tracing::debug!(target: DATABASE, module, "{text}"),
         }
     }
@@ -189,11 +206,27 @@ mod tests {
             ("roadstead::api", "roadstead_etcd::upkeep", true),
             ("roadstead::api::etcd::watch", "roadstead_etcd::watch::feed", true),
             ("roadstead::api::etcd", "roadstead_http::routes", false),
-            ("roadstead::shard::transfer", "roadstead_shard::raft::snapshots", true),
+            ("roadstead::shard::transfer", "roadstead_shard::raft::snapshot_sender", true),
             ("roadstead_store", "roadstead_store::open", true),
         ] {
             let filter = with_crates(format!("info,{named}=debug").parse().unwrap());
             assert_eq!(filter.would_enable(target, &Level::DEBUG), is_heard, "{named}: {target}");
+        }
+    }
+
+    #[test]
+    fn only_our_crates_log_at_trace_and_the_level_hint_is_exact() {
+        for (filter, is_ours_traced, hint) in [
+            ("info", false, LevelFilter::INFO),
+            ("trace", true, LevelFilter::TRACE),
+            ("info,h2=trace", false, LevelFilter::DEBUG),
+            ("warn,roadstead_client=trace", true, LevelFilter::TRACE),
+        ] {
+            let capped = cap_dependencies(&filter.parse().unwrap());
+            assert!(!capped.would_enable("h2::hpack", &Level::TRACE), "{filter}");
+            assert_eq!(capped.would_enable("roadstead_client", &Level::TRACE), is_ours_traced);
+            let subscriber = tracing_subscriber::registry().with(capped).with(fmt::layer());
+            assert_eq!(tracing::Subscriber::max_level_hint(&subscriber), Some(hint), "{filter}");
         }
     }
 

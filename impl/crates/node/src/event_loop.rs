@@ -27,6 +27,7 @@ use roadstead_applier::{Done, GroupKey, Job};
 use roadstead_base::{
     env::{batch_size, clock},
     flow::AtomicQuota,
+    group_log,
 };
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_rt::time::{Instant, sleep_until, timeout_at};
@@ -332,6 +333,7 @@ impl EventLoop {
             durability.stop();
             reclaimer.into_iter().for_each(Reclaimer::stop);
         }
+        group_log::flush();
         for reply in self.ending.into_iter().flat_map(|ending| ending.replies) {
             let _ = reply.send(());
         }

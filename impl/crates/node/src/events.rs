@@ -77,7 +77,7 @@ impl Events {
             self.note(at, Kind::Alarm, format!("raised the alarm {kind}"));
         }
         for kind in before.difference(&raised) {
-            self.note(at, Kind::Alarm, format!("ended the alarm {kind}"));
+            self.note(at, Kind::Alarm, format!("cleared the alarm {kind}"));
         }
         self.alarms = raised;
     }
@@ -125,7 +125,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(shown),
             [
-                (1.0, "node 2 ended the alarm no_space", 0),
+                (1.0, "node 2 cleared the alarm no_space", 0),
                 (3.0, "node 2 raised the alarm no_space", 0),
                 (4.0, "node 2 was elected in group 3000", 1),
                 (7.0, "node 2 was elected in 3000 groups", NAMED_MAX),

@@ -74,7 +74,7 @@ impl EventLoop {
         }
         let written = self.trace.as_mut().map_or(Ok(()), |trace| trace.append(records));
         if let Err(error) = &written {
-            self.workers.fatal.get_or_insert(format!("the trace cannot be written: {error}"));
+            self.workers.fatal.get_or_insert(format!("failed to write the trace file: {error}"));
         }
         written.is_ok()
     }
@@ -123,9 +123,7 @@ impl EventLoop {
             Lifecycle::Lost(group, leader) => self.fence_handler().lost(group, leader),
             Lifecycle::Stores(stores) => self.peer_handler().learn_stores(&stores),
             Lifecycle::Addresses(addresses) => drop(self.peer_handler().learn_addresses(addresses)),
-            Lifecycle::Destroyed(key) => {
-                tracing::info!(local = %key.local, "the data of a removed group is deleted")
-            }
+            Lifecycle::Destroyed(_) => {}
         }
     }
 }

@@ -62,8 +62,8 @@ impl AnswerLanes {
 /// What is sent in place of an answer for which there is no room.
 pub(crate) fn left_out(bytes: usize) -> Response {
     let why = format!(
-        "the write is committed, but its answer has {bytes} bytes, and the connection from the \
-         leader is behind"
+        "the write is committed, but its response ({bytes} bytes) was dropped because the \
+         connection from the leader is congested"
     );
     Response::Unknown { why }
 }

@@ -60,9 +60,10 @@ impl Shard {
 
     fn destroyed(&mut self, key: GroupKey) {
         if let Some(place) = self.slots.get_mut(key.local.0 as usize)
-            && place.as_ref().is_some_and(|slot| matches!(slot.phase, Phase::Removing))
+            && let Some(slot) = place.take_if(|slot| matches!(slot.phase, Phase::Removing))
         {
-            *place = None;
+            let (group, local) = (slot.record.group, key.local);
+            roadstead_base::group_info!(%group, %local, "deleted the data of a removed group");
         }
         self.forget_comparisons(key);
         self.ctx.out.lifecycle.push(Lifecycle::Destroyed(key));

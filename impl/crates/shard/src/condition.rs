@@ -32,28 +32,28 @@ pub(crate) const UNKNOWN_LINEAGE: u64 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Trouble {
     /// It has the entries, and they are not durable.
-    #[error("its disk is slow or stalled; check the disk")]
+    #[error("the member's disk is slow or stalled; check the disk")]
     DiskStalled,
     /// It drops the entries.
-    #[error("its disk is full; free room there")]
+    #[error("the member's disk is full; free up space on that node")]
     DiskFull,
     /// The entries are durable, and wait for the applier.
-    #[error("its state machine is behind; check the load of the node, and its disk")]
+    #[error("the member's state machine is behind on applying entries; check the node's load and disk")]
     StateMachine,
     /// It has not received the entries.
-    #[error("it lags behind the others; wait, and check the network if that lasts")]
+    #[error("the member lags behind the others; if this persists, check the network")]
     Lag,
     /// It opens its data, has just joined, has lost data, or has a disputed history.
-    #[error("it is joining or recovering; wait, and see `roadstead status` if that lasts")]
+    #[error("the member is joining or recovering; if this persists, check `roadstead status`")]
     Recovering,
     /// A restore has closed the group, on all members.
     #[error("{}", roadstead_base::restore::CLOSED)]
     Restoring,
     /// It is no member any more.
-    #[error("it was removed; stop the node, or add it again")]
+    #[error("the member was removed; stop its node, or add the member again")]
     Removed,
     /// It has stopped permanently.
-    #[error("it has stopped; `roadstead status` says why")]
+    #[error("the member has stopped; `roadstead status` shows why")]
     Failed,
     /// It has stopped because a NuRaft server leads its group.
     #[error("{}", crate::legacy::MET_NURAFT)]

@@ -247,8 +247,8 @@ impl Context {
             let Some(asked) = self.requests.forwarded.remove(number) else { continue };
             let unknown = |why: &str| Response::Unknown { why: why.into() };
             let response = match (asked.is_query, asked.deadline <= self.now) {
-                (false, true) => unknown("the leader did not answer before the deadline"),
-                (false, false) => unknown("the connection to the leader broke"),
+                (false, true) => unknown("the leader did not respond before the deadline"),
+                (false, false) => unknown("the connection to the leader was lost"),
                 (true, true) => Response::Rejected(Rejection::DeadlineExceeded),
                 (true, false) => Response::Rejected(Rejection::NotLeader { leader: None }),
             };
@@ -336,7 +336,7 @@ pub(crate) fn encoded(result: Result<(), WireError>) {
     if let Err(error) = result {
         tracing::error!(
             %error,
-            "a frame could not be encoded; this is a defect of Roadstead, please report it"
+            "failed to encode a network message; this is a bug in Roadstead, please report it"
         );
     }
 }

@@ -97,7 +97,8 @@ impl Context {
             || suspicion.is_some_and(|it| it.lost_ms >= SLOW_TIMEOUTS * self.election_ms());
         match (std::mem::replace(&mut self.disk.is_slow, is_slow), is_slow) {
             (false, true) => tracing::warn!(
-                "the disk is slow or stalled; this node hands over all groups that it leads"
+                "the disk is slow or stalled; transferring leadership of all groups to other \
+                 nodes"
             ),
             (true, false) => tracing::info!("this node accepts leadership again"),
             _ => {}

@@ -105,8 +105,8 @@ impl Intake {
         })?;
         if required & FEATURE_RESTORE != 0 && !ctx.peers.features.may_lack(old, required) {
             return Some(Rejection::Malformed(format!(
-                "node {old} has not been met, so its release is not known; a restore needs all \
-                 members to run"
+                "node {old} has not connected, so its version is unknown; a restore requires all \
+                 members to be running"
             )));
         }
         Some(too_old(old))
@@ -116,7 +116,7 @@ impl Intake {
 /// The rejection of a command that a node's release does not know.
 pub(crate) fn too_old(node: NodeId) -> Rejection {
     Rejection::Malformed(format!(
-        "node {node} runs a release that does not know this command; upgrade it and start it, \
+        "node {node} runs a release that does not support this command; upgrade it and start it, \
          then try again (docs/operate/upgrade.md)"
     ))
 }

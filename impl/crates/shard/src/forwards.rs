@@ -57,13 +57,13 @@ impl Forwards {
         let load = control + self.quota.usage((group, Lane::Bulk));
         let max = Usage { items: limits.group_writes, bytes: limits.group_write_bytes };
         if !load.admits(bytes, max) {
-            return Err("too many forwarded writes of this group wait");
+            return Err("too many of this group's writes are being forwarded to the leader");
         }
         // The last share of the queue is kept for groups that have less than one under way.
         let share = limits.group_share_of_peer_queue();
         let kept = if load.bytes < share { 0 } else { share };
         match Lane::of_bytes(control.bytes + bytes) {
-            Lane::Bulk if room <= kept => Err("the connection to the leader is behind"),
+            Lane::Bulk if room <= kept => Err("the connection to the leader is congested"),
             lane => Ok(lane),
         }
     }

@@ -68,11 +68,12 @@ impl Shard {
         };
         if let Err(error) = decoded {
             self.ctx.reports.counters.malformed += 1;
-            tracing::warn!(
-                %peer,
+            roadstead_base::group_warn!(
                 group = %header.group,
+                %peer,
                 %error,
-                "a peer's frame is malformed and is dropped; the peer may run another version"
+                "dropped a malformed message from a peer; the peer may be running a different \
+                 version"
             );
         }
     }

@@ -35,7 +35,7 @@ use roadstead_spec::{
 use std::collections::VecDeque;
 
 /// Why the outcome of a write is unknown: its deadline has passed.
-pub(crate) const EXPIRED: &str = "no outcome before the deadline; the write may still be committed";
+pub(crate) const EXPIRED: &str = "timed out waiting for the result; the write may still be committed";
 /// Why the outcome of a write is unknown: its group no longer runs.
 pub(crate) const STOPPED: &str = "the group stopped on this node";
 
@@ -111,7 +111,7 @@ impl Intake {
             && self.classifier.is_for_nodes(bytes)
             && !ctx.requests.certified.covers(request.reply, bytes)
         {
-            return Some(Rejection::Malformed("only nodes may ask this".to_owned()));
+            return Some(Rejection::Malformed("this request is internal: only nodes may send it, not clients".to_owned()));
         }
         let is_write = !matches!(request.operation, Operation::Query { .. });
         // The node that built such a command has checked it against its own request limits.
@@ -142,11 +142,11 @@ impl Intake {
         };
         let has_room = fits(Usage::default()) || (fits(RENEWALS_ROOM) && self.is_renewal(request));
         let why = if !has_room {
-            "too many writes of this group wait"
+            "too many pending writes in this group"
         } else if !ctx.quotas.backlog.takes_write(bytes, self.write_bytes) || is_congested {
-            "the disk is behind"
+            "the disk cannot keep up with writes"
         } else if apply.is_behind(ctx) {
-            "the state machine is behind"
+            "the state machine is behind on applying committed entries"
         } else {
             return None;
         };

@@ -179,7 +179,7 @@ impl Shard {
             }
             Ok((incarnation, Members::InviteToEpoch(invitation))) => {
                 if let Err(why) = self.on_invitation(group, incarnation, *invitation) {
-                    tracing::warn!(%group, peer = %from, "an invitation is refused: {why}");
+                    roadstead_base::group_warn!(%group, peer = %from, "rejected an invitation to join the group: {why}");
                 }
             }
             Ok((incarnation, message)) => {

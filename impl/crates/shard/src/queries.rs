@@ -70,7 +70,7 @@ impl Context {
         let waiting = Usage { items: pending.len(), bytes: pending.bytes() };
         let load = waiting + self.requests.queries.quota.usage(local);
         (load.items > 0 && !load.admits(bytes, max))
-            .then_some(Rejection::Busy("too many reads wait"))
+            .then_some(Rejection::Busy("too many pending reads"))
     }
 
     /// Gives a query to the applier, which runs it behind the applies that came before it.

@@ -12,7 +12,7 @@ use super::{
     raft,
     timers::Millis,
 };
-use roadstead_applier::{GroupKey, Outcome, StateEpoch, Work, database};
+use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work, database};
 use roadstead_base::restore::Closure;
 use roadstead_base::{
     outcome::{self, Reason},
@@ -226,11 +226,20 @@ impl Slot {
     /// The applier did something for this group.
     pub(crate) fn done(&mut self, ctx: &mut Context, outcome: Outcome) {
         self.jobs_done += 1;
+        if matches!(outcome, Outcome::SnapshotGone { why: Gone::Unreadable, .. }) {
+            // The applier has logged the cause, but knows the group only as `local`.
+            let (group, local) = (self.record.group, self.key.local);
+            roadstead_base::group_warn!(%group, %local, "failed to read the group's snapshot");
+        }
         match (&mut self.phase, outcome) {
             (_, Outcome::Closure(closure)) => {
-                let (group, by) = (self.record.group, closure.or(self.closure));
-                let step = if closure.is_some() { "closes" } else { "opens" };
-                tracing::info!(%group, by = by.map(tracing::field::debug), "the group {step}");
+                let group = self.record.group;
+                let by = closure.or(self.closure).map(tracing::field::debug);
+                if closure.is_some() {
+                    roadstead_base::group_info!(%group, by, "the group rejects clients during a data import");
+                } else {
+                    roadstead_base::group_info!(%group, by, "the group accepts client requests again");
+                }
                 self.closure = closure;
             }
             (Phase::Opening(..), Outcome::Opened { applied }) => self.start(ctx, applied),
@@ -334,7 +343,7 @@ fn fail(ctx: &mut Context, record: &GroupRecord, reason: impl Into<Halt>) -> Pha
     tracing::error!(
         group = %record.group,
         %reason,
-        "the group has stopped on this node; the others go on"
+        "the group has stopped on this node; other groups keep running"
     );
     ctx.out.lifecycle.push(Lifecycle::Failed(record.group, reason.to_string()));
     Phase::Failed(reason)

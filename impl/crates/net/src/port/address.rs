@@ -87,12 +87,12 @@ impl Address {
             let connected = unix::connect(&self.text).await;
             return connected.map_err(|error| NotConnected::Machine(error.to_string()));
         }
-        let mut why = "the name stands for no address".to_owned();
+        let mut why = "the host name resolves to no address".to_owned();
         for address in self.find(limit).await?.into_iter().take(ADDRESSES_TRIED_MAX) {
             match timeout(limit, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => why = error.to_string(),
-                Err(_) => why = format!("no answer within {limit:?}"),
+                Err(_) => why = format!("timed out after {limit:?}"),
             }
         }
         Err(NotConnected::Machine(why))
@@ -109,13 +109,13 @@ impl Address {
                 Some(running) => running,
                 None => self.begin().map_err(|error| {
                     NotConnected::Name(format!(
-                        "the system refuses a thread to look it up: {error}"
+                        "failed to spawn a thread for the DNS lookup: {error}"
                     ))
                 })?,
             };
         let answered = timeout(limit, &mut self.running.insert(running).found).await;
         let why = match answered {
-            Err(_) => "the name servers have not answered yet".to_owned(),
+            Err(_) => "the DNS lookup is still in progress".to_owned(),
             Ok(found) => {
                 self.running = None;
                 match found {
@@ -124,7 +124,7 @@ impl Address {
                         return Ok(self.known.clone());
                     }
                     Ok(Err(error)) => error.to_string(),
-                    Err(_) => "the look-up ended without an answer".to_owned(),
+                    Err(_) => "the DNS lookup ended without a result".to_owned(),
                 }
             }
         };
@@ -193,7 +193,7 @@ mod tests {
             let mut address =
                 Address { look_up: |_| SERVER.look_up(), ..Address::new("n.example:1") };
             for _ in 0..3 {
-                let silent = NotConnected::Name("the name servers have not answered yet".into());
+                let silent = NotConnected::Name("the DNS lookup is still in progress".into());
                 assert_eq!(address.connect(TIMEOUT).await.unwrap_err(), silent);
             }
             SERVER.say(Some(listener.local_addr().unwrap().port()));

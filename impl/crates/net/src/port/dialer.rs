@@ -145,14 +145,14 @@ fn note(peer: &Peer, lane: Lane, reason: &CloseReason) {
     }
     let (node, address) = (peer.node, &peer.address);
     if refused {
-        tracing::error!(peer = %node, %address, %reason, ?lane, "link refused");
+        tracing::error!(peer = %node, %address, %reason, ?lane, "peer connection rejected");
     } else if !matches!(reason, CloseReason::Shutdown | CloseReason::Removed) {
         tracing::warn!(
             peer = %node,
             %address,
             %reason,
             ?lane,
-            "no link to the peer; dialling again"
+            "not connected to the peer; retrying"
         );
     }
 }

@@ -7,13 +7,13 @@ use thiserror::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotSent {
     /// No such peer is configured, or the connection is gone.
-    #[error("nobody is known under that id")]
+    #[error("unknown peer or client id")]
     Unknown,
     /// The link is down; the port is dialling.
-    #[error("the link is down")]
+    #[error("the connection is down")]
     Down,
     /// The queue is full.
-    #[error("the queue is full")]
+    #[error("the send queue is full")]
     QueueFull,
 }
 

@@ -186,7 +186,7 @@ impl Inner {
             tracing::warn!(
                 %remote,
                 %reason,
-                "connection closed; further ones of this address are not logged for a minute"
+                "connection closed; suppressing this warning for this address for one minute"
             );
         }
     }

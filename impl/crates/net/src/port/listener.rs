@@ -76,8 +76,8 @@ pub(crate) async fn accept(inner: Rc<Inner>, listeners: Vec<(TcpListener, Entran
                 if inner.throttle.borrow_mut().admits(inner.now(), inner.local_addr.ip()) {
                     tracing::error!(
                         %error,
-                        "cannot accept connections; trying on, and silent about it for a minute: \
-                         raise the limit of open files"
+                        "cannot accept connections; check the open file limit (`ulimit -n`); \
+                         retrying, and suppressing this error for one minute"
                     );
                 }
                 sleep(ACCEPT_RETRY).await;

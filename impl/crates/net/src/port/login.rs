@@ -26,7 +26,7 @@ type Checking = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>>>>;
 
 /// Why a login is refused where nobody can check a password.
 pub const NO_PASSWORDS: &str =
-    "this node was built without the cargo feature `etcd`, and checks no passwords";
+    "password login is not supported: this node was built without the cargo feature `etcd`";
 
 impl Port {
     /// Has `handler` answer logins from now on; a second call does nothing.
@@ -71,7 +71,7 @@ async fn check(inner: &Inner, header: &ExtendedHeader, body: &[u8]) -> Result<By
         _ => None,
     });
     let (consistency, credentials) =
-        asked.ok_or_else(|| malformed("a login is a query of a name and a password"))?;
+        asked.ok_or_else(|| malformed("malformed login request: expected a query with a user name and a password"))?;
     let handler = inner.login.get().ok_or_else(|| malformed(NO_PASSWORDS))?;
     handler(header.group, consistency, credentials).await
 }

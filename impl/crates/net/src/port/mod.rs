@@ -365,7 +365,7 @@ impl Port {
         if timeout(deadline, all).await.is_err() {
             tracing::warn!(
                 ?deadline,
-                "connections were still busy at the end of the shutdown's time; closing them"
+                "shutdown deadline exceeded; closing connections that are still busy"
             );
             tasks.shutdown().await;
         }

@@ -409,7 +409,7 @@ impl Session {
             Ok(link) if lane == Lane::Bulk && !takes_lanes(link) => {
                 return turn.close = Some(
                     Refusal::Contradiction(
-                        "the peer had a connection for bulk data and has none any more",
+                        "the peer no longer offers a separate connection for bulk data",
                     )
                     .into(),
                 );
@@ -421,7 +421,7 @@ impl Session {
             }
             Ok(Link::Legacy) => (Rule::ToLegacy(peer), None, Version::Legacy),
             Ok(Link::Client { .. }) => {
-                return turn.close = Some(Refusal::Contradiction("a client was dialled").into());
+                return turn.close = Some(Refusal::Contradiction("the remote end of an outgoing peer connection identified itself as a client").into());
             }
         };
         turn.opened = Some(Remote::Node { peer, identity, version, lane });
@@ -642,12 +642,12 @@ impl Rule {
     const fn place(self) -> &'static str {
         match self {
             Self::FromNode(_) => "from a peer",
-            Self::ToNode(_) => "on a version 1 connection that we dialled",
+            Self::ToNode(_) => "on an outgoing connection with protocol version 1",
             Self::FromClient | Self::FromLegacyVisitor(_) => "from a client",
             Self::FromLegacyUnidentified | Self::FromLegacy(_) => {
-                "on a version 0 connection that a peer dialled"
+                "on an incoming peer connection with protocol version 0"
             }
-            Self::ToLegacy(_) => "on a version 0 connection that we dialled",
+            Self::ToLegacy(_) => "on an outgoing connection with protocol version 0",
         }
     }
 }

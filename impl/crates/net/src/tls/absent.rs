@@ -8,12 +8,12 @@ use roadstead_rt::tcp::Socket;
 use roadstead_spec::NodeId;
 use std::{convert::Infallible, path::Path};
 
-/// A node's TLS: there is none in this build.
+/// A placeholder for a node's TLS state in builds without TLS.
 #[derive(Clone, Debug)]
 pub struct NodeTls(Infallible);
 
 impl NodeTls {
-    /// Refuses.
+    /// Fails, because this build has no TLS support.
     ///
     /// # Errors
     /// Always [`TlsError::NotBuilt`].
@@ -54,12 +54,12 @@ impl NodeTls {
     }
 }
 
-/// A client's TLS: there is none in this build.
+/// A placeholder for a client's TLS configuration in builds without TLS.
 #[derive(Clone, Debug)]
 pub struct ClientTls(Infallible);
 
 impl ClientTls {
-    /// Refuses.
+    /// Fails, because this build has no TLS support.
     ///
     /// # Errors
     /// Always [`TlsError::NotBuilt`].

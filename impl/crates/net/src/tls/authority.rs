@@ -34,7 +34,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long the authority itself is valid.
 const AUTHORITY_DAYS: i32 = 3650;
 
-/// An authority that signs certificates.
+/// A certificate authority (CA).
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     /// Its own certificate, as PEM.
@@ -49,17 +49,18 @@ impl fmt::Debug for Authority {
 
 /// A certificate and its private key, as PEM.
 pub struct Signed {
-    /// For everybody.
+    /// The certificate, which is public.
     pub cert: String,
-    /// For its owner alone.
+    /// The private key, which must be kept secret.
     pub key: String,
 }
 
 impl Signed {
-    /// Writes the [`files`] of this name, and returns the certificate's. None is overwritten.
+    /// Writes the [`files`] for `name`, and returns the certificate's path. Never overwrites a
+    /// file.
     ///
     /// # Errors
-    /// When one is there already, or cannot be written.
+    /// Fails if a file already exists or cannot be written.
     pub fn save(&self, dir: &Path, name: &str) -> Result<PathBuf, InitError> {
         let (cert, key) = files(dir, name);
         if let Some(file) = [&cert, &key].into_iter().find(|file| file.exists()) {
@@ -77,20 +78,20 @@ impl fmt::Debug for Signed {
 }
 
 impl Authority {
-    /// A new authority with a new key.
+    /// Creates a CA with a new key.
     ///
     /// # Errors
-    /// When the system has no randomness.
+    /// Fails if the system's random number generator is unavailable.
     pub fn new() -> Result<Self, Error> {
         let key = new_key()?;
         let params = own_params(&key)?;
         Ok(Self { cert: params.self_signed(&key)?.pem(), issuer: Issuer::new(params, key) })
     }
 
-    /// The authority that [`init`] has written into a folder.
+    /// Loads the CA that [`init`] wrote to a directory.
     ///
     /// # Errors
-    /// When its files cannot be read, or are those of another authority.
+    /// Fails if the CA's files cannot be read, or were not created by [`init`].
     pub fn load(dir: &Path) -> Result<Self, InitError> {
         let (cert_file, key_file) = files(dir, "ca");
         let unfit = |file: &Path, source| InitError::Write { file: file.to_owned(), source };
@@ -101,21 +102,22 @@ impl Authority {
             .and_then(|chain| Named::by(chain.first()?).ok()?.common_name);
         let key = KeyPair::from_pem(&key).ok().filter(|key| named == Some(own_name(key)));
         let other =
-            "this is no authority of `roadstead certs init` with its key; let that authority sign";
+            "this CA was not created by `roadstead certs init`, or its key does not match; issue \
+             the certificate with the tool that created the CA";
         let key = key.ok_or_else(|| unfit(&cert_file, io::Error::other(other)))?;
         Ok(Self { cert, issuer: Issuer::new(own_params(&key)?, key) })
     }
 
-    /// Its own certificate and key.
+    /// Returns the CA's own certificate and key.
     pub fn own(&self) -> Signed {
         Signed { cert: self.cert.clone(), key: self.issuer.key().serialize_pem() }
     }
 
-    /// A certificate for a node that clients dial by these names and IP addresses. It is valid for
-    /// so many days; if they are negative it has expired as many days ago.
+    /// Issues a node certificate for the given DNS names and IP addresses, valid for `days` days.
+    /// If `days` is negative, the certificate expired that many days ago.
     ///
     /// # Errors
-    /// When one of `hosts` is neither a name nor an address.
+    /// Fails if a host is neither a DNS name nor an IP address.
     pub fn node(&self, node: NodeId, hosts: &[String], days: i32) -> Result<Signed, Error> {
         let mut names = vec![node_name(node, DOMAIN)];
         names.extend_from_slice(hosts);
@@ -126,18 +128,18 @@ impl Authority {
         )
     }
 
-    /// A certificate for a client with this Common Name; `days` as for a node.
+    /// Issues a client certificate with this Common Name, valid for `days` days.
     ///
     /// # Errors
-    /// When the system has no randomness.
+    /// Fails if the system's random number generator is unavailable.
     pub fn client(&self, name: &str, days: i32) -> Result<Signed, Error> {
         self.sign(params(name, &[], days)?, &[ExtendedKeyUsagePurpose::ClientAuth])
     }
 
-    /// A [tenant certificate](super::TenantCertificate) for this user; `days` as for a node.
+    /// Issues a [tenant certificate](super::TenantCertificate) for `user`, valid for `days` days.
     ///
     /// # Errors
-    /// When the system has no randomness.
+    /// Fails if the system's random number generator is unavailable.
     pub fn tenant(&self, name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
         let mut params = params(user, &[], days)?;
         params.subject_alt_names.push(SanType::URI(format!("{URI_PREFIX}{name}").try_into()?));
@@ -162,7 +164,7 @@ impl Authority {
 /// certificate by its fingerprint, so it needs no CA.
 ///
 /// # Errors
-/// When the system has no randomness.
+/// Fails if the system's random number generator is unavailable.
 pub fn tenant(name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
     let issuer = Issuer::new(params(ISSUER, &[], days)?, new_key()?);
     Authority { issuer, cert: String::new() }.tenant(name, user, days)
@@ -226,12 +228,13 @@ fn params(common_name: &str, names: &[String], days: i32) -> Result<CertificateP
     Ok(params)
 }
 
-/// What [`init`] makes.
+/// The certificates that [`init`] generates.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Nodes, numbered from 1.
+    /// The number of nodes. Their ids start at 1.
     pub nodes: u32,
-    /// Names and IP addresses by which clients dial them; each certificate has all.
+    /// The DNS names and IP addresses that clients connect to. Every node certificate lists all of
+    /// them.
     pub hosts: Vec<String>,
     /// Common Name of the client.
     pub client: String,
@@ -239,35 +242,37 @@ pub struct Plan {
     pub days: i32,
 }
 
-/// Why nothing was written, or not everything.
+/// An error in generating, saving or loading certificates. Some files may have been written.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// A file is there already.
+    /// A file already exists.
     #[error(
-        "{} is there already, and nothing was written; name another folder, or delete this one",
+        "{} already exists, so nothing was written; choose another directory, or delete the \
+         existing files",
         .0.display()
     )]
     Exists(PathBuf),
-    /// A certificate cannot be made.
-    #[error("a certificate cannot be made: {0}; hosts are names or IP addresses")]
+    /// A certificate could not be generated.
+    #[error("failed to generate a certificate: {0}; each host must be a DNS name or an IP address")]
     Certificate(#[from] Error),
     /// A file cannot be written, or read.
     #[error("{}: {source}", file.display())]
     Write {
-        /// Which file.
+        /// The path of the file.
         file: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Files of a certificate and of its key, by the name of their owner.
+/// Returns the paths of the certificate and the key for `name`, such as `node-1`.
 pub fn files(dir: &Path, name: &str) -> (PathBuf, PathBuf) {
     (dir.join(format!("{name}.pem")), dir.join(format!("{name}-key.pem")))
 }
 
-/// Makes an authority `ca`, certificates `node-1` and so on, and one `client`. Keys can be read by
-/// their owner only, and no file is ever overwritten. Returns the certificates' files.
+/// Generates a CA (`ca`), node certificates (`node-1` and so on) and a client certificate
+/// (`client`), and returns their paths. Key files are readable only by their owner. Never
+/// overwrites a file.
 ///
 /// # Errors
 /// See [`InitError`].

@@ -40,7 +40,7 @@ pub(super) fn read_chain(
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(key, file)?).collect();
     let chain = chain.map_err(|error| malformed(key, file, format!("not valid PEM: {error}")))?;
     if chain.is_empty() {
-        return Err(malformed(key, file, "no certificate is in it; it must be in PEM form"));
+        return Err(malformed(key, file, "the file contains no certificate in PEM format"));
     }
     Ok(chain)
 }
@@ -48,7 +48,7 @@ pub(super) fn read_chain(
 /// The first private key of a file.
 pub(super) fn read_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_slice(&read("key", file)?).map_err(|error| {
-        malformed("key", file, format!("no private key in PEM form is in it: {error}"))
+        malformed("key", file, format!("the file contains no private key in PEM format: {error}"))
     })
 }
 

@@ -17,7 +17,7 @@ use roadstead_rt::tcp::Socket;
 use rustls::{ClientConfig, ClientConnection, pki_types::ServerName};
 use std::{path::Path, sync::Arc};
 
-/// A client's TLS: whose nodes it trusts, and who it is. Cheap to clone.
+/// A client's TLS configuration: trusted CAs and an optional client certificate. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct ClientTls {
     pub(super) config: Arc<ClientConfig>,
@@ -35,12 +35,12 @@ struct PeerChecks {
 }
 
 impl ClientTls {
-    /// Trusts nodes whose certificate comes from an authority in the file `ca` and names the
-    /// address that is dialled. `identity` is the client's own certificate and its private key. All
-    /// are PEM files, read once.
+    /// Loads a configuration that trusts a node if its certificate is signed by a CA in the file
+    /// `ca` and is valid for the address connected to. `identity` is the client's certificate and
+    /// private key. All are PEM files, read once.
     ///
     /// # Errors
-    /// See [`TlsError`]: what is wrong with which file.
+    /// Fails if a file is unreadable or invalid.
     pub fn load(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, TlsError> {
         let mut verifier = Verifier::load(ca)?;
         verifier.servers = ServerTrust::Pinned;

@@ -72,7 +72,7 @@ impl Credentials {
         if policy.role == Role::Node {
             check_name(options, node, &own)?;
             check_chain(&verifier, leaf, intermediates, own.not_after).map_err(|why| {
-                let why = format!("other nodes will refuse it: {}", cause(&why));
+                let why = format!("other nodes will reject this certificate: {}", cause(&why));
                 malformed("cert", &options.cert, why)
             })?;
         }
@@ -164,13 +164,13 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
     let key: Arc<dyn SigningKey> = match P521Key::read(key) {
         Some(key) => Arc::new(key),
         None => provider().key_provider.load_private_key(key.clone_key()).map_err(|_| {
-            let why = "it is damaged, or of a kind that is not supported";
+            let why = "the private key is corrupt or of an unsupported type";
             malformed("key", key_file, format!("{why}; use {KEYS}, and RSA of at most 4,096 bits"))
         })?,
     };
     let first = chain.iter().take(1).map(readable).collect();
     CertifiedKey::new(first, Arc::clone(&key)).keys_match().map_err(|error| {
-        malformed("key", key_file, format!("it does not fit the certificate of `cert`: {error}"))
+        malformed("key", key_file, format!("the private key does not match the certificate in `cert`: {error}"))
     })?;
     Ok(Arc::new(CertifiedKey::new(chain.clone(), key).into()))
 }

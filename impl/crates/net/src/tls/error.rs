@@ -2,46 +2,47 @@
 
 use std::{io, path::PathBuf};
 
-/// What is wrong with the certificates that a node or a client is told to use. `key` is the key of
-/// `[tls]` in a node's configuration; a client's option has the same name, `ca` is `--cacert`.
+/// An error in loading the certificates of a node or a client. `key` is the setting under `[tls]`
+/// in a node's configuration. Client flags have the same names, except that `ca` is `--cacert`.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("tls.{key}: {}: {source}; name a file that this process may read", file.display())]
+    #[error("tls.{key}: {}: {source}; check that the file exists and that this process can read it", file.display())]
     Unreadable {
-        /// Which key.
+        /// The setting that names the file.
         key: &'static str,
-        /// Which file.
+        /// The path of the file.
         file: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A file does not hold what it should.
+    /// A file has invalid contents.
     #[error("tls.{key}: {}: {why}", file.display())]
     Malformed {
-        /// Which key.
+        /// The setting that names the file.
         key: &'static str,
-        /// Which file.
+        /// The path of the file.
         file: PathBuf,
-        /// What is wrong, and what would be right.
+        /// The problem, and how to fix it.
         why: String,
     },
-    /// The node's certificate is not this node's.
+    /// The certificate was not issued for this node.
     #[error(
-        "tls.cert: {}: the certificate is not this node's: it lacks the DNS name {expected} and \
-         has {found}; `roadstead certs init` makes certificates with the right names",
+        "tls.cert: {}: the certificate was not issued for this node: it lacks the DNS name \
+         {expected} and has {found}; `roadstead certs init` generates certificates with the \
+         required names",
         file.display()
     )]
     OtherNode {
-        /// Which file.
+        /// The path of the file.
         file: PathBuf,
-        /// The name that it must have.
+        /// The required DNS name.
         expected: String,
-        /// The names that it has.
+        /// The names in the certificate.
         found: String,
     },
-    /// The system refuses a thread.
-    #[error("the system refuses a thread for TLS: {0}")]
+    /// A thread could not be spawned.
+    #[error("failed to spawn a thread for TLS: {0}")]
     Thread(io::Error),
     /// The program was built without TLS.
     #[error("this program was built without TLS; build it with the cargo feature `tls`")]

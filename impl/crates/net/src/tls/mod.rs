@@ -1,11 +1,11 @@
-//! TLS on the shared port: what each kind of connection must prove, certificate reloading, and
-//! rustls sessions over our sockets.
+//! TLS on a node's port: the requirements for each kind of connection, mutual TLS (mTLS), and
+//! certificate reloading.
 //!
 //! A node's certificate names the node ([`TlsOptions::node_name`]), a client's certificate its user
 //! ([`ClientName`]). docs/operate/tls.md says how to turn it on and what it protects;
 //! docs/design/port.md says why it is built this way.
 //!
-//! Without the cargo feature `tls` the options are there and cannot be used:
+//! Without the cargo feature `tls`, the types exist, but loading certificates fails with
 //! [`TlsError::NotBuilt`].
 
 mod error;

@@ -21,8 +21,8 @@ use rustls::{ClientConnection, Connection, ServerConnection, pki_types::ServerNa
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 
-/// A node's TLS. Clones are the same one. Its threads, which compute handshakes and reload the
-/// files, end with the last clone.
+/// A node's TLS state, shared by all clones. The threads that perform handshakes and reload the
+/// files exit when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct NodeTls(Arc<Shared>);
 
@@ -90,10 +90,10 @@ impl Current {
 }
 
 impl NodeTls {
-    /// Reads the files, and looks at them again and again from now on.
+    /// Loads the certificate files, and starts watching them for changes.
     ///
     /// # Errors
-    /// See [`TlsError`]: what is wrong with which file.
+    /// Fails if a file is unreadable or invalid, or if the certificate is not for this node.
     pub fn open(options: &TlsOptions, node: NodeId) -> Result<Self, TlsError> {
         Self::open_as(options, node, &Policy::default())
     }

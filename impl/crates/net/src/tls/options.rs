@@ -3,20 +3,20 @@
 use roadstead_spec::NodeId;
 use std::{path::PathBuf, time::Duration};
 
-/// How a connection is protected, or must be at least. Each includes the ones before it.
+/// The actual or required security level of a connection. Each level includes the previous ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Protection {
-    /// Nothing: plain text.
+    /// No encryption or authentication.
     #[default]
     Plain,
-    /// Encrypted, and the node has proven its identity.
+    /// TLS with a server certificate.
     Tls,
-    /// Encrypted, and both ends have proven theirs.
+    /// Mutual TLS (mTLS): both ends present a certificate.
     Certificate,
 }
 
 impl Protection {
-    /// The word in configurations.
+    /// Returns the level's name in configuration files.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Plain => "plain",
@@ -26,14 +26,14 @@ impl Protection {
     }
 }
 
-/// What the port asks of each kind of connection. The default asks for nothing, as a node without
-/// TLS does.
+/// The minimum security level for each kind of connection. The default allows plain text for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demands {
     /// Native clients, and clients of etcd's interface.
     pub clients: Protection,
-    /// Other nodes: [`Protection::Plain`] or [`Protection::Certificate`]. With the first, a peer
-    /// that refuses TLS is spoken to in plain text: for the time in which a cluster turns TLS on.
+    /// Other nodes: [`Protection::Plain`] or [`Protection::Certificate`]. With `Plain`, the node
+    /// falls back to plain text if a peer rejects TLS, which allows enabling TLS in a rolling
+    /// restart.
     pub peers: Protection,
     /// The admin API and the metrics. From [`Protection::Tls`] on, requests that change something
     /// need an operator's certificate or credentials, also from this machine.
@@ -41,35 +41,34 @@ pub struct Demands {
 }
 
 impl Demands {
-    /// Nothing is accepted in plain text; peers and whoever changes something prove who they are.
+    /// Requires TLS on all connections. Peers and administrative changes must be authenticated.
     pub const STRICT: Self =
         Self { clients: Protection::Tls, peers: Protection::Certificate, admin: Protection::Tls };
 
-    /// What an HTTP connection needs at least: which interface it is for is known by its requests.
+    /// The minimum level for an HTTP connection, before its requests show which API it uses.
     pub(crate) fn http(self) -> Protection {
         self.clients.min(self.admin)
     }
 }
 
-/// Certificates of a node, and what it asks of others. The files hold PEM. They are looked at again
-/// and again: what has changed is used for new connections.
+/// A node's certificates and TLS requirements. The PEM files are reloaded when they change, and new
+/// connections use the new contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsOptions {
-    /// This node's certificate, followed by those between it and the authority, if any.
+    /// This node's certificate, followed by any intermediate CA certificates.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// The authorities that certificates of peers and clients must come from.
+    /// The CAs that are trusted to sign peer and client certificates.
     pub ca: PathBuf,
-    /// The domain below which certificates name nodes: see [`Self::node_name`].
+    /// The DNS suffix of node names in certificates; see [`Self::node_name`].
     pub domain: String,
-    /// What is asked of whom.
+    /// The minimum security level for each kind of connection.
     pub demands: Demands,
-    /// Time between two looks at the files.
+    /// How often the files are checked for changes.
     pub look_every: Duration,
-    /// Handshakes of accepted connections that may be under way at once; further connections are
-    /// closed. Each may hold 64 KiB of a certificate chain that is not whole yet (rustls' own
-    /// bound).
+    /// The maximum number of concurrent incoming handshakes; further connections are closed. Each
+    /// handshake may buffer up to 64 KiB of a certificate chain (the limit of rustls).
     pub handshakes_max: usize,
 }
 
@@ -122,8 +121,8 @@ impl Policy {
     }
 }
 
-/// The domain of node names unless another one is configured. `internal` is reserved for private
-/// use: no public authority signs it.
+/// The default DNS suffix of node names. `internal` is reserved for private use, so no public CA
+/// issues certificates for it.
 pub const DOMAIN: &str = "roadstead.internal";
 
 /// Time between two looks at the files. What has changed is used after the look that finds it the
@@ -134,7 +133,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const HANDSHAKES_MAX: usize = 1024;
 
 impl TlsOptions {
-    /// These files, and [`Demands::STRICT`].
+    /// Creates options with the given files and [`Demands::STRICT`].
     pub fn new(cert: impl Into<PathBuf>, key: impl Into<PathBuf>, ca: impl Into<PathBuf>) -> Self {
         Self {
             cert: cert.into(),
@@ -147,7 +146,7 @@ impl TlsOptions {
         }
     }
 
-    /// The name by which a certificate is a node's, among its subject alternative names (DNS):
+    /// Returns the DNS subject alternative name that a node's certificate must have, such as
     /// `node-3.roadstead.internal`.
     pub fn node_name(&self, node: NodeId) -> String {
         node_name(node, &self.domain)

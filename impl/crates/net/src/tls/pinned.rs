@@ -158,7 +158,7 @@ impl ClientCertVerifier for ClientVerifier {
             None if self.chains.roots().is_empty() => {}
             None => self.chains.verify(leaf, intermediates, Purpose::Client, now)?,
             Some(_) if self.tenancy == Tenancy::Impossible => {
-                let why = "it is a tenant's, and this address serves no tenants";
+                let why = "the certificate belongs to a tenant, but this address serves no tenants";
                 return Err(other(io::Error::other(why)).into());
             }
             Some(fields) => {

@@ -16,11 +16,11 @@ impl fmt::Display for ClientName {
     }
 }
 
-/// What the other end of a connection has proven; the default is nothing, in plain text.
+/// The authenticated identity of a connection's remote end. The default is anonymous plain text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proof {
-    /// How the connection is protected. [`Protection::Certificate`]: the other end has shown a
-    /// certificate of our authority, and that it has its key.
+    /// The connection's security level. [`Protection::Certificate`] means that the remote end
+    /// authenticated with a certificate from a trusted CA.
     pub protection: Protection,
     /// Nodes that the certificate names.
     pub nodes: Vec<NodeId>,

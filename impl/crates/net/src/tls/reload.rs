@@ -60,14 +60,15 @@ impl Age {
             Self::EndsSoon => {
                 tracing::warn!(
                     %until,
-                    "this node's certificate ends soon, or its CA does; replace the files of [tls]"
+                    "this node's certificate or its CA expires soon; renew the files configured \
+                     in [tls]"
                 );
             }
             Self::Expired => {
                 tracing::error!(
                     %until,
-                    "this node's certificate has expired, or its CA has, and others refuse it; \
-                     replace the files of [tls]"
+                    "this node's certificate or its CA has expired, so peers and clients reject \
+                     it; renew the files configured in [tls]"
                 );
             }
         }
@@ -151,8 +152,7 @@ impl Watcher {
             Err(error) => {
                 tracing::error!(
                     %error,
-                    "the files of [tls] have changed and cannot be used; those from before stay in \
-                     use"
+                    "failed to reload the changed TLS files; keeping the previous certificates"
                 );
                 Found::Unfit
             }
@@ -164,7 +164,7 @@ impl Watcher {
             self.pending = Some(new);
             return Err(format!("{}: {why}", self.options.cert.display()));
         }
-        tracing::info!("the files of [tls] have changed; new connections use them");
+        tracing::info!("reloaded the TLS certificates; new connections use them");
         self.current.set(new);
         self.age = None;
         Ok(())

@@ -59,8 +59,9 @@ pub(super) fn reason_of(error: &Error) -> CloseReason {
         },
         Error::InvalidCertificate(why) => CloseReason::InvalidCertificate(cause(why)),
         Error::PeerIncompatible(why) => CloseReason::TlsFailed(format!(
-            "the other end offers nothing that this one takes ({why:?}); nodes take TLS 1.3, and \
-             from clients TLS 1.2 with ECDHE and AES-GCM or ChaCha20 (docs/operate/tls.md)"
+            "no TLS version or cipher suite in common with the remote end ({why:?}); nodes accept \
+             TLS 1.3, and from clients also TLS 1.2 with ECDHE and AES-GCM or ChaCha20 \
+             (docs/operate/tls.md)"
         )),
         // What a port without TLS answers, or one that takes no version or cipher of ours.
         Error::AlertReceived(
@@ -81,20 +82,22 @@ pub(super) const KEYS: &str =
 pub(super) fn cause(error: &CertificateError) -> String {
     use CertificateError as Why;
     match error {
-        Why::UnknownIssuer => format!("{error}; see that an authority of `ca` signed it"),
+        Why::UnknownIssuer => format!(
+            "{error}; check that the certificate was signed by a trusted CA (`[tls] ca` on a \
+             node, --cacert on a client)"),
         Why::BadSignature => format!(
-            "{error}; it was changed, or signed by another authority of the same name or with an \
-             RSA key of fewer than 2,048 bits, or is shown without its private key"
+            "{error}; the certificate was modified, was signed by another CA of the same name or \
+             with an RSA key of fewer than 2,048 bits, or was presented without its private key"
         ),
         Why::UnsupportedSignatureAlgorithmContext { .. } => format!(
-            "it or an intermediate one is signed in a way that is not supported, such as with \
-             SHA-1; sign with SHA-256, SHA-384 or SHA-512, and {KEYS}"
+            "the certificate or an intermediate CA uses an unsupported signature algorithm, such \
+             as SHA-1; sign with SHA-256, SHA-384 or SHA-512, and {KEYS}"
         ),
         Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-            format!("it or an authority has a kind of key that is not supported; use {KEYS}")
+            format!("the certificate or a CA has a key type that is not supported; use {KEYS}")
         }
         Why::Expired | Why::ExpiredContext { .. } => {
-            format!("{error}; check the dates of its CAs too")
+            format!("{error}; also check the validity periods of the CA certificates")
         }
         Why::NotValidYet | Why::NotValidYetContext { .. } => {
             format!("{error}; compare the clocks of the machines")
@@ -105,11 +108,12 @@ pub(super) fn cause(error: &CertificateError) -> String {
         ),
         Why::Other(other) => match other.0.downcast_ref::<webpki::Error>() {
             Some(webpki::Error::CaUsedAsEndEntity) => {
-                "it is marked `CA:true`, which only a client's may be".to_owned()
+                "the certificate is marked `CA:true`, which is allowed only for client \
+                 certificates".to_owned()
             }
             Some(webpki::Error::UnsupportedCertVersion) => {
-                "it or an intermediate one is not of X.509 version 3; only a client's may be of \
-                 version 1"
+                "the certificate or an intermediate CA is not X.509 version 3; only client \
+                 certificates may be version 1"
                     .to_owned()
             }
             _ => other.to_string(),

@@ -10,13 +10,13 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TenantCertificate {
-    /// The tenant that it names.
+    /// The tenant that the certificate names.
     pub tenant: TenantName,
     /// The user inside the tenant: its Common Name, or `root` if it has none.
     pub user: String,
-    /// When it expires, since 1970.
+    /// The expiry time, relative to the Unix epoch.
     pub not_after: Duration,
-    /// What the tenant's policy must list.
+    /// The certificate's fingerprint, which the tenant's policy must list.
     pub fingerprint: Fingerprint,
 }
 

@@ -65,17 +65,17 @@ impl Alarms {
         let others = Vec::from_iter(others.iter().map(NodeId::to_string)).join(", ");
         let advice = match record.protocol {
             Protocol::Raft => format!(
-                "start members that are down; if all run, choose the one whose data is to stay, \
-                 have it lead (`roadstead group lead {group} --to NODE`), and on the others, one \
-                 at a time, stop the node, {}",
+                "start any members that are down; if all are running, choose the member whose \
+                 data to keep, make it the leader (`roadstead group lead {group} --to NODE`), and \
+                 on the others, one at a time, stop the node, {}",
                 repair(group)
             ),
             Protocol::Pbft => "choose a member, and copy its data into a new group".to_owned(),
         };
         let reason = format!(
             "the state of this member of group {group} differs from that of node {others} after \
-             entry {at}, and no quorum agrees, so nobody is outvoted and all go on serving; \
-             {advice} ({PAGE})"
+             entry {at}; no quorum agrees on one state, so all members keep serving; {advice} \
+             ({PAGE})"
         );
         self.raise(ctx, group, (ctx.options.node, false), reason);
     }
@@ -115,7 +115,7 @@ impl Alarms {
 
     fn clear(&mut self, member: NodeId) {
         if let Some((_, NamedAlarm { kind, group, .. })) = self.0.remove(&member) {
-            tracing::info!(group, %member, "the alarm {kind} is over");
+            tracing::info!(group, %member, "alarm {kind} cleared");
         }
     }
 }
@@ -123,18 +123,19 @@ impl Alarms {
 /// Why a member has stopped, and how it comes back.
 pub(crate) fn outvoted(group: GroupId, protocol: Protocol, at: Index) -> String {
     format!(
-        "the state of this member of group {group} differs from that of a quorum after entry {at}: \
-         its data is damaged, or its state machine is not deterministic; it neither serves nor \
-         votes, and the others go on; {}",
+        "the state of this member of group {group} differs from that of a quorum after entry \
+         {at}: its data is damaged, or its state machine is not deterministic; this member no \
+         longer serves or votes, and the others keep running; {}",
         way_back(group, protocol)
     )
 }
 
 fn way_back(group: GroupId, protocol: Protocol) -> String {
     match protocol {
-        Protocol::Raft => format!("to bring it back, stop its node, {} ({PAGE})", repair(group)),
+        Protocol::Raft => format!("to rebuild the replica, stop its node, {} ({PAGE})", repair(group)),
         Protocol::Pbft => format!(
-            "to bring it back, stop its node, {}; then run `roadstead node rekey NODE` ({PAGE})",
+            "to rebuild the replica, stop its node, {}; then run `roadstead node rekey NODE` \
+             ({PAGE})",
             repair(group)
         ),
     }

@@ -142,8 +142,8 @@ impl Answering {
             if let Err(error) = answer.encode(node, term, buffer) {
                 tracing::error!(
                     %error,
-                    "an answer could not be said in version 0; this is a defect of Roadstead, \
-                     please report it"
+                    "failed to encode a response for the legacy protocol (version 0); this is a \
+                     bug in Roadstead, please report it"
                 );
                 out.closes.push((conn, Untranslatable::from(error).into()));
             }

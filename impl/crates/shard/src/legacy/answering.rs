@@ -198,7 +198,7 @@ impl Asked<'_> {
             }
             Message::AppendEntries { .. } => Owed::Append,
             Message::ReadIndex { id, .. } if id.node == peer => Owed::Read(*id),
-            _ => return contradiction("a read came from another node than asks for it"),
+            _ => return contradiction("the origin of a read request is not the node that sent it"),
         };
         if owed.is_of_core() {
             ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
@@ -223,7 +223,7 @@ impl Asked<'_> {
         if members.len() != core.config().voters().count()
             || !members.iter().all(|id| is_voter(core, *id))
         {
-            return contradiction("a snapshot came whose members are not those of group 0");
+            return contradiction("received a snapshot whose members differ from those of group 0");
         }
         ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
         let SnapshotChunk { transfer, sequence, .. } = *chunk;
@@ -248,7 +248,7 @@ fn check_member(core: &Core, peer: NodeId) -> Result<(), CloseReason> {
     if core.has_founders() && core.config().is_voter(peer) {
         return Ok(());
     }
-    contradiction("a request came from a node that is no member of group 0")
+    contradiction("received a request from a node that is not a member of group 0")
 }
 
 fn contradiction(why: &'static str) -> Result<(), CloseReason> {

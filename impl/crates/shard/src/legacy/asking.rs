@@ -69,8 +69,8 @@ impl Asking {
         let sent = encode(&mut self.frames).map_err(|error| {
             tracing::error!(
                 %error,
-                "a request could not be said in version 0; this is a defect of Roadstead, please \
-                 report it"
+                "failed to encode a request for the legacy protocol (version 0); this is a bug in \
+                 Roadstead, please report it"
             );
         });
         let kept = sent.is_ok_and(|asked| {
@@ -199,7 +199,7 @@ const ELECTION_TIMEOUTS_MAX: u64 = 10;
 fn response(outcome: &WriteOutcome<'_>, frame: &Frame) -> Response {
     let code = |code: ResultCode| {
         format!(
-            "the leader, which speaks the legacy header, answered with NuRaft's result code {}",
+            "the leader, which uses the legacy header, responded with NuRaft's result code {}",
             code.0
         )
     };
@@ -209,7 +209,7 @@ fn response(outcome: &WriteOutcome<'_>, frame: &Frame) -> Response {
         }
         WriteOutcome::NotLeader(leader) => Response::Rejected(Rejection::NotLeader { leader }),
         WriteOutcome::Refused(ResultCode::CANCELLED) => {
-            Response::Rejected(Rejection::Busy("the leader has no room"))
+            Response::Rejected(Rejection::Busy("the leader is overloaded"))
         }
         WriteOutcome::Refused(ResultCode::TIMEOUT) => {
             Response::Rejected(Rejection::DeadlineExceeded)
@@ -220,7 +220,9 @@ fn response(outcome: &WriteOutcome<'_>, frame: &Frame) -> Response {
         WriteOutcome::Refused(other) => Response::Rejected(Rejection::GroupFailed(code(other))),
         WriteOutcome::Unknown(Some(other)) => Response::Unknown { why: code(other) },
         WriteOutcome::Unknown(None) => Response::Unknown {
-            why: "the leader, an old release, does not say whether it is committed".into(),
+            why:
+                "the leader runs an old release that does not report whether the write was \
+                 committed".into(),
         },
     }
 }

@@ -119,7 +119,7 @@ pub(crate) fn forward(
     if ctx.peers.legacy.asking.get_mut(&to).is_some_and(|asking| asking.ask(ctx.now, encode)) {
         return Ok(lane);
     }
-    Err("too many requests wait on the connection to the leader, which speaks the legacy header")
+    Err("too many pending requests on the connection to the leader, which uses the legacy header")
 }
 
 /// Whether a new leader's no-op must be empty. The legacy header carries no other, and group 0 may

@@ -10,10 +10,11 @@ use roadstead_spec::{GroupId, Index, NodeId, outbox::Ticket};
 use roadstead_store::{Protocol, Submission, Write};
 
 /// Why the group has stopped.
-pub(crate) const MET_NURAFT: &str = "a NuRaft server has tried to lead this member, which cannot \
-    follow it and has stopped; replace no further server. If the cluster is NuRaft's, stop this node \
-    and put its NuRaft server back. To go on without NuRaft, and without the writes that only its \
-    servers hold, restart all Roadstead members with `header = \"extended\"`";
+pub(crate) const MET_NURAFT: &str =
+    "this member has stopped because a NuRaft server tried to act as its leader, which is not \
+     supported; do not replace any more servers. If this is a NuRaft cluster, stop this node and \
+     put its NuRaft server back. To continue without NuRaft, losing the writes that only NuRaft \
+     servers hold, restart all Roadstead members with `header = \"extended\"`";
 
 impl Shard {
     /// A request came in the name of `peer` that only a NuRaft leader sends.

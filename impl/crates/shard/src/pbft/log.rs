@@ -77,7 +77,7 @@ impl Log {
         let record = record.as_deref().map_or_else(|| Ok(Record::default()), Record::from_bytes)?;
         let start = once(record.committed).chain(record.restored).find(|at| at.index == *since);
         let start =
-            start.ok_or("the log and the record of its digests do not fit: it lost data")?;
+            start.ok_or("the group's log has lost data: it does not match its stored digests")?;
         let view = runs.iter().rfind(|run| run.first <= *since).map_or(base.term, |run| run.term);
         let (chain, tail) = (Chain::behind(start, view), Tail::behind(*since));
         let (first, locks) = (base.index.next(), VecDeque::new());
@@ -102,7 +102,7 @@ impl Log {
         log.tail.extend(since.next(), entries);
         let committed = applied.max(*since).max(log.record.ended.unwrap_or_default().index);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
-            return Err("the log ends before what its state machine has applied".to_owned());
+            return Err("the group's log ends before the last entry that its state machine applied".to_owned());
         }
         log.chain.commit(committed);
         log.proved = log.chain.committed();

@@ -288,11 +288,11 @@ impl Member for Replica {
         // The others are invited.
         let is_founder = self.core.epoch().number == 0 && self.core.params.members().contains(peer);
         if self.peers.absent.insert(peer) && is_founder {
-            tracing::warn!(
+            roadstead_base::group_warn!(
                 group = %self.core.group,
                 %peer,
-                "the member does not have this group; add it there, with the same generation and \
-                 members"
+                "the member does not have this group; add the group on that node, with the same \
+                 generation and members"
             );
         }
     }
@@ -492,13 +492,13 @@ impl Replica {
             let away = away.join(", ");
             Some(format!("{quorum} of {members} members are needed; not reachable: {away}"))
         } else if self.epoch.timer.is_cut_off {
-            Some(format!("{quorum} members are needed, and fewer are heard"))
+            Some(format!("{quorum} members are needed for a quorum, but fewer are responding"))
         } else if !self.log.is_open() && self.leader().is_none() {
-            Some(format!("the members change: {}", self.configuration().text))
+            Some(format!("a membership change is in progress: {}", self.configuration().text))
         } else if !core.state.hard.entered {
-            Some(format!("view {} is about to begin", core.view()))
+            Some(format!("a view change (leader change) to view {} is in progress", core.view()))
         } else {
-            let why = "this node's requests are not committed; check disks, network and clocks";
+            let why = "this node's requests are not being committed; check disks, network and clocks";
             self.epoch.timer.is_unserved.then(|| why.to_owned())
         }
     }

@@ -201,7 +201,7 @@ impl Replica {
         }
         self.start_handover(ctx);
         if let Some(why) = self.without_seat().filter(|_| self.core.is_member()) {
-            tracing::warn!(group = %self.core.group, "{why}");
+            roadstead_base::group_warn!(group = %self.core.group, "{why}");
         }
     }
 

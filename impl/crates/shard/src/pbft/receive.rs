@@ -239,11 +239,11 @@ impl Replica {
         let entries = entries.and_then(|it| payload(&self.log.chain, &signed.message, it));
         let Some(entries) = entries else {
             ctx.reports.counters.malformed += 1;
-            return tracing::warn!(
+            return roadstead_base::group_warn!(
                 group = %self.core.group,
                 member = %from,
-                "a message is not what its sender may have signed: it lies, or the nodes' files do \
-                 not list the same keys and members"
+                "a message from a member failed verification: the member is faulty or malicious, \
+                 or the nodes' configurations list different keys or members"
             );
         };
         if let Message::PrePrepare { view, prev, end } = signed.message {

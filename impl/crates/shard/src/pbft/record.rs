@@ -72,8 +72,8 @@ impl Record {
         });
         read.map_err(|error| {
             format!(
-                "the record of what this member locked does not decode ({error}); use the version \
-                 of roadstead that wrote the data folder"
+                "failed to decode this member's stored PBFT voting state ({error}); use the \
+                 version of roadstead that wrote the data directory"
             )
         })
     }

@@ -184,11 +184,11 @@ impl StateReceiver {
         let (hash, heard, staged, bytes, next) = (Sha256::new(), ctx.now, None, 0, 0);
         self.incoming =
             Some(Incoming { transfer: id, staging, proof, hash, bytes, next, heard, staged });
-        tracing::info!(
+        roadstead_base::group_info!(
             group = %core.group,
             from = %id.sender,
             at = %at.index,
-            "receiving the state of a checkpoint"
+            "receiving a snapshot of a PBFT checkpoint"
         );
     }
 
@@ -222,11 +222,11 @@ impl StateReceiver {
             return ctx.out.job(core.key, Work::StageChunk { transfer: it.staging, chunk });
         }
         self.abort(ctx, core);
-        tracing::warn!(
+        roadstead_base::group_warn!(
             group = %core.group,
             member = %id.sender,
-            "the state that the member sent is not the one that a quorum signed: it lies, or its \
-             disk does; another one is asked"
+            "the snapshot from the member does not match the checkpoint that a quorum signed: the \
+             member is malicious or its data is corrupt; trying another member"
         );
     }
 

@@ -96,7 +96,7 @@ impl Replica {
         let branch = self.log.chain.branch(batch.after, &batch.entries);
         batch.ends = branch.map(|branch| branch.ends).unwrap_or_default();
         let Some(&end) = batch.ends.last() else {
-            self.halt("the log and its digests do not fit; this is a defect of Roadstead");
+            self.halt("the log does not match its digests; this is a bug in Roadstead, please report it");
             return None;
         };
         self.epoch.batcher.proposed = end.index;
@@ -142,7 +142,7 @@ impl Replica {
             (self.slow_primary, self.expiries) = Default::default();
             ctx.reports.counters.elections += u64::from(view != before.view);
             let primary = core.primary();
-            tracing::info!(group = %core.group, %view, entered, %primary, "view changed");
+            roadstead_base::group_info!(group = %core.group, %view, entered, %primary, "PBFT view changed");
             if entered {
                 // Unlike a term, a view begins without an entry that would tell the machine.
                 self.clients.intake.report_outage(ctx);
@@ -238,9 +238,10 @@ impl Replica {
                 }
                 Action::Overflow { .. } => ctx.reports.counters.dropped += 1,
                 Action::Halt { .. } => self.halt(
-                    "something else was committed than this member has committed: more members lie \
-                     than the group tolerates, or this node's disk does; keep the data folder, and \
-                     compare the logs of all members (`roadstead log show`)",
+                    "the group committed entries that conflict with those that this member \
+                     committed: more members are faulty than the group tolerates, or this node's \
+                     data is corrupt; keep the data directory, and compare the logs of all \
+                     members (`roadstead log show`)",
                 ),
                 // Only Raft has these.
                 Action::Persisted { .. }
@@ -296,7 +297,8 @@ impl Replica {
         let entries: Vec<Entry> = new.entries.iter().skip(known).take(count).cloned().collect();
         if entries.len() < count {
             self.halt(
-                "entries were to be written that are not there; this is a defect of Roadstead",
+                "the entries to append to the log are missing; this is a bug in Roadstead, please \
+                 report it",
             );
         }
         let ends = new.ends.get(known..).unwrap_or_default();
@@ -323,10 +325,12 @@ impl Replica {
     fn restore(&mut self, ctx: &mut Context, ticket: Ticket, hard: HardState, at: EntryId) {
         let Some((position, epoch)) = self.state_receiver.take_staged(at.index) else {
             return self.halt(
-                "a state was to be installed that is not there; this is a defect of Roadstead",
+                "the snapshot to install is missing; this is a bug in Roadstead, please report it",
             );
         };
-        let why = "a state replaced the log here; the write may be part of it";
+        let why =
+            "a snapshot replaced this node's log while the write was pending; the write may have \
+             been committed";
         self.clients.abandon_bundles(ctx, why);
         self.checkpoints.ordered.clear();
         self.epoch.batcher.on_truncate();
@@ -347,7 +351,9 @@ impl Replica {
     pub(super) fn give(&mut self, ctx: &mut Context, mut entries: Vec<Entry>) -> bool {
         entries.truncate(whole(&entries));
         let Some(last) = entries.last().map(|entry| entry.kind) else {
-            self.halt("committed entries are no whole bundles; this is a defect of Roadstead");
+            self.halt(
+                "the committed entries contain an incomplete bundle of requests; this is a bug in \
+                 Roadstead, please report it");
             return false;
         };
         self.apply.give(ctx, self.core.key, entries, self.clients.bundles.first());

@@ -75,7 +75,9 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
         for command in commands.iter().map(command) {
             if is_executed && !is_plausible(ctx, core, duty, command) {
                 let (group, member) = (core.group, header.by);
-                tracing::warn!(%group, %member, "a time is too far ahead; check both clocks");
+                roadstead_base::group_warn!(%group, %member,
+                    "a member proposed a timestamp that is too far ahead; check the clocks of \
+                     both nodes");
                 return false;
             }
             for expiry in (timed.expiries)(command) {

@@ -70,8 +70,8 @@ impl Applying<'_> {
             .all(|(index, entry)| self.core.term_at(Index(index)) == Some(entry.term));
         if entries.is_empty() || !terms_match {
             let group = self.core.group;
-            let text = "committed entries could not be read from the log; reading again";
-            tracing::warn!(%group, %from, "{text}");
+            let text = "failed to read committed entries from the log; retrying";
+            roadstead_base::group_warn!(%group, %from, "{text}");
         } else {
             let durable = (self.apply.released.0 + 1).saturating_sub(from.0) as usize;
             self.give(ctx, entries.into_iter().take(durable).collect());

@@ -16,7 +16,7 @@ use roadstead_spec::{
 use roadstead_store::{Entry, EntryKind};
 
 pub(super) const YIELDS: &str =
-    "this member's history is not the group's; its data is being set aside";
+    "this member's history has diverged from the group's; its data is being set aside";
 
 /// The history of a member, and what it knows of the others'.
 #[derive(Debug)]
@@ -103,7 +103,9 @@ impl Histories {
         let (now, timeout) = (ctx.now.0, ctx.shortest_wait());
         let verdict = self.trust.verdict(&core.params, &core.state, (peer, theirs), now, timeout);
         if is_news && verdict == Verdict::Stands {
-            tracing::warn!(%group, %peer, "the member has another history, and must yield");
+            roadstead_base::group_warn!(%group, %peer,
+                "the member's history has diverged from the group's; the member must set its data \
+                 aside and resynchronize");
         } else if is_news && verdict == Verdict::Undecided {
             tracing::error!(%group, "{}", explain_dispute(core, peer));
         }
@@ -118,9 +120,9 @@ impl Histories {
 
 pub(super) fn explain_dispute(core: &Core, peer: NodeId) -> String {
     format!(
-        "node {peer} has another history of the group, and nothing says which is right; start \
-         all other members; if that does not end it, stop those whose data is to go, and run \
-         `roadstead group recover {} --lost NODE,…`",
+        "node {peer} has a conflicting history of the group, and it is unknown which is correct; \
+         start all other members; if the conflict persists, stop the members whose data you want \
+         to discard, and run `roadstead group recover {} --lost NODE,…`",
         core.group
     )
 }

@@ -93,7 +93,7 @@ pub enum NotPassedOn {
     /// Somebody else must be asked.
     #[error(
         "this node does not lead the group; {}",
-        leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}"))
+        leader.map_or("no leader is known, try again".into(), |id| format!("send the request to node {id}"))
     )]
     NotLeader {
         /// Who leads, if this node knows.
@@ -103,29 +103,29 @@ pub enum NotPassedOn {
     #[error("a pbft group has no priorities; move its primary with `roadstead group lead`")]
     TakeTurns,
     /// The node has no vote in the group, or has priority 0.
-    #[error("node {0} is no member of the group, or has no vote, or has priority 0")]
+    #[error("node {0} cannot become leader: it is not a voting member of the group, or has priority 0")]
     NoMember(NodeId),
     /// The node is not connected.
-    #[error("node {0} is not connected to the leader; start it, or name another member")]
+    #[error("node {0} is not connected to the leader; start it, or choose another member")]
     Away(NodeId),
     /// The node runs a release without transfers.
-    #[error("node {0} runs a release that cannot be told to lead; upgrade it")]
+    #[error("node {0} runs a release that does not support leadership transfer; upgrade it")]
     TooOld(NodeId),
     /// The node stops, or its disk is slow or full.
-    #[error("node {0} is stopping, or its disk is slow or full; name another member")]
+    #[error("node {0} is stopping, or its disk is slow or full; choose another member")]
     Stops(NodeId),
     /// Only one at a time, and none before the leader's first entry is committed. PBFT also
     /// limits the rate of transfers, and requires that the target has caught up.
     #[error(
-        "the leader was elected just now, or passes the group on already; try again in a second \
-         (a pbft group also needs a target that has caught up, and after 5 transfers in a row \
-         allows one per 60 election timeouts)"
+        "the leader was just elected, or a leadership transfer is already in progress; try again \
+         in a second (a pbft group also needs a target that has caught up, and after 5 transfers \
+         in a row allows one per 60 election timeouts)"
     )]
     TooEarly,
     /// The transfer target did not take over in time.
     #[error(
-        "node {0} has not taken over within an election timeout; `roadstead status` shows whether \
-         it lags"
+        "node {0} did not become leader within an election timeout; `roadstead status` shows \
+         whether it is lagging"
     )]
     GivenUp(NodeId),
 }
@@ -216,7 +216,7 @@ fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, 
 
 /// The event that begins a transfer.
 pub(crate) fn transfer(core: &Core, to: NodeId) -> Event {
-    tracing::debug!(group = %core.group, %to, "another member is to lead");
+    tracing::debug!(group = %core.group, %to, "transferring leadership");
     Event::Transfer { to }
 }
 

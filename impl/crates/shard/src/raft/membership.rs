@@ -31,9 +31,10 @@ use std::collections::{BTreeMap, BTreeSet};
 const FOUNDER_TIMEOUTS: u64 = 5;
 
 /// Why a group stops that was recovered without this node.
-pub(crate) const SUPERSEDED: &str = "the group had lost its quorum, and was recovered without this \
-    member; `roadstead group members ID add NODE` replaces this copy by the group's data, and \
-    `roadstead group remove ID --only-on NODE` deletes it";
+pub(crate) const SUPERSEDED: &str =
+    "the group lost its quorum, and was recovered without this member; `roadstead group members \
+     ID add NODE` replaces this stale replica with the group's data, and `roadstead group remove \
+     ID --only-on NODE` deletes it";
 
 /// Why the members of a group stay as they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,36 +44,40 @@ pub enum NotChanged {
     Core(#[from] Unchanged),
     /// It is a PBFT group.
     #[error(
-        "no single member changes the members of a pbft group: a quorum must approve, with \
-         `roadstead group members`"
+        "a single member cannot change the membership of a pbft group: a quorum must approve, \
+         with `roadstead group members`"
     )]
     Fixed,
     /// The group does not run on this node.
-    #[error("it does not run on this node; ask another member")]
+    #[error("the group is not running on this node; send the request to another member")]
     NotHere,
     /// Nobody can commit a change.
     #[error(
-        "it has no leader; start its members, or if most of its voters are permanently lost, see \
-         `roadstead group recover --help`"
+        "the group has no leader; start its members, or if a majority of its voters is \
+         permanently lost, see `roadstead group recover --help`"
     )]
     NoLeader,
     /// The group would stop.
     #[error(
-        "too few of the remaining voters run to make a quorum; remove those that are down first"
+        "too few of the remaining voters are running to form a quorum; remove the voters that are \
+         down first"
     )]
     NoQuorum,
     /// Nobody knows where the node is.
     #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT`")]
     NoAddress(NodeId),
     /// The node cannot read configurations, or other entries that the log may hold.
-    #[error("node {0} runs a release or a header that is too old for this change; upgrade it")]
+    #[error(
+        "node {0} uses a release or a protocol `header` that is too old for this change; upgrade \
+         it")]
     TooOld(NodeId),
     /// There is nothing to recover.
     #[error("{}", roadstead_base::api_types::HAS_QUORUM)]
     HasQuorum,
     /// The change may still be committed.
     #[error(
-        "the change is not committed yet; `roadstead group members` shows whether it has begun"
+        "the membership change is not committed yet; `roadstead group members` shows whether it \
+         has started"
     )]
     Unknown,
 }
@@ -123,11 +128,11 @@ impl Membership {
 
     pub(super) fn mark_absent(&mut self, core: &Core, peer: NodeId) {
         if self.absent.insert(peer) && core.has_founders() {
-            tracing::warn!(
+            roadstead_base::group_warn!(
                 group = %core.group,
                 %peer,
-                "the member does not have this group; add it there, with the same generation and \
-                 members"
+                "the member does not have this group; add the group on that node, with the same \
+                 generation and members"
             );
         }
     }
@@ -146,7 +151,7 @@ impl Membership {
         if self.absent.contains(&peer) {
             format!("{peer} (does not have the group)")
         } else if self.out_of_order.contains(&peer) {
-            format!("{peer} (takes no part: ask it why)")
+            format!("{peer} (not participating: check its status)")
         } else {
             peer.to_string()
         }
@@ -196,7 +201,7 @@ impl Membership {
             return Ok(None);
         }
         let first = Paper::first_config(&core.params, &core.state, on, &goal)?;
-        tracing::info!(group = %core.group, members = %first, "the members change");
+        roadstead_base::group_info!(group = %core.group, members = %first, "changing membership");
         Ok(Some(Event::Change { on, goal: Box::new(goal) }))
     }
 
@@ -369,9 +374,10 @@ impl Membership {
         if self.removed.is_some() {
             return;
         }
-        tracing::info!(
+        roadstead_base::group_info!(
             group = %core.group,
-            "this node is no member any more; its data is deleted after timers.removed_keep_ms"
+            "this node is no longer a member of the group; its replica will be deleted after \
+             timers.removed_keep_ms"
         );
         self.removed = Some(Removed { since: ctx.now, successor });
         ctx.out.lifecycle.push(Lifecycle::Removed(core.group));

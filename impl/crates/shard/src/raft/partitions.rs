@@ -81,7 +81,7 @@ impl Replica {
             && self.yield_to(ctx, to)
         {
             let group = self.core.group;
-            tracing::warn!(%group, %to, "transferring leadership to a voter that reaches more members");
+            roadstead_base::group_warn!(%group, %to, "transferring leadership to a voter that reaches more members");
             self.bridging.target = Some(to);
             self.bridging.pause.begin(ctx.now.0, RETRY_TIMEOUTS * ctx.election_ms());
         }

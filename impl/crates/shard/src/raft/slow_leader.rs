@@ -72,14 +72,14 @@ impl SlowLeader {
     ) -> Option<Event> {
         core.state.as_leader().filter(|leader| leader.heir.is_none())?;
         let why = if self.slowness.check(ctx, self.oldest.and_then(|it| it.times(ctx.now))) {
-            "its disk is much slower than those of a quorum"
+            "this node's disk is much slower than those of a quorum"
         } else if self.is_stuck(ctx, apply) {
-            "its state machine is stuck"
+            "this node's state machine is stuck"
         } else {
             return None;
         };
         let to = leadership::furthest_target(ctx, core)?;
-        tracing::warn!(group = %core.group, %to, "this node hands the group over: {why}");
+        roadstead_base::group_warn!(group = %core.group, %to, "transferring leadership: {why}");
         *self = Self { tried: ctx.now, ..Self::new(self.elected) };
         Some(leadership::transfer(core, to))
     }

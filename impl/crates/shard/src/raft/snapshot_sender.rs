@@ -168,7 +168,7 @@ impl SnapshotSender {
         for outgoing in &mut self.0 {
             let Outgoing { to, transfer, .. } = *outgoing;
             if outgoing.stream.is_none() && ctx.transfers.is_admitted(id(core, to)) {
-                tracing::info!(group = %core.group, %to, "sending a snapshot");
+                roadstead_base::group_info!(group = %core.group, %to, "sending a snapshot");
                 let chunk_bytes = ctx.options.limits.snapshot_chunk_bytes;
                 ctx.out.job(core.key, Work::SnapshotOpen { transfer, to, chunk_bytes });
                 outgoing.stream = Some(Stream::new(ctx.now, core.key, to, transfer));

@@ -84,9 +84,10 @@ pub(super) fn step_down(ctx: &Context, core: &Core) -> Option<Event> {
     let has_room = |id| ctx.peers.links.contains(&id) && !ctx.space.is_short_at(id, ctx.now);
     let is_due = core.leads() && ctx.space.is_short_for(ctx.now, STEP_DOWN_AFTER_MS);
     (is_due && core.config().is_quorum(has_room)).then(|| {
-        tracing::info!(
+        roadstead_base::group_info!(
             group = %core.group,
-            "the disk runs full, and a quorum of other members has room: one of them may lead"
+            "the disk is almost full; giving up leadership, because a quorum of other members has \
+             free space"
         );
         Event::DiskStalled
     })

@@ -65,8 +65,8 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let silent = recovering.silent(&core.params, core.state.id);
         if silent.is_empty() {
             return Some(
-                "this node has lost data of a group in which it was alone; it waits for \
-                 members that were added since, or if there are none for `roadstead group \
+                "this node has lost data of a group in which it was the only member; start any \
+                 members that were added later, or if there are none, run `roadstead group \
                  recover`"
                     .into(),
             );
@@ -75,10 +75,10 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
         let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
         return Some(format!(
-            "this node's data folder is an older copy of itself, or new; its member takes part \
-             again when a quorum of the others has a leader, or when all others have said how far \
-             it was: {verb} node {}; one that runs \
-             and waits itself, or refuses this node, cannot say it: see \"Lost and damaged disks\" in docs/operate/disks.md",
+            "this node's data directory is new or an older copy, so its replica is recovering; it \
+             rejoins when a quorum of the other members has a leader, or when all of them have \
+             responded: {verb} node {}; a node that is itself recovering, or that rejects this \
+             node, does not count; see \"Lost and damaged disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));
     }

@@ -106,7 +106,7 @@ impl Replica {
         ctx.reports.counters.elections +=
             u64::from(matches!(core.state.role, Role::Candidate { .. }));
         let (group, term) = (core.group, core.state.hard.term);
-        tracing::info!(%group, %term, role, "role or term changed");
+        roadstead_base::group_info!(%group, %term, role, "role or term changed");
     }
 
     pub(super) fn execute(
@@ -159,7 +159,8 @@ impl Replica {
                     ctx.peers.legacy.dropped(&mut ctx.out, self.core.group, to);
                 }
                 Action::Halt { invariant } => self.halt(format!(
-                    "the invariant {invariant:?} is broken; keep the data folder and report this"
+                    "invariant {invariant:?} violated; keep the data directory and report this \
+                     bug"
                 )),
             }
         }
@@ -199,7 +200,8 @@ impl Replica {
                     self.log.truncate(ctx, from);
                     self.histories.trust.own.truncate_from(from);
                     let why =
-                        "another leader replaced the entry here; another member may still hold it";
+                        "a new leader overwrote the entry in this node's log; the write may still \
+                         be committed from another member's log";
                     abandon(ctx, &mut self.intake, self.proposals.take_from(from), why);
                 }
                 let append = append.map(|append| self.append(ctx, &append, payloads));
@@ -208,8 +210,8 @@ impl Replica {
             Write::InstallSnapshot { hard, at, keep_suffix, configs } => {
                 let Some(epoch) = self.receiving.install(at) else {
                     // The core asks for it only in the step that reported the staged snapshot.
-                    let why = "a snapshot was to be installed that is not staged";
-                    return self.halt(format!("{why}; this is a defect of Roadstead"));
+                    let why = "the snapshot to install is missing";
+                    return self.halt(format!("{why}; this is a bug in Roadstead, please report it"));
                 };
                 self.log.epoch = epoch;
                 let lost = if keep_suffix {
@@ -219,7 +221,9 @@ impl Replica {
                     self.log.clear(ctx, at.index);
                     self.proposals.take_all()
                 };
-                let why = "a snapshot replaced the log here; the entry may be part of it";
+                let why =
+                    "a snapshot replaced this node's log while the write was pending; the write \
+                     may have been committed";
                 abandon(ctx, &mut self.intake, lost, why);
                 let (history, state_epoch) =
                     (self.histories.trust.install(hard.term, at, keep_suffix), epoch.0);

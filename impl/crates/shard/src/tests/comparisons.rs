@@ -99,7 +99,7 @@ fn without_a_quorum_that_agrees_nobody_stops(kind: Kind) {
     };
     group.within(PASS_MS, all_are_alarmed);
     let reason = group.hosts[&leader].shard.corruptions().remove(0).reason;
-    assert!(reason.contains("nobody is outvoted"), "{reason}");
+    assert!(reason.contains("no quorum agrees"), "{reason}");
     assert_eq!(stopped(&group), []);
     tamper(&mut group, follower, None);
     group.fill(1, 10);

@@ -148,8 +148,8 @@ fn impossible_members_are_refused() {
         (with(&NEXT, 5, of(2)), "have the same key"),
         (with(&NEXT, 5, of(4)), "nodes 5 and 4 have the same key"),
         (with(&NEXT, 5, format!("ed25519:01{}", "00".repeat(31))), "small order"),
-        (with(&NEXT, 4, of(4)), "not among the next members"),
-        (with(&NEXT, 1, of(1)), "the key of node 5 is not known"),
+        (with(&NEXT, 4, of(4)), "not in the new membership"),
+        (with(&NEXT, 1, of(1)), "the public key of node 5 is not known"),
         (with(&[1, 2, 3, 6], 6, of(6)), "node 6 has no address"),
         (group.approval(&NEXT), "node 5 runs a release that is too old"),
     ];

@@ -410,7 +410,7 @@ fn a_backup_whose_requests_are_not_committed_knows_no_leader() {
     group.lose(move |sent| sent.from == backup && sent.name.ends_with("Requests"));
     group.read(backup, Linearizable);
     between(2_400, group.within(3_000, |group| group.status(backup).leader.is_none()), 2_700);
-    assert!(group.status(backup).unavailable.unwrap().contains("requests are not committed"));
+    assert!(group.status(backup).unavailable.unwrap().contains("requests are not being committed"));
     assert_eq!(group.status(primary).leader, Some(primary.0));
     group.lose(|_| false);
     group.within(3_000, |group| group.status(backup).leader == Some(primary.0));

@@ -164,7 +164,7 @@ fn a_member_that_forgot_takes_no_part(kind: Kind) {
     assert!(matches!(group.answer(early, 5), Response::Rejected(Rejection::Busy(_))));
     let why = status.unavailable.unwrap();
     if kind == Kind::Pbft {
-        return assert!(why.contains("has no vote until the others approve its key"));
+        return assert!(why.contains("has no vote until the other members approve its key"));
     }
     assert!(why.contains("an older copy") && why.contains(&format!("start node {away};")));
     group.connect(away);
@@ -218,7 +218,7 @@ fn a_pbft_group_that_fails_to_start_holds_no_bytes() {
     let applied = EntryId { term: Term(1), index: Index(2) };
     host.inbox.push(Input::Done(vec![Done::Group(key, Outcome::Opened { applied })]));
     host.turn(Millis(0));
-    let why = "the log ends before what its state machine has applied";
+    let why = "the group's log ends before the last entry that its state machine applied";
     assert_eq!(host.lifecycle, [Lifecycle::Failed(GROUP, why.to_owned())]);
     assert_eq!(host.shard.ctx.quotas.tail_bytes, 0);
 }

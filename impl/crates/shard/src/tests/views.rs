@@ -186,7 +186,7 @@ fn a_member_that_hears_no_quorum_says_so() {
     assert_eq!(group.status(lone).unavailable, None);
     group.lose(move |sent| sent.to == lone && sent.from != NodeId(1));
     between(1_900, group.within(2_200, |group| group.status(lone).leader.is_none()), 2_200);
-    assert!(group.status(lone).unavailable.unwrap().contains("fewer are heard"));
+    assert!(group.status(lone).unavailable.unwrap().contains("fewer are responding"));
     for request in [group.write(lone, "a"), group.read(lone, Consistency::Linearizable)] {
         assert_eq!(
             group.answer(request, 5),

@@ -85,8 +85,8 @@ impl Dumps {
         free.ok_or_else(|| {
             let folder = self.folder.display();
             io::Error::other(format!(
-                "{folder} has {there} dumps already, and none is overwritten; move them away once \
-                 they are read"
+                "{folder} already holds {there} trace dumps, which are never overwritten; move \
+                 them elsewhere to allow new ones"
             ))
         })
     }
@@ -139,7 +139,7 @@ mod tests {
             .collect();
         for boot in [3, 4, 5] {
             let refused = dumps(folder.path(), boot).write(&dump(99)).unwrap_err().to_string();
-            assert!(refused.contains("has 16 dumps already"), "{refused}");
+            assert!(refused.contains("already holds 16 trace dumps"), "{refused}");
         }
         for (number, path) in paths.iter().enumerate() {
             let (header, _) = parse_dump_head(&fs::read(path).unwrap()).unwrap();

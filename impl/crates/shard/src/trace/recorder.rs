@@ -87,8 +87,7 @@ impl Recorder {
             self.buffer.truncate(length);
             tracing::error!(
                 %error,
-                "a record of the trace could not be encoded; this is a defect of Roadstead, please \
-                 report it"
+                "failed to encode a trace record; this is a bug in Roadstead, please report it"
             );
         }
     }

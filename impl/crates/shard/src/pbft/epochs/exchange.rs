@@ -132,7 +132,7 @@ impl Replica {
             let route = (self.core.state.id, self.core.group, self.core.key.incarnation);
             invitation::check(self.core.signer.keys(), route, it)?;
             if self.membership.epochs.founding.service != it.epochs.founding.service {
-                return Err("the group has another service here");
+                return Err("the group runs a different service on this node");
             }
             self.membership.epochs.founding = it.epochs.founding.clone();
             self.renew_signer(ctx);

@@ -41,8 +41,8 @@ impl Membership {
     ) -> Result<Self, String> {
         let stored: Option<Self> = stored.map(postcard::from_bytes).transpose().map_err(|error| {
             format!(
-                "the record of this group's members does not decode ({error}); use the version of \
-                 roadstead that wrote the data folder"
+                "failed to decode the group's stored membership ({error}); use the version of \
+                 roadstead that wrote the data directory"
             )
         })?;
         let salt = new_salt.or(stored.as_ref().and_then(|it| it.salt));

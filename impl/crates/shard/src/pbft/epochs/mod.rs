@@ -225,9 +225,10 @@ impl Replica {
         } else if handover.removed.is_none() {
             handover.removed = Some(ctx.now);
             ctx.out.lifecycle.push(Lifecycle::Removed(core.group));
-            tracing::info!(
+            roadstead_base::group_info!(
                 group = %core.group,
-                "this node is no member; its data is deleted after timers.removed_keep_ms"
+                "this node is not a member of the group; its replica will be deleted after \
+                 timers.removed_keep_ms"
             );
         }
         let members = &core.epoch().members;
@@ -269,12 +270,12 @@ impl Replica {
         self.report_members(ctx);
         let members = operator::list(self.core.params.members().iter());
         let group = self.core.group;
-        tracing::info!(%group, epoch = number, %members, "the members have changed");
+        roadstead_base::group_info!(%group, epoch = number, %members, "membership changed");
         if self.core.leads() {
             ctx.reports.changed_members.insert(self.core.group, members);
         }
         if !self.core.is_member() && !self.log.chain.holds(base) {
-            self.clients.abandon_bundles(ctx, "this node was removed; the write may be committed");
+            self.clients.abandon_bundles(ctx, "this node was removed from the group; the write may still be committed");
         }
         self.multicast_standing(ctx);
         // The first primary is chosen by its id, and may be the member that is down.

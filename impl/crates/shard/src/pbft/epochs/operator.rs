@@ -20,22 +20,28 @@ use std::collections::{BTreeMap, BTreeSet};
 #[non_exhaustive]
 pub enum NotApproved {
     /// The group does not run on this node.
-    #[error("it does not run on this node; ask a member")]
+    #[error("the group is not running on this node; send the request to one of its members")]
     NotHere,
     /// It is a Raft group.
-    #[error("a raft group needs no approvals and has no keys; ask any member for the change")]
+    #[error(
+        "approvals and member keys apply only to pbft groups; for a raft group, send the \
+         membership change to any member")]
     Raft,
     /// This node is a learner.
-    #[error("this node has no vote in it, so its approval would not count; ask the other members")]
+    #[error(
+        "this node has no vote in the group, so its approval would not count; approve the change \
+         on the other members")]
     NoSeat,
     /// The request was made for the members as of another index than this one.
-    #[error("the members were changed in entry {0}; look at them, and ask again")]
+    #[error("the members were changed in entry {0}; review the current members, and retry")]
     Outdated(u64),
     /// This node has approved another change.
-    #[error("another change is approved here ({0}); wait for it, or `cancel` it")]
+    #[error(
+        "this node has already approved another change of membership ({0}); wait for it to \
+         finish, or `cancel` it")]
     AnotherChange(String),
     /// A change can no longer be cancelled.
-    #[error("a change is being committed ({0}); wait for it")]
+    #[error("a membership change is being committed ({0}); wait for it to finish")]
     Released(String),
     /// These cannot be the members.
     #[error(transparent)]
@@ -45,26 +51,27 @@ pub enum NotApproved {
     NoAddress(NodeId),
     /// Nobody has named the node's key.
     #[error(
-        "the key of node {0} is not known; start that node with a `key`, or name it with \
+        "the public key of node {0} is not known; start that node with a `key`, or pass \
          `--member-key {0}=ed25519:…`"
     )]
     NoKey(NodeId),
     /// A key is malformed.
-    #[error("the key of node {0}: {1}")]
+    #[error("invalid key for node {0}: {1}")]
     BadKey(NodeId, NotPublicKey),
     /// A key is named for a node that is not wanted.
-    #[error("a key is named for node {0}, which is not among the next members; leave it out")]
+    #[error("a key was given for node {0}, which is not in the new membership; omit that key")]
     StrayKey(NodeId),
     /// The node's release has no epochs.
     #[error("node {0} runs a release that is too old for this change; upgrade it")]
     TooOld(NodeId),
     /// The group has had all its changes.
     #[error(
-        "its members have changed {CHANGES_MAX} times, the most; restore a backup into a new group"
+        "the group has reached the limit of {CHANGES_MAX} membership changes; restore a backup \
+         into a new group"
     )]
     Exhausted,
     /// The disk has not answered in time.
-    #[error("the approval is not on this node's disk yet; check the disk, and ask again")]
+    #[error("the approval has not been written to this node's disk yet; check the disk, and retry")]
     NotStored,
 }
 
@@ -233,13 +240,17 @@ impl Replica {
         let own = Some(self.core.signer.seat()).filter(|_| !self.core.has_seat())?;
         Some(match self.next().and_then(|next| next.seat(own.node)) {
             Some(next) if *next == own => {
-                "this node gets the data, and then its vote; wait".to_owned()
+                "this node is receiving the group's data, and becomes a voter once it has caught \
+                 up".to_owned()
             }
             _ if self.core.is_member() => rekey_advice(own.node),
             Some(_) => {
-                "another key is approved for this node; repeat the command that adds it".to_owned()
+                "the members approved a different key for this node; rerun the command that adds \
+                 the node".to_owned()
             }
-            None => "this node is no member; `roadstead group members` shows whether it joins"
+            None =>
+                "this node is not a member of the group; `roadstead group members` shows whether \
+                 it is joining"
                 .to_owned(),
         })
     }
@@ -248,8 +259,8 @@ impl Replica {
 /// What to do for a member whose current key the group has not approved.
 pub(crate) fn rekey_advice(node: NodeId) -> String {
     format!(
-        "this node has lost data or has a new key, and has no vote until the others approve its \
-         key; run `roadstead node rekey {node}`, or among different owners `roadstead group \
-         members ID rekey {node} --own`"
+        "this node has lost data or has a new key, and has no vote until the other members \
+         approve its key; run `roadstead node rekey {node}`, or, if the nodes have different \
+         operators, have each run `roadstead group members ID rekey {node} --own`"
     )
 }
