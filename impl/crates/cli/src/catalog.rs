@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(crate) enum Command {
     #[command(flatten)]
     Init(init::Command),
-    /// Create the catalog, or add the groups that it lacks; they are pinned, so nothing moves
+    /// Create the catalog (cluster metadata), or add unlisted groups to it, pinned to their nodes
     #[command(after_help = "Example:\n  roadstead cluster adopt --yes")]
     Adopt {
         /// Write the catalog (default: dry run)
@@ -32,10 +32,10 @@ pub(crate) enum Command {
     /// Change the controller's settings
     #[command(after_help = "Example:\n  roadstead cluster set --replace-after 10m --moves 16")]
     Set {
-        /// How long a node is down before its replicas are rebuilt elsewhere
+        /// How long a node must be down before its replicas are rebuilt on other nodes
         #[arg(long, value_name = "TIME", value_parser = millis, required_unless_present = "moves")]
         replace_after: Option<u64>,
-        /// Groups whose members change at a time
+        /// Maximum number of groups that change members concurrently
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=256))]
         moves: Option<u16>,
         #[command(flatten)]
@@ -46,7 +46,7 @@ pub(crate) enum Command {
 
 fn millis(text: &str) -> Result<u64, &'static str> {
     let time = input::duration(text, Duration::from_secs(1)).filter(|it| it.as_secs() >= 1);
-    time.and_then(|it| it.as_millis().try_into().ok()).ok_or("write 1s or more, such as 10m")
+    time.and_then(|it| it.as_millis().try_into().ok()).ok_or("expected a duration of at least 1s, such as 10m")
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -65,7 +65,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         let find = async || nodes.catalog(Ids::ALL).await.ok_or_else(Catalog::absent);
         find().await?.submit(&Request::Set { is_paused, replace_after_ms, moves }).await?;
         output.value(find().await?.intent.settings(), |it| {
-            let mut text = format!("moves are {}", if it.is_paused { "paused" } else { "enabled" });
+            let mut text = format!("replica moves are {}", if it.is_paused { "paused" } else { "enabled" });
             let time =
                 it.replace_after_ms.map(Duration::from_millis).map(humantime::format_duration);
             text.extend(it.moves.map(|count| format!(", {count} at a time")));
@@ -83,8 +83,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
     let (groups, mut catalog) = (Vec::from_iter(ids), before.map(|it| it.group));
     let verb = if rebuild { "rebuild" } else { catalog.map_or("create", |_| "keep") };
     let count = groups.len();
-    let mut text = format!("would {verb} the catalog, and pin {count} new groups; add --yes");
-    output.warn_of_silent(&nodes.silent, "groups that no other node has cannot be adopted");
+    let mut text = format!("would {verb} the catalog, and pin {count} new groups; add --yes to apply");
+    output.warn_of_silent(&nodes.silent, "groups that exist only on unreachable nodes cannot be added to the catalog");
     if yes {
         let (node, _) =
             nodes.admin.get_any::<serde_json::Value>(&writer.endpoints, "/v1/status").await?;
@@ -98,7 +98,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
         };
         text = format!("the catalog is group {id}; {count} groups adopted and pinned\n");
         text += if rebuild {
-            "moves are paused; check `roadstead status`, and run `roadstead cluster resume`"
+            "replica moves are paused; check `roadstead status`, and run `roadstead cluster \
+             resume`"
         } else {
             "`roadstead group set IDS --replicas N` lets the controller repair and move groups"
         };

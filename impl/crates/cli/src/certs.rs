@@ -17,7 +17,7 @@ use roadstead_net::tls::authority::{self, Authority, InitError, Plan};
 /// How this machine's own clients dial its nodes.
 pub(super) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// Make certificates to try TLS with
+/// Generate TLS certificates for testing
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {
@@ -32,58 +32,58 @@ enum Command {
 }
 
 const AFTER_HELP: &str = "\
-Writes ca.pem, node-1.pem and so on, client.pem, and beside each its private key, such as \
-node-1-key.pem. Files are never overwritten. The
-authority's key lies there, too: for a cluster that matters, let an authority of yours sign \
-certificates with the same names (docs/operate/tls.md).
+Writes ca.pem, client.pem, and node-1.pem, node-2.pem and so on, each with its private key, such \
+as node-1-key.pem. Existing files are never overwritten. The CA's private key is stored in the \
+same directory. In production, have your own CA issue certificates with the same names \
+(docs/operate/tls.md).
 
 Examples:
   roadstead certs init tls
   roadstead certs init tls --nodes 5 --host node1.example --host 10.0.0.1 --client ada";
 
-/// Make a test authority, a certificate for each node, and one for a client
+/// Generate a test CA, a certificate for each node, and a client certificate
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 struct Init {
-    /// Folder for the files
+    /// Output directory
     dir: PathBuf,
-    /// Nodes, numbered from 1
+    /// Number of nodes; their ids start at 1
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1000))]
     nodes: u32,
-    /// A name or IP address by which clients dial a node; may be repeated
+    /// Host name or IP address that clients use to connect to a node; may be repeated
     #[arg(long = "host", value_name = "HOST", default_values = LOCAL_HOSTS)]
     hosts: Vec<List<String>>,
-    /// Common Name of the client: its user
+    /// Common name (CN) of the client certificate, which is its user name
     #[arg(long, value_name = "NAME", default_value = "client")]
     client: String,
-    /// Days that the certificates are valid
+    /// Validity of the certificates, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     days: i32,
 }
 
 const ADD_HELP: &str = "\
-Writes node-ID.pem or NAME.pem, and beside it the private key. Files are never overwritten.
+Writes node-ID.pem or NAME.pem, and its private key. Existing files are never overwritten.
 
 Examples:
   roadstead certs add tls --node 4 --host 10.0.0.4
   roadstead certs add tls --client ada";
 
-/// Make a further certificate with the authority of a folder
+/// Issue another certificate from an existing test CA
 #[derive(ClapArgs, Debug)]
 #[command(after_help = ADD_HELP, group = clap::ArgGroup::new("owner").required(true))]
 struct Add {
-    /// The folder with ca.pem and ca-key.pem
+    /// Directory that contains ca.pem and ca-key.pem
     dir: PathBuf,
-    /// For the node with this id
+    /// Issue a node certificate for this node id
     #[arg(long, value_name = "ID", group = "owner", value_parser = clap::value_parser!(u32).range(1..))]
     node: Option<u32>,
-    /// For a client with this Common Name: its user
+    /// Issue a client certificate with this common name (CN), which is its user name
     #[arg(long, value_name = "NAME", group = "owner")]
     client: Option<String>,
-    /// A name or IP address by which clients dial the node; may be repeated
+    /// Host name or IP address that clients use to connect to the node; may be repeated
     #[arg(long = "host", value_name = "HOST", default_values = LOCAL_HOSTS)]
     hosts: Vec<List<String>>,
-    /// Days that the certificate is valid
+    /// Validity of the certificate, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     days: i32,
 }
@@ -99,7 +99,8 @@ fn add(Add { dir, node, client, hosts, days }: &Add) -> Result<PathBuf, Failure>
         }
         _ => {
             return Err(Failure::Usage(
-                "--client: it names a file, too, so it is not empty and has no slash".to_owned(),
+                "--client must not be empty or contain a slash, because it is also used as a \
+                 file name".to_owned(),
             ));
         }
     };

@@ -17,19 +17,21 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-The node must be stopped. Nothing is changed that a start of the node would not change, and a \
-folder of an earlier release is not migrated. Exit code 0: sound; 1: not, with every problem and what to
-do about it.
+The node must be stopped. The check makes no changes beyond those that starting the node would \
+make, and does not migrate a data directory from an earlier release.
+
+If there are no problems, it prints `sound` and exits with 0. Otherwise it lists each problem \
+with its fix, and exits with 1.
 
 Examples:
   roadstead check roadstead-dev/n1/data
   roadstead check /var/lib/roadstead --json";
 
-/// Check the data folder of a stopped node
+/// Check the integrity of a stopped node's data directory
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The data folder (`data` of the node's configuration)
+    /// Data directory (`data` in the node's configuration)
     data: PathBuf,
 }
 
@@ -83,7 +85,8 @@ fn text(report: &Report) -> String {
     let reached =
         report.database.map_or("not opened".to_owned(), |mark| format!("at batch {}", mark.batch));
     let mut text = format!(
-        "node {} of cluster {:#034x}, format {}\nlog database {reached}, witness at batch {}\n",
+        "node {} of cluster {:#034x}, format {}\nlog database {reached}, witness file at batch \
+         {}\n",
         identity.node, identity.cluster, identity.format, report.witness.batch
     );
     if !report.groups.is_empty() {
@@ -108,12 +111,12 @@ fn text(report: &Report) -> String {
         text.push_str(&lines(&table));
     }
     if identity.format < FORMAT {
-        text.push_str(&format!("the next start migrates the folder to format {FORMAT}\n"));
+        text.push_str(&format!("the next start migrates the directory to format {FORMAT}\n"));
     }
     if report.problems.is_empty() {
         if let Some(torn) = &report.journal.damage {
             let (offset, file) = (torn.offset, torn.file.display());
-            text.push_str(&format!("a start discards the torn write at byte {offset} of {file}\n"));
+            text.push_str(&format!("the next start discards the torn write at byte {offset} of {file}\n"));
         }
         text.push_str("sound\n");
     }

@@ -10,19 +10,19 @@ use serde_json::json;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
-Reads the file, the variables ROADSTEAD_CONFIG_*, and the keys, certificates and geneses that \
-they name. It opens neither the port nor the data folder, so the node may run. Ends with 0 if \
-all is right, and else with 2.
+Reads the file, the ROADSTEAD_CONFIG_* environment variables, and the keys, certificates and \
+genesis files that they refer to. It opens neither the port nor the data directory, so the node \
+can be running. Exits with 0 if the configuration is valid, and with 2 otherwise.
 
 Example:
   roadstead config check /etc/roadstead/node.toml";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Check a file as a node does when it starts
+    /// Validate a configuration file, as a node does at startup
     #[command(after_help = AFTER_HELP)]
     Check {
-        /// The node's configuration
+        /// Node configuration file
         file: PathBuf,
     },
 }
@@ -45,8 +45,7 @@ pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(
     let (data, peers, groups) = (data.display().to_string(), peers.len(), groups.len());
     output.answer(
         || json!({ "node": id, "listen": listen.to_string(), "data": data, "peers": peers, "groups": groups }),
-        || format!("{}: right; {node} on {listen}, data in {data}; peers: {peers}, groups: \
-                    {groups}\n", file.display()).into_bytes(),
+        || format!("{}: valid; {node} on {listen}, data in {data}; peers: {peers}, groups: {groups}\n", file.display()).into_bytes(),
     )
 }
 

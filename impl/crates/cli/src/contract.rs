@@ -24,9 +24,9 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  roadstead contract deploy Token.json Gold 1000000 --from \
                             alice.key")]
     Deploy {
-        /// JSON with "abi" and "bytecode", as Foundry and Hardhat write it
+        /// Compiled contract: JSON with "abi" and "bytecode", as written by Foundry or Hardhat
         file: PathBuf,
-        /// Of its constructor
+        /// Constructor arguments
         #[arg(allow_negative_numbers = true)]
         arguments: Vec<String>,
         #[command(flatten)]
@@ -38,60 +38,61 @@ pub(crate) enum Command {
                             --from alice.key\n  \
                             roadstead contract send 0x7099… --value 1000 --from alice.key")]
     Send {
-        /// A contract, or any account
+        /// Address of the receiving contract or account
         to: Address,
-        /// NAME(TYPE,…)
+        /// Function signature: NAME(TYPE,…)
         #[arg(value_parser = abi::function)]
         function: Option<Function>,
-        /// Of the function
+        /// Function arguments
         #[arg(allow_negative_numbers = true)]
         arguments: Vec<String>,
         #[command(flatten)]
         sender: Sender,
     },
-    /// Print what a function returns; nothing changes
+    /// Call a function without sending a transaction, and print the result
     #[command(
         after_help = "Example:\n  roadstead contract call 0x5FbD… 'balanceOf(address)(uint256)' \
                       0x7099…"
     )]
     Call {
-        /// The contract
+        /// Contract address
         to: Address,
-        /// NAME(TYPE,…)(TYPE,…): its arguments, and its results
+        /// Function signature with argument and return types: NAME(TYPE,…)(TYPE,…)
         #[arg(value_parser = abi::function)]
         function: Function,
-        /// Of the function
+        /// Function arguments
         #[arg(allow_negative_numbers = true)]
         arguments: Vec<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Show what became of a transaction
+    /// Show the receipt of a transaction
     #[command(after_help = "Example:\n  roadstead contract receipt 0x8c1f…")]
     Receipt {
-        /// Its hash
+        /// Transaction hash
         hash: B256,
         #[command(flatten)]
         target: Target,
     },
-    /// Show or set the response of JSON-RPC to a transaction that is sent again
+    /// Show or set the JSON-RPC response to a duplicate transaction
     #[command(after_help = "Example:\n  roadstead contract duplicates error --group 2")]
     Duplicates {
-        /// An error, as from geth; or the hash, so that two equal payments may both seem paid
+        /// `error` rejects a duplicate, as geth does; `hash` returns its hash, so two identical
+        /// payments may both appear to succeed
         #[arg(value_parser = ["error", "hash"])]
         response: Option<String>,
-        /// The group
+        /// Group id
         #[arg(long, default_value = "1", value_parser = clap::value_parser!(i32).range(0..))]
         group: i32,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Print the address of a secret
+    /// Print the account address of a private key, or generate a key
     #[command(after_help = "Example:\n  roadstead contract keys carol.key --new")]
     Keys {
-        /// File with the secret
+        /// Private key file
         file: PathBuf,
-        /// Make the secret; a file that is there is never overwritten
+        /// Generate the key first; an existing file is never overwritten
         #[arg(long)]
         new: bool,
     },
@@ -99,13 +100,13 @@ pub(crate) enum Command {
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Sender {
-    /// File with the secret of the sender
+    /// Private key file of the sender
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// Wei to send along
+    /// Amount to transfer, in wei
     #[arg(long, default_value = "0")]
     value: U256,
-    /// Most gas [default: an estimate; a transaction that would fail is not sent]
+    /// Gas limit [default: an estimate; a transaction that would fail is not sent]
     #[arg(long)]
     gas: Option<u64>,
     #[command(flatten)]

@@ -18,9 +18,9 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
 const AFTER_HELP: &str = "\
-Each member reads its whole state. Digests can be compared only if all have applied the same \
-entry, so ask while nobody writes.
-The command ends with 0 if they are equal.
+Each member hashes its entire state. The digests are comparable only if all members have the same \
+applied index, so run the command while no client is writing. Exits with 0 if the digests are \
+equal.
 
 Example:
   roadstead group digest 1 --timeout 60";
@@ -30,11 +30,11 @@ const ATTEMPTS: u32 = 6;
 /// Followers apply the last write a little later. The pause doubles with each attempt.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
-/// Compare the states of a group's members
+/// Check that all members of a group have the same data, by comparing hashes
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The group's id, or a range such as 100..199
+    /// Group id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
     #[command(flatten)]
@@ -91,13 +91,14 @@ async fn ask(admin: &Admin, members: &[(u32, HostPort)], group: &str) -> Result<
 fn compare(digests: &Digests) -> Result<(), Failure> {
     if !all(digests, |a, b| a.applied != b.applied || a.sha256 == b.sha256) {
         return Err(Failure::failed(
-            "the states differ after the same entry; keep the data folders, and report this",
+            "the replicas have diverged: their data differs at the same applied index; keep the \
+             data directories, and report this as a bug",
         ));
     }
     if !all(digests, |a, b| a == b) {
         return Err(Failure::unavailable(
-            "the members have applied different entries",
-            "ask while nobody writes",
+            "cannot compare the digests, because the members have applied different entries",
+            "retry while no client is writing",
         ));
     }
     Ok(())
@@ -119,6 +120,6 @@ mod tests {
         };
         assert_eq!(judged([(7, "a"), (7, "a"), (7, "a")]), "Ok(())");
         assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different entries"));
-        assert!(judged([(7, "a"), (8, "b"), (7, "c")]).contains("states differ"));
+        assert!(judged([(7, "a"), (8, "b"), (7, "c")]).contains("have diverged"));
     }
 }

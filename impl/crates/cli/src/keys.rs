@@ -9,10 +9,10 @@ use super::{failure::Failure, output::Output};
 use roadstead_base::keys::SecretKey;
 
 const AFTER_HELP: &str = "\
-Members of a pbft group sign what they say. Each node has a secret of its own, which never leaves \
-it, and all nodes list everybody's public key:
+Members of a pbft group sign their messages. Each node has its own private key, which never \
+leaves the node. Every node's configuration lists the public keys of all nodes:
 
-  key = \"n1.key\"                       this node's secret, at the top of its file
+  key = \"n1.key\"                       this node's private key, at the top of its file
 
   [[peer]]                             the same list in the files of all nodes
   id = 1
@@ -20,10 +20,10 @@ it, and all nodes list everybody's public key:
   key = \"ed25519:…\"                    what `roadstead keys show n1.key` prints on node 1
 
 Examples:
-  roadstead keys new n1.key            makes a secret that only you may read, prints the line
-  roadstead keys show n1.key           prints the line again";
+  roadstead keys new n1.key            generate a key (mode 0600), and print its `key` line
+  roadstead keys show n1.key           print that line again";
 
-/// Make the keys that nodes sign with in pbft groups
+/// Manage the signing keys that nodes use in pbft groups
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true, after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -33,16 +33,16 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make a secret key; a file that is there is never overwritten
+    /// Generate a private key; an existing file is never overwritten
     #[command(after_help = "Example:\n  roadstead keys new n1.key")]
     New {
-        /// File for the secret
+        /// Output file for the private key
         file: PathBuf,
     },
-    /// Print the public key that belongs to a secret
+    /// Print the public key for a private key
     #[command(after_help = "Example:\n  roadstead keys show n1.key")]
     Show {
-        /// File with the secret
+        /// Private key file
         file: PathBuf,
     },
 }

@@ -20,7 +20,7 @@ Examples:
 /// Entries that are shown when neither end is given.
 const NEWEST_SHOWN: u64 = 20;
 
-/// Look into the log of a group
+/// Inspect the replicated log of a group
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {
@@ -30,20 +30,20 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show entries as the first answering endpoint has them
+    /// Show log entries, as stored on the first reachable endpoint
     #[command(after_help = AFTER_HELP)]
     Show(Show),
 }
 
 #[derive(ClapArgs, Debug)]
 struct Show {
-    /// The group
+    /// Group id
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
     group: i32,
-    /// First index [default: the newest entries]
+    /// First log index to show [default: the newest entries]
     #[arg(long)]
     from: Option<u64>,
-    /// Last index [default: the last one]
+    /// Last log index to show [default: the end of the log]
     #[arg(long)]
     to: Option<u64>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let (Some(from), Some(to)) = (show.from, show.to)
         && from > to
     {
-        return Err(Failure::Usage(format!("--from {from} lies behind --to {to}")));
+        return Err(Failure::Usage(format!("--from {from} is greater than --to {to}")));
     }
     let admin = Admin::writer(&show.writer)?;
     let path = |from: u64, to: u64| format!("/v1/groups/{}/log?from={from}&to={to}", show.group);

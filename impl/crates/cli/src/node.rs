@@ -21,17 +21,17 @@ pub(crate) type Serve =
 type Prepare<'a> = &'a dyn Fn(&mut NodeConfig, &mut Extras) -> Result<(), Failure>;
 
 const AFTER_HELP: &str = "\
-Everything is read, checked and opened before the port accepts its first connection. Ends with 0 \
-when it was told to stop (SIGTERM, Ctrl-C), with 2
-when the configuration must be fixed, with 1 when it cannot go on for any other reason; the last \
-ERROR line of the log says what to do.
+The node validates its configuration and opens its data before it accepts connections.
+
+Exit codes: 0 after SIGTERM or Ctrl-C, 2 if the configuration is invalid, and 1 for any other \
+failure. The last ERROR line in the log says what to do.
 
 Examples:
   roadstead node --config node.toml
   roadstead node --join 10.0.0.1:7400 --token-file admin.token
   roadstead node --config node.toml --log json 2>> node.log";
 
-/// Run a node; or replace, remove, drain or move one
+/// Run a node, or manage the nodes of a cluster
 #[derive(ClapArgs, Debug)]
 #[command(
     after_help = AFTER_HELP,
@@ -41,23 +41,23 @@ Examples:
 pub(super) struct Args {
     #[command(subcommand)]
     command: Option<members::node::Command>,
-    /// The node's configuration; docs/examples/node.toml explains every key
+    /// Configuration file; docs/examples/node.toml explains every key
     #[arg(long, value_name = "FILE", required_unless_present = "join")]
     config: Option<PathBuf>,
-    /// Form of the log on stderr [default: `[log] format` of the configuration]
+    /// Format of the log on stderr [default: `[log] format` in the configuration]
     #[arg(long, value_name = "FORMAT")]
     log: Option<LogFormat>,
-    /// Least important lines of the log [default: `[log] level` of the configuration]
+    /// Minimum severity to log [default: `[log] level` in the configuration]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<LogLevel>,
-    /// Record all inputs and effects of the node, one file per start, for `roadstead trace check`
+    /// Record an execution trace in this directory, one file per start, for `roadstead trace check`
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
-    /// The data folder with this id is lost: begin an empty one in its place; the groups come back
-    /// from their other members
+    /// Replace the lost data directory that had this store id with an empty one, and recover its
+    /// groups from their other members
     #[arg(long, value_name = "ID", value_parser = store_id)]
     replaces: Option<u128>,
-    /// Stop when stdin ends: a supervisor's death then stops the node, however it came
+    /// Exit when stdin is closed, so that the node stops if its supervisor dies
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
     /// How many nodes share the cgroup's memory limit
@@ -98,12 +98,12 @@ fn prepare_directory(config: &NodeConfig, store: u128) -> Result<(), Failure> {
         .map_err(|error| Failure::logged(error.exit_code(), &error))?;
     if found == Found::Nothing {
         tracing::error!(
-            "the data directory {} was empty or missing, so this node has lost its disk and \
-             recovers from its peers; if the disk is only not mounted, stop the node and mount \
-             it; if the cluster has never served, stop all nodes and replace their data \
-             directories with those from `cluster init`; if all nodes have lost their data, stop \
-             them, move these directories aside, and run `roadstead backup restore FILE --config \
-             NODE.toml` on each",
+            "the data directory {} was empty or missing, so this node assumes that it has lost \
+             its disk and recovers from its peers; if the disk is just not mounted, stop the \
+             node and mount it; if the cluster has never served requests, stop all nodes and \
+             replace their data directories with those from `cluster init`; if all nodes have \
+             lost their data, stop them, move these directories aside, and run `roadstead backup \
+             restore FILE --config NODE.toml` on each",
             config.data.display()
         );
     }
@@ -121,7 +121,7 @@ pub(super) fn replace_folder(config: &NodeConfig, store: Option<u128>) -> Result
 /// A store id as the `identity` file, the log and the status write it.
 pub(super) fn store_id(text: &str) -> Result<u128, String> {
     u128::from_str_radix(text, 16).map_err(|_| {
-        "a store id is 32 hexadecimal digits, as in the folder's file `identity`".to_owned()
+        "expected a store id of 32 hexadecimal digits, as in the data directory's `identity` file".to_owned()
     })
 }
 
@@ -140,6 +140,6 @@ pub(super) fn prepare_process() {
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })
     {
-        warn!(%error, "the limit of open files stays as it is");
+        warn!(%error, "failed to raise the open file limit");
     }
 }

@@ -9,16 +9,17 @@ use roadstead_base::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show how far a group has followed NuRaft
+    /// Show the progress of a group that is replicating from a NuRaft cluster
     #[command(after_help = "Example:\n  roadstead nuraft status --endpoints 10.0.0.1:7400")]
     Status {
         #[command(flatten)]
         writer: Writer,
     },
-    /// Open that group to its own clients, once NuRaft has stopped
+    /// Complete the migration after NuRaft has stopped, and let the group accept client requests
     #[command(after_help = "Example:\n  roadstead nuraft take-over --last-index 52310")]
     TakeOver {
-        /// What `get_last_log_idx` returned on NuRaft's leader, after all writers had stopped
+        /// The value that `get_last_log_idx` returned on NuRaft's leader, after all writers had
+        /// stopped
         #[arg(long, value_name = "INDEX")]
         last_index: u64,
         #[command(flatten)]
@@ -54,13 +55,14 @@ async fn learner(nodes: &Nodes, writer: &Writer) -> Result<(HostPort, NuRaftStat
     if is_ambiguous(&found) {
         found.retain(|(address, _)| writer.endpoints.nodes().contains(address));
         if found.is_empty() || is_ambiguous(&found) {
-            let why = "several groups follow NuRaft clusters; name one learner with --endpoints";
+            let why = "several groups are replicating from NuRaft clusters; select one learner node \
+                 with --endpoints";
             return Err(Failure::refused(why));
         }
     }
     let rank = |it: &NuRaftStatus| (it.leader.is_some(), it.applied, it.problem.is_some());
     found.into_iter().max_by_key(|(_, status)| rank(status)).ok_or_else(|| {
-        Failure::refused("no node that answers follows NuRaft; see docs/use/from-nuraft.md")
+        Failure::refused("no reachable node is replicating from NuRaft; see docs/use/from-nuraft.md")
     })
 }
 
@@ -68,14 +70,14 @@ fn describe(status: &NuRaftStatus) -> String {
     let NuRaftStatus { group, applied, commit, .. } = status;
     let leader = match status.leader.zip(status.heard_seconds_ago) {
         Some((server, seconds)) => format!("heard from server {server} {seconds:.1} s ago"),
-        None => "no leader heard since the node's start".to_owned(),
+        None => "no contact with a NuRaft leader since the node started".to_owned(),
     };
     if status.taken_over {
         format!("group {group} has taken over from NuRaft, at its entry {applied}")
     } else if !status.joined {
-        format!("group {group} waits for NuRaft's `add_srv`")
+        format!("group {group} is waiting for NuRaft's `add_srv`")
     } else if status.receives_snapshot {
-        format!("group {group} receives a snapshot; {leader}")
+        format!("group {group} is receiving a snapshot; {leader}")
     } else {
         format!("group {group} has applied {applied} of {commit} committed entries; {leader}")
     }

@@ -18,15 +18,15 @@ const BCRYPT_COST: u32 = 10;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Add an operator, or replace its credentials
+    /// Add an operator (a cluster administrator), or replace its credentials
     #[command(after_help = "Example:\n  roadstead operator add oncall --new-password-file pw")]
     Add {
         /// The operator's name
         name: String,
-        /// It presents a client certificate with this common name
+        /// Authenticate the operator by a client certificate with NAME as its common name
         #[arg(long, required_unless_present = "new_password_file")]
         certificate: bool,
-        /// It logs in with the password in this file; `-` reads standard input
+        /// Authenticate the operator by the password in this file; `-` reads standard input
         #[arg(long, value_name = "FILE", conflicts_with = "certificate")]
         new_password_file: Option<PathBuf>,
         #[command(flatten)]
@@ -45,7 +45,7 @@ pub(crate) enum Command {
     List(Writer),
 }
 
-/// List recent administrative changes with their callers
+/// List recent administrative changes, and who made them
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  roadstead cluster audit")]
 pub(crate) struct Audit {
@@ -82,7 +82,7 @@ fn hash(file: &Path) -> Result<String, Failure> {
     let text = text.map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
     let password = text.trim_end_matches('\n');
     if !(1..=72).contains(&password.len()) || password.contains(['\0', '\n']) {
-        return Err(Failure::Usage("a password is one line of 1 to 72 bytes".to_owned()));
+        return Err(Failure::Usage("the password must be one line of 1 to 72 bytes".to_owned()));
     }
     let hash = bcrypt::hash_with_result(password, BCRYPT_COST).map_err(Failure::refused)?;
     Ok(hash.format_for_version(bcrypt::Version::TwoA))

@@ -15,30 +15,31 @@ use roadstead_store::{
 use super::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
-The node must be stopped. Without --yes it only says what it would do. It cuts damage at the end \
-of the log, beyond everything that the witness
-remembers, and keeps the cut bytes in the folder; damage to anything that the node may have \
-acknowledged is refused: start such a node with
-an empty folder and --replaces.
+The node must be stopped. Without --yes, this is a dry run.
 
-With --group it gives up what the folder holds of that group, healthy or not: the group comes back \
-from its other members, which need a quorum and a leader.
+The command truncates a damaged tail of the write-ahead log, and saves the removed bytes in the \
+data directory. It only truncates after the last write that the witness file records as durable, \
+and refuses if the node may have acknowledged the damaged data. In that case, start the node with \
+an empty data directory and --replaces.
+
+With --group, it discards this node's replica of that group, whether damaged or not. The replica \
+is then rebuilt from the other members, which need a quorum and a leader.
 
 Examples:
   roadstead repair roadstead-dev/n1/data
   roadstead repair roadstead-dev/n1/data --yes
   roadstead repair roadstead-dev/n1/data --group 7 --yes";
 
-/// Repair the data folder of a stopped node that was torn by a power cut
+/// Repair a stopped node's data directory after a torn write, such as from a power failure
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The data folder (`data` of the node's configuration)
+    /// Data directory (`data` in the node's configuration)
     data: PathBuf,
-    /// Give up this group's log and data here; it comes back from its other members
+    /// Discard this node's replica of the group, so that it is rebuilt from the other members
     #[arg(long, value_name = "GROUP", value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
-    /// Do it (default: say what would be done)
+    /// Truncate the torn tail, or discard the replica of --group (default: dry run)
     #[arg(long)]
     yes: bool,
 }
@@ -50,8 +51,8 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let report = reset_group(&args.data, group, args.yes).map_err(|error| failure(&error))?;
         let migration = is_old.then(|| {
             format!(
-                "giving up a group migrates the folder to format {FORMAT}; the group comes back when \
-                 all its members run this release\n"
+                "discarding a replica migrates the directory to format {FORMAT}; the replica is \
+                 rebuilt when all members run this release\n"
             )
         });
         return output.answer(
@@ -89,15 +90,15 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
         group.log.map_or("a damaged log".to_owned(), |log| format!("entries through {}", log.last));
     let (verb, rest) = if done {
         (
-            "gave up",
-            "start the node: the group comes back from its other members, which need a leader; \
+            "discarded",
+            "start the node to rebuild the replica from the other members, which need a leader; \
              a pbft group also needs `roadstead node rekey`",
         )
     } else {
-        ("would give up", "repeat with --yes to do it")
+        ("would discard", "this was a dry run; add --yes to apply it")
     };
     format!(
-        "{verb} what this folder holds of group {} of nodes {}: {held}\n{rest}\n",
+        "{verb} this node's replica of group {} (members {}): {held}\n{rest}\n",
         group.group,
         members.join(", ")
     )
@@ -121,13 +122,13 @@ fn repair_json(repair: Option<&Repair>, done: bool) -> Value {
 fn text(repair: Option<&Repair>, done: bool) -> String {
     let Some(repair) = repair else { return "nothing to repair\n".to_owned() };
     let (verb, keeping, rest) = if done {
-        ("cut", "kept", "the node can start")
+        ("truncated", "kept", "the node can start")
     } else {
-        ("would cut", "keeping them", "repeat with --yes to do it")
+        ("would truncate", "keeping them", "this was a dry run; add --yes to apply it")
     };
     format!(
-        "{verb} {} bytes from {} at offset {}, {keeping} in {}; batches through {} stay, the \
-         witness remembers {}\n{rest}\n",
+        "{verb} {} bytes from {} at offset {}, {keeping} in {}; batches through {} remain, and \
+         the last batch recorded as durable is {}\n{rest}\n",
         repair.bytes,
         repair.file.display(),
         repair.offset,
@@ -153,12 +154,13 @@ mod tests {
         };
         assert_eq!(
             text(Some(&repair), false),
-            "would cut 77 bytes from d/log/0.jnl at offset 4096, keeping them in \
-             d/cut-from-0.jnl-at-4096; batches through 12 stay, the witness remembers 11\n\
-             repeat with --yes to do it\n"
+            "would truncate 77 bytes from d/log/0.jnl at offset 4096, keeping them in \
+             d/cut-from-0.jnl-at-4096; batches through 12 remain, and the last batch recorded as \
+             durable is 11\n\
+             this was a dry run; add --yes to apply it\n"
         );
         assert!(
-            text(Some(&repair), true).starts_with("cut 77 bytes")
+            text(Some(&repair), true).starts_with("truncated 77 bytes")
                 && text(Some(&repair), true).ends_with("the node can start\n")
         );
         assert_eq!(text(None, true), "nothing to repair\n");

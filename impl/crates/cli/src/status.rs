@@ -10,7 +10,7 @@ use roadstead_base::{
     health::Explainer,
     overview::{Health, Problem, TenantRow},
 };
-use roadstead_spec::priority::DEFAULT;
+use roadstead_spec::{cluster::health::Cause, priority::DEFAULT};
 
 use super::{
     admin::Admin,
@@ -28,10 +28,12 @@ Examples:
   roadstead status --endpoints 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400
   roadstead status --all --json | jq '.groups[] | select(.leader == null)'
 
-One endpoint is enough: the nodes that it names are asked, too. A group is healthy if it takes writes,
-and no members serve different data.
-Exit code 1: a group is missing or not healthy, or a node does not answer and no other has a group.
-Exit code 0 does not say that all nodes run; `health` in --json does.";
+One endpoint is enough: its peers are queried too. A group is healthy if it accepts writes and \
+its replicas do not serve different data.
+
+Exits with 1 if a group is missing or unhealthy, or if a node is unreachable and no reachable \
+node has a group. Exit code 0 does not mean that all nodes are up; for that, check `health` in \
+the --json output.";
 
 /// Groups up to which the table shows all, and members that are missing in more.
 const GROUPS_SHOWN: usize = 32;
@@ -40,13 +42,13 @@ const TENANTS_SHOWN: usize = 16;
 /// Groups whose priorities are shown for one node.
 const PRIORITIES_SHOWN: usize = 5;
 
-/// Show the cluster: leaders, quorums, who is behind, what waits
+/// Show cluster health: leaders, quorums, replication lag and queued requests
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     #[command(flatten)]
     access: Writer,
-    /// Show all groups and tenants, also when there are many
+    /// Show all groups and tenants, without shortening long lists
     #[arg(long)]
     all: bool,
 }
@@ -60,6 +62,9 @@ struct Report<'a> {
     nodes: Vec<NodeReport<'a>>,
     groups: Vec<GroupView>,
     tenants: Vec<TenantRow>,
+    /// Reports of single replicas that `problems` already quotes.
+    #[serde(skip)]
+    quoted: BTreeSet<String>,
 }
 
 #[derive(Serialize)]
@@ -94,14 +99,23 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl<'a> Report<'a> {
     fn of(answers: &'a [NodeAnswer], cluster: &Cluster<'_>) -> Self {
         let (verdict, groups) = cluster.judge();
-        let (problems, notices) = Explainer::new(&cluster.survey, &verdict).all();
+        let explainer = Explainer::new(&cluster.survey, &verdict);
+        let (problems, notices) = explainer.all();
+        let mut quoted = BTreeSet::new();
+        for (cause, ids) in &verdict.causes {
+            if let Cause::Member(node, _) = cause {
+                let advice = explainer.one(*cause, ids).advice;
+                quoted.extend(ids.iter().map(|id| format!("group {id}, node {node}: {advice}")));
+            }
+        }
         let nodes = answers.iter().map(|NodeAnswer { endpoint, answer }| NodeReport {
             endpoint: endpoint.to_string(),
             status: answer.as_ref().ok().map(|it| &it.0),
             error: answer.as_ref().err().map(ToString::to_string),
         });
         let tenants = TenantRow::all(&verdict);
-        Self { health: verdict.health, problems, notices, nodes: nodes.collect(), groups, tenants }
+        let nodes = nodes.collect();
+        Self { health: verdict.health, problems, notices, nodes, groups, tenants, quoted }
     }
 
     fn errors(&self) -> impl Iterator<Item = Option<String>> {
@@ -301,16 +315,17 @@ fn problems(report: &Report<'_>, all: bool) -> impl Iterator<Item = String> {
             format!("node {}, peer {} at {}: {reason}", status.node, peer.id, peer.addr)
         })
     });
-    let inconclusive = "no node that answers has a group; those of the others may be down";
+    let inconclusive = "no reachable node has a group; the groups on the unreachable nodes may be down";
     let mut seen = BTreeSet::new();
     (report.problems.iter().map(ToString::to_string))
         .chain(report.errors().flatten())
         .chain(report.is_inconclusive().then(|| inconclusive.to_owned()))
         .chain(refused)
-        .chain(listed(&report.groups, all).into_iter().flat_map(|group| {
+        .chain(listed(&report.groups, all).into_iter().flat_map(move |group| {
             let tenant =
                 group.tenant.as_ref().map(|it| format!("tenant {it}, ")).unwrap_or_default();
-            group.problems.iter().map(move |problem| format!("{tenant}{problem}"))
+            let new = group.problems.iter().filter(move |it| !report.quoted.contains(*it));
+            new.map(move |problem| format!("{tenant}{problem}"))
         }))
         .filter(move |it| seen.insert(it.clone()))
 }
@@ -320,7 +335,7 @@ mod tests {
     use super::{Cluster, NodeAnswer, Report};
     use crate::admin::AdminError;
     use crate::cluster::tests::{group, node};
-    use roadstead_base::api_types::{NamedAlarm, Role};
+    use roadstead_base::api_types::{GroupState, NamedAlarm, Role};
 
     fn text(answers: &[NodeAnswer], all: bool) -> String {
         super::text(&Report::of(answers, &Cluster::new(answers)), all)
@@ -351,8 +366,8 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
 127.0.0.1:7402  no answer
 ! no leader in group 2: an election takes a few seconds; if it lasts, check the members' disks \
 and network
-! node 3 at 127.0.0.1:7402 is down: start it; if it is lost, `roadstead node remove 3` moves its \
-members to other nodes, and `roadstead node replace 3 NEW` to a new one
+! node 3 at 127.0.0.1:7402 is down: start the node; if it is permanently lost, start a new node \
+and run `roadstead node replace 3 NEW`, because no running node can take over its replica of group 1
 ! a member is down in group 1: writes succeed, but a further failure may stop them
 ! 127.0.0.1:7402: Connection refused
 ";
@@ -379,6 +394,30 @@ members to other nodes, and `roadstead node replace 3 NEW` to a new one
             assert!(text.starts_with(&format!("{healthy} of 1 groups healthy")), "{text}");
             assert_eq!(text.matches("! node 3, alarm corrupt: why\n").count(), 1, "{text}");
         }
+    }
+
+    #[test]
+    fn node_remove_is_advised_only_if_a_spare_node_is_running() {
+        let member = |id, role| node(id, &[1, 2], vec![group(1, role, Some(1), 2, 5)]);
+        let answers =
+            [member(1, Role::Leader), member(2, Role::Follower), node(4, &[1, 2], Vec::new())];
+        for (running, is_advised) in [(2, false), (3, true)] {
+            let text = text(&answers[..running], false);
+            assert_eq!(text.contains("node remove 3"), is_advised, "{text}");
+        }
+    }
+
+    #[test]
+    fn advice_for_a_recovering_member_is_printed_once() {
+        let replicas = |role| Vec::from_iter((1..=3).map(|id| group(id, role, Some(1), 2, 5)));
+        let (mut recovering, reasons) = (replicas(Role::None), ["rekey it", "rekey it", "copying"]);
+        for (it, reason) in recovering.iter_mut().zip(reasons) {
+            (it.state, it.unavailable) = (GroupState::Recovering, Some(reason.to_owned()));
+        }
+        let answers = [(1, replicas(Role::Leader)), (2, replicas(Role::Follower)), (3, recovering)]
+            .map(|(id, groups)| node(id, &[1, 2, 3], groups));
+        let text = text(&answers, false);
+        assert_eq!(reasons.map(|it| text.matches(it).count()), [1; 3], "{text}");
     }
 
     #[test]

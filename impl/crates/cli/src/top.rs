@@ -21,9 +21,8 @@ use std::{
 };
 
 const AFTER_HELP: &str = "\
-Rates and mean latencies are those of the last two to four seconds, over all nodes. On a terminal \
-it goes on until Ctrl-C;
-elsewhere it prints once.
+Rates and mean latencies cover the last two to four seconds, across all nodes. On a terminal, the \
+display refreshes until you press Ctrl-C. Otherwise it is printed once.
 
 Examples:
   roadstead top
@@ -42,10 +41,10 @@ const GROUPS_DEFAULT: usize = 10;
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// Groups in each list [default: as many as fit the terminal, or 10]
+    /// Number of groups in each list [default: as many as fit the terminal, or 10]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     groups: Option<u32>,
-    /// Print so many times, one below the other, and end
+    /// Print this many updates, then exit
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     count: Option<u32>,
     #[command(flatten)]
@@ -118,7 +117,7 @@ async fn live(
             Ok(newer) => (view, seen, silence) = (newer, Instant::now(), String::new()),
             Err(_) => {
                 let age = seconds(seen.elapsed().as_secs_f64());
-                silence = format!("NO ENDPOINT ANSWERS; what follows is {age} old\n");
+                silence = format!("NO ENDPOINT IS REACHABLE; the data below is {age} old\n");
             }
         }
     }
@@ -173,7 +172,7 @@ impl<'a> Top<'a> {
     fn text(&self) -> String {
         let up = || self.nodes.iter().filter(|it| it.state == NodeState::Up);
         let mut text = format!(
-            "{}: {} of {} nodes answer, {} groups, {:.0} writes/s, {:.0} reads/s\n",
+            "{}: {} of {} nodes up, {} groups, {:.0} writes/s, {:.0} reads/s\n",
             self.health.name(),
             up().count(),
             self.nodes.len(),
@@ -186,7 +185,7 @@ impl<'a> Top<'a> {
         }
         text += &self.tenant_section;
         if self.busiest.is_empty() {
-            return text + "\nno group has had a request lately\n";
+            return text + "\nno group has received a request recently\n";
         }
         text + "\nbusiest\n" + &groups(&self.busiest) + "\nslowest\n" + &groups(&self.slowest)
     }

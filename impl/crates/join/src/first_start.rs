@@ -55,8 +55,8 @@ impl Joiner<'_> {
         }
         if admission.store.is_some() && self.identity.is_none() {
             warn!(
-                "the data directory {} is empty, but node {} has run before, so it has lost its \
-                 disk and recovers from its peers",
+                "the data directory {} is empty, but node {} has run before, so it assumes that \
+                 it has lost its disk and recovers from its peers",
                 self.config.data.display(),
                 admission.node
             );
@@ -72,7 +72,7 @@ impl Joiner<'_> {
             let named = tls.certified_node().map_err(|it| Failure::Usage(it.to_string()))?;
             request.node = Some(named.ok_or_else(|| {
                 Failure::Usage(format!(
-                    "{} is not the certificate of one node; create one with `roadstead certs add \
+                    "{} does not identify exactly one node; create one with `roadstead certs add \
                      DIR --node ID`, or pass --id",
                     tls.cert.display()
                 ))
@@ -208,8 +208,9 @@ impl Joiner<'_> {
                 && !matches!(joining::probe(address.to_string()).await, Ok(Some(_)))
             {
                 let error = format!(
-                    "node {id} at {address} does not respond; a founder with an empty data \
-                     directory waits for it, or for a node that remembers it"
+                    "node {id} at {address} does not respond; this node is an initial member \
+                     with an empty data directory, so it waits for that node, or for any peer \
+                     that knows whether this node has run before"
                 );
                 return Err(Failure::unavailable(error, "start that node"));
             }

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf, absolute};
 #[command(next_help_heading = "Joining")]
 #[allow(missing_docs, reason = "clap would show it as the command's help")]
 pub struct Flags {
-    /// Join the cluster of these nodes, unless the data directory has joined already
+    /// Join the cluster through these existing nodes, unless this node has already joined
     #[arg(long, value_name = "HOST:PORT,…")]
     join: Option<String>,
-    /// This node's id; by default the certificate's, that of the node with this address, or a new one
+    /// Id of this node; by default the id in its certificate, the id registered for its address, or
+    /// a new id
     #[arg(long, value_name = "ID")]
     id: Option<String>,
     /// The data directory [default: roadstead-data]
@@ -20,22 +21,22 @@ pub struct Flags {
     /// The address to listen on; by default the port of --advertise, or 7400
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<String>,
-    /// Where other nodes reach this one; by default the local address that leads to --join
+    /// Address that other nodes connect to; by default the local address used to reach --join
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// This node's failure domain
+    /// Failure domain of this node, such as an availability zone or a rack
     #[arg(long)]
     zone: Option<String>,
-    /// A file with the cluster's admin token, which becomes this node's too
+    /// File with the cluster's admin token, which this node then also uses as its own
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// The cluster's certificate authority
+    /// CA certificate of the cluster
     #[arg(long, value_name = "FILE", requires_all = ["cert", "key"])]
     cacert: Option<PathBuf>,
     /// This node's certificate, from `roadstead certs add --node`
     #[arg(long, value_name = "FILE", requires = "cacert")]
     cert: Option<PathBuf>,
-    /// Its private key
+    /// Private key for --cert
     #[arg(long, value_name = "FILE", requires = "cacert")]
     key: Option<PathBuf>,
     #[command(flatten)]

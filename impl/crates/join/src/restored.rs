@@ -63,8 +63,8 @@ fn ask_peers(config: &NodeConfig, extras: &Extras) -> Option<ClusterId> {
     let mut errors = responses.iter().filter_map(|it| it.as_ref().err());
     if errors.any(|it| it.code() == Some(ErrorCode::Forbidden)) {
         tracing::warn!(
-            "a peer refuses to say whether the cluster was restored from a backup; give all nodes \
-             the same `[admin] token`, or enable TLS"
+            "a peer denied the request to check whether the cluster was restored from a backup; \
+             give all nodes the same `[admin] token`, or enable TLS"
         );
     }
     let ids = responses.into_iter().flatten().filter_map(|it| ClusterId::parse(&it.cluster));

@@ -61,7 +61,7 @@ impl Downloader {
         let body = Body { download, left: Bytes::new(), runtime: Arc::clone(&self.runtime) };
         let why = match Export::receive(self.bar.wrap_read(body)) {
             Ok(export) if export.header.group == group => return Ok(export),
-            Ok(_) => "it has sent another group".to_owned(),
+            Ok(_) => "the node sent the backup of a different group".to_owned(),
             Err(why) => why,
         };
         Err(AdminError::Unreachable { endpoint: endpoint.clone(), why })

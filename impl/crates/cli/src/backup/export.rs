@@ -7,9 +7,10 @@ use roadstead_spec::tenant::TenantName;
 use std::path::{Path, PathBuf};
 
 const AFTER_HELP: &str = "\
-The snapshot has the keys with their revisions and history, and the leases, users and roles. \
-`etcdutl snapshot restore` and `roadstead backup restore` read it. FILE is replaced only when the \
-new one is complete. An export from a cluster needs a temporary file of the same size, in $TMPDIR.
+The snapshot contains the keys with their revisions and history, and the leases, users and roles. \
+`etcdutl snapshot restore` and `roadstead backup restore` can read it. FILE is replaced only when \
+the new one is complete. An export from a cluster needs a temporary file of the same size, in \
+$TMPDIR.
 
 Examples:
   roadstead backup export --format etcd --group 1 snapshot.db
@@ -20,22 +21,22 @@ enum Format {
     Etcd,
 }
 
-/// Write a kv group as an etcd snapshot
+/// Export a kv group as an etcd snapshot
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// A path or s3://BUCKET/KEY; - is standard output
+    /// Output path or s3://BUCKET/KEY; `-` writes to standard output
     file: PathBuf,
-    /// The format to write
+    /// Output format
     #[arg(long, value_enum)]
     format: Format,
-    /// The group [default: the only kv group]
+    /// Group to export [default: the only kv group]
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
     /// Read the group from this backup instead of a running cluster
     #[arg(long, value_name = "BACKUP", conflicts_with = "consistency")]
     from: Option<PathBuf>,
-    /// `stale` exports what one member has, and needs no quorum
+    /// Read consistency; `stale` exports one member's local data, and needs no quorum
     #[arg(long, value_enum, default_value_t = Freshness::Linearizable)]
     consistency: Freshness,
     #[command(flatten)]
@@ -85,7 +86,7 @@ pub(crate) fn write(
 fn open(from: &Path, args: &Args) -> Result<Source, Failure> {
     let resolved = |path: &Path| std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if resolved(from) == resolved(&args.file) {
-        return Err(Failure::Usage("FILE would replace the backup; use another name".to_owned()));
+        return Err(Failure::Usage("the output file would overwrite the --from backup; choose another file name".to_owned()));
     }
     let mut source = Source::open(from, true).map_err(|error| Failure::of_file(from, &error))?;
     let groups = source.parts.iter().filter(|it| it.service() == "kv").map(|it| it.group);

@@ -20,9 +20,9 @@ const RETRY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum When {
-    /// Without overriding what a cluster in use has recorded since
+    /// Restore the catalog, but keep what a cluster in use has recorded since the backup
     Auto,
-    /// In any case
+    /// Restore the catalog even if that overrides newer settings
     Always,
     /// Restore only the data
     Never,
@@ -45,7 +45,8 @@ pub(super) async fn restore(
     if how.catalog == When::Auto && how.in_place {
         if source.parts.iter().any(|it| !loader.inventory.groups.contains_key(&it.group)) {
             output.warn(
-                "the catalog is not restored in place; add --catalog always if the cluster is new",
+                "--in-place does not restore the catalog (cluster metadata); add --catalog \
+                 always if the cluster is new",
             );
         }
         return Ok(());
@@ -66,9 +67,10 @@ pub(super) async fn restore(
             }
             if is_forbidden || Instant::now() >= deadline {
                 return Err(Failure::unavailable(
-                    format!("the catalog cannot be restored: {error}"),
-                    "repeat the command, or add --catalog never to restore only the data; without \
-                     a catalog, unrouted groups do not get the cluster's users",
+                    format!("failed to restore the catalog: {error}"),
+                    "run the command again, or add --catalog never to restore only the data; \
+                     without a catalog, groups without a key route are not protected by the \
+                     cluster's users",
                 ));
             }
             sleep(RETRY).await;
@@ -87,15 +89,15 @@ pub(super) fn check_tenant(inventory: &Inventory, part: &Part, how: &How) -> Res
     let is_listed =
         live.and_then(|it| it.groups().get(&group)).is_some_and(|it| it.tenant.is_some());
     let why = if live.is_some_and(|it| it.check_restored_tenant(group, &saved.policy).is_err()) {
-        format!("another tenant has its name, or group {group} is taken")
+        format!("another tenant has the same name, or group id {group} is in use")
     } else if how.in_place && !is_listed && inventory.groups.contains_key(&part.group) {
-        format!("the catalog does not say whose group {group} is")
+        format!("the catalog does not list group {group} as belonging to a tenant")
     } else {
         return Ok(());
     };
     Err(Failure::refused(format!(
         "cannot restore tenant {name}: {why}; nothing was changed; select the other groups with \
-         --group, and load this one with `roadstead tenant restore`"
+         --group, and restore this tenant with `roadstead tenant restore`"
     )))
 }
 

@@ -34,10 +34,10 @@ pub(crate) struct Args {
     /// Read the files, newest first, and print the first intact backup of the whole cluster
     #[arg(long)]
     newest: bool,
-    /// Only files whose names start with this text
+    /// List only files whose names start with this text
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
-    /// Take the directory and the S3 settings from this node's configuration
+    /// Read the directory and the S3 settings from this node configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -97,7 +97,7 @@ fn directory(args: &Args) -> Result<Location, Failure> {
         (dir, Some(it)) => Ok(Location::from(dir.unwrap_or(&it.folder)).with_s3(&it.s3)),
         (Some(dir), None) => Ok(dir.into()),
         (None, None) => Err(Failure::Usage(
-            "the configuration has no [backup] table; name a directory".to_owned(),
+            "the configuration has no [backup] table; specify the directory to list".to_owned(),
         )),
     }
 }
@@ -108,7 +108,7 @@ fn newest<'a>(dir: &Location, rows: &'a [Row], output: Output) -> Result<&'a Row
     if clusters.len() > 1 {
         let choices = clusters.iter().map(|(id, date)| format!("--prefix {id} (until {date})"));
         return Err(Failure::Usage(format!(
-            "{dir} has backups of several clusters; add {}",
+            "{dir} contains backups of several clusters; add {}",
             Vec::from_iter(choices).join(" or ")
         )));
     }

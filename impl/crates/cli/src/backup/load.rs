@@ -31,13 +31,13 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Options that say how a file is read. They are those of `etcdutl snapshot restore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Reading {
-    /// Raise the revision of each group of keys by so much, above all that clients have seen
+    /// Increase the revision of each kv group by this amount, to exceed any that clients have seen
     #[arg(long, value_name = "N", requires = "mark_compacted", value_parser = clap::value_parser!(i64).range(1..1 << 60))]
     pub(crate) bump_revision: Option<i64>,
-    /// Compact up to the raised revision, so that watches from before are told to read anew
+    /// Mark the bumped revision as compacted, so that existing watchers must re-read their keys
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
-    /// Take a database of etcd that has no hash at its end, such as a copy of member/snap/db
+    /// Accept an etcd database without an integrity hash, such as a copy of member/snap/db
     #[arg(long)]
     pub(super) skip_hash_check: bool,
 }
@@ -165,7 +165,7 @@ impl<'a> Loader<'a> {
         // No key is empty, so the first part may as well begin there.
         let first = starts.next().flatten().map(|(_, group)| Some((Bytes::new(), group)));
         let routes = first.into_iter().chain(starts).collect::<Option<Routes>>();
-        Ok((group, routes.ok_or_else(|| Failure::failed("a node's routes are malformed"))?))
+        Ok((group, routes.ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?))
     }
 
     fn client(&self) -> Result<Client, Failure> {
@@ -205,8 +205,9 @@ impl<'a> Loader<'a> {
             Err(Fault::Transient(why)) if self.has_only_lost_disks() => {
                 return Err(Failure::unavailable(
                     why,
-                    "the members have lost their data, and wait for each other; stop the nodes, and \
-                     restore each with --config (docs/operate/disaster-recovery.md)",
+                    "the members have lost their data, and are waiting to recover from each \
+                     other; stop the nodes, and restore each with --config \
+                     (docs/operate/disaster-recovery.md)",
                 ));
             }
             prepared => prepared.map_err(failure)?,
@@ -268,16 +269,16 @@ impl<'a> Loader<'a> {
         let members_per_fault =
             if spec.consensus_protocol.as_deref().is_none_or(is_pbft) { 3 } else { 2 };
         for (node, _) in &silent {
-            let why = format!("group {}: node {node} does not answer", spec.id);
+            let why = format!("group {}: node {node} does not respond", spec.id);
             if new.members.is_some() || silent.len() * members_per_fault >= spec.members.len() {
                 return Err(Failure::unavailable(
-                    format!("{why}, so nothing was added"),
-                    "start it, or name other --members",
+                    format!("{why}, so no group was created"),
+                    "start that node, or choose other nodes with --members",
                 ));
             }
             output.warn(&format!(
-                "{why}; if `roadstead status` still misses its replica when it is back, run this \
-                 command again"
+                "{why}; if `roadstead status` reports the replica as missing after the node is \
+                 back, run this command again"
             ));
         }
         group::check_keys(&self.admin, &up, spec).await?;
@@ -293,7 +294,7 @@ impl<'a> Loader<'a> {
     ) -> Result<Remote, Failure> {
         let (id, unchanged) = (part.group, NewGroups::default());
         let group =
-            GroupId::new(id).ok_or_else(|| Failure::refused(format!("{id} is no group id")))?;
+            GroupId::new(id).ok_or_else(|| Failure::refused(format!("{id} is not a valid group id")))?;
         let (saved, new) = (new.and(part.saved.as_ref()), new.unwrap_or(&unchanged));
         let spec = saved.map(|(header, _)| GroupSpec {
             id: id.into(),
@@ -313,7 +314,7 @@ impl<'a> Loader<'a> {
         let spec = match (self.inventory.groups.get(&id), spec) {
             (None, None) => {
                 return Err(Failure::refused(format!(
-                    "there is no group {id}; add it with `roadstead group add`"
+                    "group {id} does not exist; create it with `roadstead group add`"
                 )));
             }
             (None, Some(spec)) => {
@@ -357,7 +358,7 @@ impl<'a> Loader<'a> {
             .and_then(|_| nodes::pick(&self.inventory.nodes, &spec.members));
         picked.map_err(|failure| match failure {
             Failure::Usage(why) => {
-                Failure::Usage(format!("group {}: {why}; --members names other members", spec.id))
+                Failure::Usage(format!("group {}: {why}; choose other members with --members", spec.id))
             }
             other => other,
         })
@@ -377,12 +378,13 @@ fn check_existing<'a>(
         });
     match part.service() {
         _ if is_other => Err(Failure::Usage(format!(
-            "group {id} is there already, with another protocol or other members; change the \
-             nodes' files, or choose another id with --to"
+            "group {id} already exists with a different protocol or different members; change \
+             the nodes' configuration files, or choose another id with --to"
         ))),
         // Earlier releases set aside the state of other services than `kv` without naming them.
         "" if status.service == roadstead_services::DEFAULT => Err(Failure::refused(format!(
-            "group {id} is a kv group, and the file is of another service; choose a group with --to"
+            "group {id} is a kv group, but the file contains the data of another service; choose \
+             a group with --to"
         ))),
         "" => Ok(&status.service),
         service => Ok(service),
@@ -401,5 +403,5 @@ pub(crate) fn failure(fault: Fault) -> Failure {
 }
 
 fn interrupted(why: impl ToString) -> Failure {
-    Failure::unavailable(why.to_string(), "repeat the command; it resumes where it stopped")
+    Failure::unavailable(why.to_string(), "run the command again; it resumes where it stopped")
 }

@@ -24,10 +24,10 @@ pub(crate) enum Command {
     #[cfg(feature = "etcd")]
     Export(export::Args),
     List(list::Args),
-    /// List the groups of a file
+    /// List the groups in a backup file
     #[command(after_help = "Example:\n  roadstead backup show all.backup")]
     Show(show::Args),
-    /// Read all of a file as a restore would; end with 0 if it is intact and lacks nothing
+    /// Verify a backup by reading all of it; exit with 0 if it is intact and complete
     #[command(after_help = "Example:\n  roadstead backup verify all.backup")]
     Verify(show::Args),
     Restore(restore::Args),
@@ -52,7 +52,8 @@ pub(crate) fn destination(file: &Path) -> Result<Destination, Failure> {
     let destination = Destination::create(file).map_err(|error| Failure::of_file(file, &error))?;
     if destination.is_terminal() {
         return Err(Failure::Usage(
-            "a backup is no text; name a file, or redirect the output".to_owned(),
+            "refusing to write a binary backup to a terminal; specify a file, or redirect the \
+             output".to_owned(),
         ));
     }
     Ok(destination)

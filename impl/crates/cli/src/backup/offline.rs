@@ -32,10 +32,10 @@ pub(super) struct Args {
     /// Restore offline into this directory, for a node that is started with --join
     #[arg(long, value_name = "DIR", group = "offline")]
     data_dir: Option<PathBuf>,
-    /// That node's id, unless its configuration has it
+    /// Id of the node to restore offline, if its configuration does not set one
     #[arg(long, value_name = "ID", requires = "offline", value_parser = clap::value_parser!(u32).range(1..1 << 31))]
     id: Option<u32>,
-    /// Any new text, the same on all nodes, if this backup was restored offline before
+    /// Unique token, the same on all nodes; needed if this backup was restored offline before
     #[arg(long, value_name = "TEXT", requires = "offline")]
     cluster_token: Option<String>,
 }
@@ -56,7 +56,8 @@ impl Args {
 
     fn node(&self) -> Result<Node, Failure> {
         let needs_id = || {
-            let why = "pass --id with the id that this node had; `roadstead backup show` lists the members";
+            let why = "the node id is unknown; pass --id with the id that this node had; `roadstead \
+                 backup show` lists the members";
             Failure::Usage(why.to_owned())
         };
         let Some(file) = &self.config else {
@@ -91,7 +92,8 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
     let mut source = open(args, &extras)?;
     node.cluster = cluster.or(source.cluster).ok_or_else(|| {
         Failure::Usage(
-            "the file does not name its cluster; pass --config with a file that sets `cluster`"
+            "the backup does not contain a cluster id; pass --config with a file that sets \
+             `cluster`"
                 .to_owned(),
         )
     })?;
@@ -166,7 +168,8 @@ fn assign_groups(source: &mut Source, to: Option<i32>, node: &NodeOptions) -> Re
         let first =
             default.or(node.etcd.routes.iter().map(|it| it.group).min()).ok_or_else(|| {
                 Failure::Usage(
-                    "the keys have no group; set `[etcd] default_group`, or pass --to".to_owned(),
+                    "cannot determine which group to restore the etcd snapshot into; set `[etcd] \
+                     default_group`, or pass --to".to_owned(),
                 )
             })?;
         source.split(first.get(), &routes(&node.etcd, default));

@@ -106,11 +106,12 @@ impl Remote {
     }
 
     fn silent(&self) -> Fault {
-        Fault::Transient(format!("group {} does not answer", self.group()))
+        Fault::Transient(format!("group {} does not respond", self.group()))
     }
 
     fn too_old(&self) -> Fault {
-        Fault::Unsupported(format!("group {}: a member runs an earlier release", self.group()))
+        Fault::Unsupported(format!("group {}: a member runs an earlier release that does not support this restore; \
+             upgrade all members", self.group()))
     }
 }
 
@@ -153,7 +154,7 @@ impl Restorable for Remote {
                     | Some(ErrorCode::Unavailable | ErrorCode::Busy | ErrorCode::OutcomeUnknown),
                     transient,
                 ) => transient,
-                (_, why) => Fault::Final(format!("group {} cannot be added: {why}", spec.id)),
+                (_, why) => Fault::Final(format!("failed to create group {}: {why}", spec.id)),
             })
         };
         join_all(self.members.iter().map(create)).await.into_iter().collect()

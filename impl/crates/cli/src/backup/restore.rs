@@ -16,10 +16,10 @@ use roadstead_spec::cluster::CATALOG;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
-FILE comes from `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot save`. It is \
-read and checked before anything is written. Groups that are missing are added as they were; \
-those that are there must be unused, unless you add --in-place. A group serves nobody until it \
-has all its data. If the command is interrupted, run it again.
+FILE is written by `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot save`. It is \
+verified before anything is changed. Missing groups are created with their original settings. \
+Existing groups must be unused, unless you pass --in-place. A group rejects requests until all \
+its data is restored. If the command is interrupted, run it again.
 
 Examples:
   roadstead backup restore all.backup
@@ -30,32 +30,32 @@ Examples:
   roadstead backup restore node-1.backup node-4.backup
   roadstead backup restore all.backup --consensus-protocol pbft --members 1,2,3,4";
 
-/// Write the groups of a file into a cluster
+/// Restore the groups in a backup file to a cluster
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// A path or s3://BUCKET/KEY, or several partial backups of one cluster
     #[arg(value_name = "FILE", required = true)]
     pub(super) files: Vec<PathBuf>,
-    /// Only these groups or ranges of the file
+    /// Restore only these group ids or id ranges
     #[arg(long, value_name = "ID,…")]
     pub(super) group: Vec<List<Ids>>,
-    /// The id that the one group gets
+    /// Restore a single group under this group id
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
     pub(super) to: Option<i32>,
-    /// The protocol of groups that are added [default: the one that each had]
+    /// Consensus protocol of the groups that are created [default: as in the backup]
     #[arg(long, value_name = "PROTOCOL", value_parser = ["raft", "pbft"], ignore_case = true)]
     pub(super) consensus_protocol: Option<String>,
-    /// Their members [default: those that each had]
+    /// Members of the groups that are created [default: as in the backup]
     #[arg(long, value_name = "NODE,…")]
     pub(super) members: Vec<List<u32>>,
-    /// Their generation; a higher one makes a new group under the id of one that was removed
+    /// Generation of the groups that are created; increase it to reuse the id of a removed group
     #[arg(long)]
     pub(super) generation: Option<u64>,
-    /// Restore what there is of a backup that lacks groups
+    /// Restore the available groups even if the backup is incomplete
     #[arg(long)]
     pub(super) allow_incomplete: bool,
-    /// Replace the data of groups that are in use, and keep it for `backup undo`
+    /// Replace the data of groups that are in use, and keep the old data for `backup undo`
     #[arg(long)]
     pub(super) in_place: bool,
     /// Confirm --in-place
@@ -92,8 +92,8 @@ pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure>
     if !is_exact && !source.gaps.is_empty() && !args.allow_incomplete {
         let gaps = source.gaps.join("; ");
         return Err(Failure::refused(format!(
-            "the backup is incomplete: {gaps}; name more files, or add --allow-incomplete to \
-             restore the rest"
+            "the backup is incomplete: {gaps}; specify the other partial backups too, or add \
+             --allow-incomplete to restore the rest"
         )));
     }
     if args.to.is_some() && source.parts.len() > 1 {
@@ -103,7 +103,7 @@ pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure>
     }
     if args.to.is_some() && source.parts.iter().any(|it| it.tenant.is_some()) {
         return Err(Failure::Usage(
-            "--to: the group is a tenant's; use `roadstead tenant restore NAME FILE`".to_owned(),
+            "--to: the group belongs to a tenant; use `roadstead tenant restore NAME FILE`".to_owned(),
         ));
     }
     Ok(source)
@@ -140,9 +140,9 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
             let groups =
                 Vec::from_iter(plan.parts().iter().map(|it| it.group.to_string())).join(", ");
             return Err(Failure::Usage(format!(
-                "this closes group {groups}, and replaces the data and users with the backup's; the \
-                 replaced data is kept for `roadstead backup undo`, and any that was kept before is \
-                 deleted; add --yes if that is what you want"
+                "this takes group {groups} offline, and replaces its data and users with those \
+                 in the backup; the old data is kept for `roadstead backup undo`, and data kept \
+                 by an earlier restore is deleted; add --yes to confirm"
             )));
         }
         Ok(loader.load(&plan, &how, output).await??)

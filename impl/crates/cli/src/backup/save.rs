@@ -31,9 +31,11 @@ use std::{
 };
 
 const AFTER_HELP: &str = "\
-Each group is saved as it is at one moment, with its history, leases and users, while clients \
-write. FILE is replaced when the new one is whole, and only its owner may read it.
-If a group or a node cannot be reached, the command ends with 1 and keeps what it has as \
+Each group is saved as a point-in-time snapshot, with its history, leases and users. Clients can \
+keep writing. FILE is replaced only when the new backup is complete, and is readable only by its \
+owner.
+
+If a group or a node is unreachable, the command exits with 1 and saves the partial backup as \
 FILE.incomplete.
 
 Examples:
@@ -48,20 +50,20 @@ Examples:
 /// Time between two rounds over the members of a group.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Write all groups of a cluster to a file
+/// Back up all groups of a cluster to a file
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The file, or s3://BUCKET/KEY; - is standard output
+    /// Output path or s3://BUCKET/KEY; `-` writes to standard output
     file: PathBuf,
-    /// Only these groups or ranges
+    /// Back up only these group ids or id ranges
     #[arg(long, value_name = "ID,…")]
     group: Vec<List<Ids>>,
-    /// These nodes need not answer: others have all their groups, too
+    /// Allow these nodes to be down, because all their groups have replicas on other nodes
     #[arg(long, value_name = "NODE,…")]
     without_node: Vec<List<u32>>,
-    /// Whether the file must hold every write that was acknowledged before, or may be what a member
-    /// has, as of a group without a quorum
+    /// Read consistency: `linearizable` includes every acknowledged write; `stale` saves one
+    /// member's local data, and needs no quorum
     #[arg(long, value_enum, default_value_t = Freshness::Linearizable)]
     consistency: Freshness,
     /// Read the data directory of a stopped node instead of a running cluster
@@ -157,7 +159,7 @@ pub(crate) fn fetch(
     group: i32,
     patience: Duration,
 ) -> Result<Export, Failure> {
-    let absent = || Failure::refused(format!("no node that answers has group {group}"));
+    let absent = || Failure::refused(format!("no reachable node has group {group}"));
     let found = inventory.groups.get(&group).ok_or_else(absent)?;
     try_members(downloader, found, patience, |it| Ok(Ok(it)))?
         .map_err(|errors| errors.into_iter().next().map_or_else(absent, Failure::from))
@@ -254,7 +256,7 @@ impl<'a> Backup<'a> {
         let mut absent = wanted.iter().filter(|it| !found.iter().any(|id| it.contains(*id)));
         absent.try_for_each(|ids| match args.data_dir {
             Some(_) => Err(Failure::refused(format!("the data directory has no {ids}"))),
-            None => self.remark(format!("no node that answers has {ids}")),
+            None => self.remark(format!("no reachable node has {ids}")),
         })
     }
 
@@ -292,18 +294,19 @@ impl<'a> Backup<'a> {
         if is_good {
             if !lacks.is_empty() {
                 output.warn(&format!(
-                    "this is one node's part: {lacks}; restore it together with the other nodes' \
-                     files, or with --allow-incomplete"
+                    "this backup contains only one node's groups: {lacks}; restore it together \
+                     with the other nodes' files, or with --allow-incomplete"
                 ));
             }
             return Ok(());
         }
-        let kept = kept.map_or_else(String::new, |it| format!("; the rest is in {}", it.display()));
+        let kept = kept.map_or_else(String::new, |it| format!("; the partial backup is in {}", it.display()));
         let hint = if args.data_dir.is_some() {
             "save the missing groups from another node, and restore the files together"
         } else {
-            "if those nodes run at other addresses, add these to --endpoints; else see \
-             --without-node, and --consistency stale"
+            "if the unreachable nodes have other addresses, add those to --endpoints; otherwise \
+             skip the nodes with --without-node, and use --consistency stale for groups without \
+             a quorum"
         };
         Err(Failure::unavailable(format!("the backup is incomplete: {lacks}{kept}"), hint))
     }

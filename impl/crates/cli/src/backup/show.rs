@@ -23,8 +23,8 @@ const SECONDS_MAX: u64 = 253_402_300_799;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// A file of `backup save`, `kv save` or `etcdctl snapshot save`, or several partial backups;
-    /// each is a path or s3://BUCKET/KEY
+    /// A file written by `backup save`, `kv save` or `etcdctl snapshot save`, or several partial
+    /// backups; each is a path or s3://BUCKET/KEY
     #[arg(required = true)]
     file: Vec<PathBuf>,
 }
@@ -186,11 +186,11 @@ pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
         (Format::State, _) => "readable, but its format has no checksum",
         (_, Scope::Cluster) => "intact and complete",
         (_, Scope::Selection) => "intact, with the groups that were selected",
-        (_, Scope::Unknown) => "intact, but it does not say whether the cluster had other groups",
+        (_, Scope::Unknown) => "intact, but the file does not record whether the cluster had other groups",
     };
     Plan::new(source, 0).map_err(|error| failed(&error))?;
     if !listing.gaps.is_empty() {
-        return Err(failed(&format!("it is intact, but incomplete: {}", listing.gaps.join("; "))));
+        return Err(failed(&format!("the backup is intact, but incomplete: {}", listing.gaps.join("; "))));
     }
     output.value(&listing, |it| format!("{names}: {verdict}; groups: {}", it.groups.len()))
 }

@@ -12,25 +12,26 @@ use roadstead_command::ids::Ids;
 
 const AFTER_HELP: &str = "\
 A group keeps the data that `backup restore --in-place` has replaced, until you discard it or \
-restore in place again. An undo keeps the data that it replaces in the same way. It also reopens a \
-group whose in-place restore was abandoned. If the command is interrupted, run it again.
+restore in place again. An undo keeps the data that it replaces in the same way. It also brings a \
+group back online after an abandoned in-place restore. If the command is interrupted, run it \
+again.
 
 Examples:
   roadstead backup undo --group 1
   roadstead backup undo --group 1 --redo
   roadstead backup undo --group 1..9 --discard --yes";
 
-/// Return to the data that an in-place restore has replaced
+/// Undo an in-place restore
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The groups or ranges
+    /// Group ids or id ranges
     #[arg(long, value_name = "ID,…", required = true)]
     group: Vec<List<Ids>>,
-    /// Return to the data that the last undo has replaced
+    /// Reverse the last undo
     #[arg(long, conflicts_with = "discard")]
     redo: bool,
-    /// Delete the kept data instead, to free its disk space
+    /// Delete the data that was kept for undo, to free disk space
     #[arg(long)]
     discard: bool,
     /// Confirm --discard
@@ -44,9 +45,9 @@ pub(crate) struct Args {
 pub(crate) fn confirm(what: Undo, yes: bool) -> Result<&'static str, Failure> {
     match what {
         Undo::Discard if !yes => Err(Failure::Usage(
-            "this permanently deletes the kept data; add --yes if that is what you want".to_owned(),
+            "this permanently deletes the data that was kept for undo; add --yes to confirm".to_owned(),
         )),
-        Undo::Discard => Ok("keeps no replaced data"),
+        Undo::Discard => Ok("no longer keeps data for undo"),
         Undo::Redo => Ok("has the restored data"),
         _ => Ok("has its data from before the restore"),
     }

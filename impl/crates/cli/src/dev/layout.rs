@@ -107,14 +107,14 @@ impl Layout {
         let nodes = args.nodes.unwrap_or_else(|| count(kept).unwrap_or(fewest));
         if protocol == Protocol::Pbft && nodes < PBFT_NODES {
             return Err(Failure::Usage(format!(
-                "pbft groups have at least {PBFT_NODES} members, of which one may lie; write \
-                 --nodes {PBFT_NODES}, or leave it out"
+                "pbft groups need at least {PBFT_NODES} members to tolerate a Byzantine one; \
+                 pass --nodes {PBFT_NODES}, or omit --nodes"
             )));
         }
         if let Some(there) = count(kept).filter(|&there| there != nodes) {
             return Err(Failure::Usage(format!(
-                "{} holds a cluster of {there} nodes; leave out --nodes, begin anew with --fresh, \
-                 or name another folder with --dir",
+                "{} holds a cluster of {there} nodes; omit --nodes, delete the cluster and start \
+                 over with --fresh, or choose another directory with --dir",
                 args.dir.display()
             )));
         }
@@ -125,7 +125,7 @@ impl Layout {
         let trace = trace.map_err(|error| Failure::failed(format!("--trace: {error}")))?;
         if let Some(trace) = trace.as_deref().filter(|it| kept.is_empty() && has_traces(it)) {
             return Err(Failure::Usage(format!(
-                "{} holds traces of another cluster; delete them, or name a new directory with \
+                "{} holds traces of another cluster; delete them, or choose a new directory with \
                  --trace",
                 trace.display()
             )));
@@ -206,8 +206,9 @@ fn choose<T: PartialEq + fmt::Display>(
     let there = kept.iter().flat_map(|node| &node.groups).map(of).next();
     match (asked, there) {
         (Some(asked), Some(there)) if asked != there => Err(Failure::Usage(format!(
-            "{} holds groups of {there}, and a group keeps its {what}; leave out --{what}, begin \
-             anew with --fresh, or name another folder with --dir",
+            "{} contains {there} groups, and a group's {what} cannot be changed; omit --{what}, \
+             delete the cluster and start over with --fresh, or choose another directory with \
+             --dir",
             args.dir.display()
         ))),
         (asked, there) => Ok(asked.or(there)),
@@ -263,8 +264,8 @@ fn choose_groups(args: &Args, kept: &[NodeConfig]) -> Result<BTreeMap<i32, u64>,
         (None, _) => 0,
         (Some(wanted), there) if (wanted as usize) < there => {
             return Err(Failure::Usage(format!(
-                "{} holds {there} groups; remove some with `roadstead group remove`, begin anew \
-                 with --fresh, or name another folder with --dir",
+                "{} holds {there} groups; remove some with `roadstead group remove`, delete the \
+                 cluster and start over with --fresh, or choose another directory with --dir",
                 args.dir.display()
             )));
         }
@@ -295,13 +296,13 @@ fn check_port(place: &Place) -> Result<(), Failure> {
     let hint = match earlier {
         Some(pid) => {
             format!(
-                "perhaps node {} still runs from an earlier start (kill {}); or choose other ports \
-                 with --port",
+                "node {} may still be running from an earlier start (kill {}); otherwise choose \
+                 other ports with --port",
                 place.id,
                 pid.trim()
             )
         }
-        None => "end what uses it, or choose other ports with --port".to_owned(),
+        None => "stop the process that uses the port, or choose other ports with --port".to_owned(),
     };
     Err(Failure::unavailable(format!("port {port} {why}; nothing was started"), hint))
 }
@@ -344,9 +345,9 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
     let secret = if keys.is_some() { format!("key = \"{KEY}\"\n") } else { String::new() };
     let protocol = if keys.is_some() { Protocol::Pbft } else { Protocol::Raft };
     let mut text = format!(
-        "# Written by `roadstead dev`. Changes stay as long as nodes, ports and groups stay the \
-         same.\nnode = {}\ncluster = \"{CLUSTER}\"\ndata = \"data\"\n{secret}\n[listen]\n\
-         addr = \"{}\"\n",
+        "# Written by `roadstead dev`. Edits are kept as long as nodes, ports and groups stay \
+         the same.\nnode = {}\ncluster = \"{CLUSTER}\"\ndata = \
+         \"data\"\n{secret}\n[listen]\naddr = \"{}\"\n",
         place.id, place.endpoint
     );
     if *has_catalog {
@@ -505,9 +506,9 @@ mod tests {
         prepare(&args(dir.path()));
         assert_eq!(load(0).keys.unwrap().own.public(), one.own.public());
         let raft = refusal(&Args { protocol: Some(Protocol::Raft), ..args(dir.path()) });
-        assert!(raft.contains("holds groups of pbft"), "{raft}");
+        assert!(raft.contains("contains pbft groups"), "{raft}");
         let few = refusal(&Args { nodes: Some(3), fresh: true, ..pbft });
-        assert!(few.contains("write --nodes 4"), "{few}");
+        assert!(few.contains("pass --nodes 4"), "{few}");
     }
 
     #[test]

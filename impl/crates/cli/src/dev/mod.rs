@@ -24,63 +24,62 @@ use roadstead_config::Protocol;
 pub(crate) const CLUSTER: &str = "dev";
 
 const AFTER_HELP: &str = "\
-Each node's folder DIR/nN/ holds node.toml, pid, log and data/. What is there already is started \
-again; --fresh begins anew.
+Each node has a directory DIR/nN/ with node.toml, pid, log and data/. If DIR already contains a \
+cluster, that cluster is restarted. Use --fresh to delete it and start over.
 
 Examples:
   roadstead dev
   roadstead dev --nodes 5 --groups 64 --dir /tmp/five --port 7500
   roadstead dev --fresh
   roadstead dev --tls                          then: roadstead tenant create acme --out acme/
-  roadstead dev --protocol pbft --dir /tmp/pbft     four nodes whose groups survive one that lies
+  roadstead dev --protocol pbft --dir /tmp/pbft     four nodes that tolerate a Byzantine one
   roadstead dev --service utxo --dir /tmp/coins     with the keys of two users who have coins
   roadstead dev --tls --dir /tmp/secure --port 7600
   roadstead dev --trace run-1                  then: roadstead trace check run-1
   kill -9 $(cat roadstead-dev/n1/pid)          from another terminal: see a new leader take over";
 
-/// Start a cluster on this machine: three nodes, eight groups, one port each
+/// Start a local development cluster (three nodes and eight groups by default)
 #[derive(ClapArgs, Clone, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// How the groups are replicated: raft survives members that stop, pbft also one that lies
-    /// [default: as the folder's groups, else raft]
+    /// Consensus protocol: raft tolerates crashes, pbft also Byzantine members [default: as in the
+    /// existing cluster, else raft]
     #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
     protocol: Option<Protocol>,
-    /// What the groups replicate [default: as the folder's groups, else kv]
+    /// Service (state machine) that the groups run [default: as in the existing cluster, else kv]
     #[arg(long, value_name = "SERVICE", value_parser = crate::service::name)]
     service: Option<&'static str>,
-    /// Nodes, 1 to 7 [default: those of the folder, else 3, and 4 for pbft]
+    /// Number of nodes, 1 to 7 [default: as in the existing cluster, else 3, or 4 for pbft]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=7))]
     nodes: Option<u32>,
-    /// Groups, numbered from 1, on every node [default: those of the folder, else 8]
+    /// Number of groups on every node; ids start at 1 [default: as in the existing cluster, else 8]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     groups: Option<u32>,
-    /// Folder of the cluster
+    /// Directory for the cluster's configuration, logs and data
     #[arg(long, default_value = roadstead_command::dev::DIR)]
     dir: PathBuf,
-    /// Port of the first node; the others listen on the next ones [default: that of the folder,
-    /// else 7400]
+    /// Port of the first node; the others use the following ports [default: as in the existing
+    /// cluster, else 7400]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: Option<u16>,
-    /// Speak TLS; the folder `tls` of the cluster gets a test authority and certificates [default:
-    /// as the folder's nodes do]
+    /// Enable TLS, with a test CA and certificates in DIR/tls [default: as in the existing cluster]
     #[arg(long)]
     tls: bool,
-    /// Record all inputs and effects of the nodes, for `roadstead trace check`
+    /// Record an execution trace of all nodes in this directory, for `roadstead trace check`
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
-    /// Delete the nodes of the folder, with their data, and begin anew
+    /// Delete the existing cluster in --dir, including its data, and start a new one
     #[arg(long)]
     fresh: bool,
 }
 
 pub(super) fn protocol(word: &str) -> Result<Protocol, String> {
-    Protocol::parse(word).ok_or_else(|| format!("write {}", Protocol::ALLOWED))
+    Protocol::parse(word).ok_or_else(|| format!("expected {}", Protocol::ALLOWED))
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let program = std::env::current_exe()
-        .map_err(|error| Failure::failed(format!("this program's own path is unknown: {error}")))?;
+        .map_err(|error| Failure::failed(format!("failed to find the path of the roadstead executable: {error}")))?;
     let layout = Layout::prepare(args)?;
     let live = !output.json && std::io::stdout().is_terminal();
     let screen = Screen::new(output, live, &program, &layout);

@@ -115,7 +115,7 @@ fn is_alive(pid: u32) -> bool {
 fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(0), _) => "stopped".to_owned(),
-        (Some(code), _) => format!("ended with exit code {code}"),
+        (Some(code), _) => format!("exited with code {code}"),
         (None, Some(signal)) => format!("killed by signal {signal}"),
         (None, None) => "ended".to_owned(),
     }
@@ -137,7 +137,7 @@ pub(super) fn log_tail(place: &Place, from: u64) -> String {
             text.split_once('\n').map_or(String::new(), |(_, rest)| rest.to_owned())
         })
     };
-    read().unwrap_or_else(|error| format!("(not readable: {error})"))
+    read().unwrap_or_else(|error| format!("(failed to read the log: {error})"))
 }
 
 #[cfg(test)]
@@ -189,7 +189,7 @@ mod tests {
         );
         assert_eq!(end(&mut process), Some(2));
         let (how, from) = how(&process);
-        assert_eq!(how, "ended with exit code 2");
+        assert_eq!(how, "exited with code 2");
         assert_eq!(
             log_tail(&place, from),
             format!(

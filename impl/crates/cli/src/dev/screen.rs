@@ -96,7 +96,8 @@ impl Screen {
             out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
         }
         if self.tls.is_some() {
-            out.line("  with tenants, it needs a login; `roadstead operator add` creates one")?;
+            out.line("  once there are tenants, the console needs a login; `roadstead operator add` \
+                 creates one")?;
         }
         if cfg!(debug_assertions) {
             out.line(
@@ -210,7 +211,7 @@ impl Screen {
             ));
         }
         let total: f64 = watch.rates.values().sum();
-        text.push_str(&format!("{total:.0} writes/s in all\n"));
+        text.push_str(&format!("{total:.0} writes/s in total\n"));
         let mut stdout = io::stdout().lock();
         execute!(stdout, cursor::Hide, terminal::DisableLineWrap)?;
         stdout.write_all(text.as_bytes())?;

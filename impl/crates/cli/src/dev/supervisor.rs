@@ -91,7 +91,7 @@ impl Supervisor {
         for place in places {
             let process = Process::start(program, &place, nodes).map_err(|error| {
                 Failure::failed(format!(
-                    "node {} in {} cannot start: {error}",
+                    "failed to start node {} in {}: {error}",
                     place.id,
                     place.folder.display()
                 ))
@@ -143,7 +143,7 @@ impl Supervisor {
             }
             if code.is_some_and(|code| code != 0) && !self.watch.was_ready() {
                 return Err(Failure::failed(format!(
-                    "node {} {how} before the cluster was ready; the end of {}:\n{}",
+                    "node {} {how} before the cluster was ready; last lines of {}:\n{}",
                     place.id,
                     place.log().display(),
                     log_tail(place, *log_start).trim_end()

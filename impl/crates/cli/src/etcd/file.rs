@@ -20,8 +20,8 @@ pub(super) fn read(file: &Path) -> Result<Vec<Setting>, String> {
     let text = input::read_text(file).map_err(|error| error.to_string())?;
     let document = yaml::parse(&text)?;
     let top = entries(&document).ok_or(
-        "it must have lines such as `name: a`; a file with `ETCD_NAME=a` is one for systemd's \
-         EnvironmentFile=",
+        "expected YAML with lines such as `name: a`; load a file with `ETCD_NAME=a` through \
+         systemd's EnvironmentFile= instead",
     )?;
     let (file, mut settings) = (file.display(), Vec::new());
     for (key, value) in top {

@@ -85,7 +85,7 @@ impl Flags {
                 .partition(|it| ["config-file", "replaces"].contains(&&*it.flag));
             flags
                 .unused
-                .extend(overridden.iter().map(|it| format!("{} (the file counts)", it.named)));
+                .extend(overridden.iter().map(|it| format!("{} (overridden by --config-file)", it.named)));
             settings = file::read(Path::new(&file)).map_err(|why| format!("{file}: {why}"))?;
             settings.extend(own);
             flags.file = Some(file);
@@ -100,8 +100,8 @@ impl Flags {
         for lost in overridden.iter().filter(|it| it.restricts()) {
             let why = match last.get(&lost.flag) {
                 Some(kept) if kept.value == lost.value => continue,
-                Some(kept) => format!("{} has another value; remove one of them", kept.named),
-                None => "it has no effect beside --config-file; move it into the file".to_owned(),
+                Some(kept) => format!("{} sets a different value; remove one of them", kept.named),
+                None => "this setting is ignored when --config-file is used; move it into the file".to_owned(),
             };
             return Err(format!("{}: {why}", lost.named));
         }
@@ -131,7 +131,7 @@ impl Flags {
     pub(super) fn allow_list(&self, flag: &str) -> Result<Vec<String>, String> {
         let names = self.items(flag);
         if names.is_empty() && self.values.contains_key(flag) {
-            return Err(self.refuse(flag, "the list has no name; add one, or remove the setting"));
+            return Err(self.refuse(flag, "the list is empty; add a name, or remove the setting"));
         }
         Ok(names)
     }
@@ -171,7 +171,7 @@ impl Flags {
     pub(super) fn refuse(&self, flag: &str, why: &str) -> String {
         match (self.values.get(flag), &self.file) {
             (Some(Setting { named, .. }), _) => format!("{named}: {why}"),
-            (None, Some(file)) => format!("what stands for --{flag} in {file}: {why}"),
+            (None, Some(file)) => format!("the setting for --{flag} in {file}: {why}"),
             (None, None) => format!("--{flag}: {why}"),
         }
     }
@@ -192,7 +192,7 @@ fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, String> {
     while let Some(argument) = arguments.next() {
         let written = argument.trim().strip_prefix('-').map(|it| it.trim_start_matches('-'));
         let written = written
-            .ok_or_else(|| format!("{argument:?} is no flag; a list has commas and no spaces"))?;
+            .ok_or_else(|| format!("{argument:?} is not a flag; separate list items with commas, without spaces"))?;
         let is_value = |next: &&String| !next.starts_with('-') || next.parse::<i64>().is_ok();
         let (flag, value) = written.split_once('=').unwrap_or_else(|| {
             (written, arguments.next_if(is_value).map_or(SWITCH, String::as_str))
@@ -257,8 +257,8 @@ pub(super) mod tests {
         for (arguments, said) in [
             ("--nmae a", "no such flag"),
             ("--name", "needs a value"),
-            ("--name=a b", "no flag"),
-            ("--proxy on", "--proxy: there is no proxy"),
+            ("--name=a b", "not a flag"),
+            ("--proxy on", "--proxy: proxy mode is not supported"),
         ] {
             assert!(read(arguments, &[]).unwrap_err().contains(said), "{arguments}");
         }
@@ -279,7 +279,7 @@ pub(super) mod tests {
         let texts = ["name", "cipher-suites", "peer-cert-file", "peer-cert-allowed-cn"]
             .map(|it| flags.text(it).unwrap());
         assert_eq!(texts, ["7", "A,B", "c", "n"]);
-        assert_eq!(flags.unused, ["--name (the file counts)"]);
+        assert_eq!(flags.unused, ["--name (overridden by --config-file)"]);
     }
 
     fn read_file(text: &str, arguments: &str) -> Result<Flags, String> {
@@ -312,20 +312,20 @@ pub(super) mod tests {
             ("name: a", "--client-cert-auth", "move it into the file"),
             ("name: a", "--enable-grpc-gateway=false", "move it into the file"),
             ("ClientTLSInfo: {CRLFile: a}", "", "internal fields"),
-            ("discovery-config: {endpoints: [a]}", "", "no discovery"),
-            (&format!("{section}: {{crl-file: n}}"), "--client-crl-file m", "another value"),
+            ("discovery-config: {endpoints: [a]}", "", "discovery is not supported"),
+            (&format!("{section}: {{crl-file: n}}"), "--client-crl-file m", "a different value"),
             ("name: a", "--peer-crl-file n", "move it into the file"),
             ("name: a", "--auto-tls", "move it into the file"),
             (
                 &format!("{section}: {{trusted-ca-file: a}}\ntrusted-ca-file: ''"),
                 "",
-                "another value",
+                "a different value",
             ),
         ] {
             assert!(read_file(text, arguments).unwrap_err().contains(error), "{text} {arguments}");
         }
         let variable = [("ETCD_CLIENT_CERT_AUTH", "1")];
-        assert!(read("--client-cert-auth=false", &variable).unwrap_err().contains("another value"));
+        assert!(read("--client-cert-auth=false", &variable).unwrap_err().contains("a different value"));
         assert!(read("--client-cert-auth", &variable).is_ok());
         assert!(read_file("name: a", "--client-cert-auth=false --cors *").is_ok());
     }

@@ -58,15 +58,16 @@ impl Folder {
         let shown = dir.display();
         if has_etcd(dir) && dir.join(MEMBER).exists() {
             return Err(format!(
-                "{shown} has data of both Roadstead and etcd. To go on with Roadstead's, move \
-                 {shown}/{ETCD_DIR} elsewhere; it has whatever clients wrote to etcd. To start \
-                 from a restored snapshot, move everything else out of the directory"
+                "{shown} contains data of both Roadstead and etcd. To continue with Roadstead's \
+                 data, move {shown}/{ETCD_DIR} elsewhere; it contains whatever clients wrote to \
+                 etcd. To start from a restored snapshot, move everything else out of the \
+                 directory"
             ));
         }
         if dir.join("identity").exists() {
             return Err(format!(
-                "{shown} is a data folder of `roadstead node`; start that, or name \
-                                another --data-dir"
+                "{shown} is a data directory of `roadstead node`; use that command, or choose \
+                 another --data-dir"
             ));
         }
         Ok(Self(dir.to_owned()))
@@ -78,9 +79,9 @@ impl Folder {
         }
         let shown = self.0.display();
         Err(format!(
-            "{shown} is a data folder of etcd, and is not touched. Save a snapshot, move the \
-             folder aside, and run `roadstead etcd import SNAPSHOT --data-dir {shown}` \
-             (docs/operate/from-etcd.md)"
+            "{shown} is an etcd data directory, which Roadstead cannot use and has not modified. \
+             Save a snapshot, move the directory aside, and run `roadstead etcd import SNAPSHOT \
+             --data-dir {shown}` (docs/operate/from-etcd.md)"
         ))
     }
 
@@ -132,8 +133,8 @@ impl Folder {
         let member = self.read(MEMBER)?;
         if member.is_none() && self.data().exists() {
             return Err(format!(
-                "{} lacks its {MEMBER}; put that back, or remove this member and add it with an \
-                 empty folder",
+                "{} is missing {MEMBER}; restore that file, or remove this member and add it \
+                 again with an empty data directory",
                 self.0.display()
             ));
         }
@@ -156,7 +157,7 @@ impl Folder {
         };
         if !is_whole && !self.data().exists() {
             return Err(format!(
-                "the import into {} is not whole; repeat `roadstead etcd import`",
+                "the import into {} is incomplete; run `roadstead etcd import` again",
                 self.0.display()
             ));
         }
@@ -171,8 +172,8 @@ impl Folder {
     pub(super) fn import_target(&self) -> Result<PathBuf, String> {
         if self.data().exists() {
             return Err(format!(
-                "a node has run in {}, and nothing was written; move the folder aside, or name \
-                 another",
+                "a node has already run in {}, so nothing was imported; move the directory \
+                 aside, or choose another --data-dir",
                 self.0.display()
             ));
         }
@@ -193,7 +194,7 @@ impl Folder {
     /// Makes the imported store that of this node.
     pub(super) fn use_import(&self, node: NodeId) -> Result<(), String> {
         offline::assign(&self.0.join(STORE), node)
-            .map_err(|error| format!("{error}; or repeat `roadstead etcd import`"))?;
+            .map_err(|error| format!("{error}; or run `roadstead etcd import` again"))?;
         self.rename(STORE, &self.data())
     }
 

@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, net::Ipv4Addr, path::PathBuf};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
-    /// A file of `etcdctl snapshot save`, `roadstead backup save` or `roadstead kv save`
+    /// A file written by `etcdctl snapshot save`, `roadstead backup save` or `roadstead kv save`
     snapshot: PathBuf,
     /// The new data directory
     #[arg(long, value_name = "DIR", env = "ETCD_DATA_DIR")]
@@ -30,7 +30,7 @@ pub(super) struct Args {
     /// All voters of the new cluster (default: those in the snapshot)
     #[arg(long, value_name = "NAME=URL,…")]
     initial_cluster: Option<String>,
-    /// Any new text, the same on all members, if this snapshot was imported before
+    /// Unique token, the same on all members; needed if this snapshot was imported before
     #[arg(long, value_name = "TEXT")]
     initial_cluster_token: Option<String>,
     /// The group to import, if the file has several
@@ -78,7 +78,7 @@ fn select_group(source: &mut Source, group: Option<i32>) -> Result<(), Failure> 
     if group.is_none() && !source.gaps.is_empty() {
         let gaps = source.gaps.join("; ");
         return Err(Failure::refused(format!(
-            "the backup is incomplete: {gaps}; choose a group that it has with --group"
+            "the backup is incomplete: {gaps}; choose one of its groups with --group"
         )));
     }
     source.parts.retain(|part| group.is_none_or(|it| it == part.group));
@@ -89,8 +89,8 @@ fn select_group(source: &mut Source, group: Option<i32>) -> Result<(), Failure> 
             Ok(())
         }
         _ => Err(Failure::Usage(
-            "a member holds exactly one kv group; choose it with --group. `roadstead backup show` \
-             lists the file's groups"
+            "the import needs exactly one kv group; choose it with --group. `roadstead backup \
+             show` lists the file's groups"
                 .to_owned(),
         )),
     }
@@ -99,7 +99,7 @@ fn select_group(source: &mut Source, group: Option<i32>) -> Result<(), Failure> 
 /// Imports the database in etcd's directory, which stays as it is until that has succeeded.
 pub(super) fn convert(folder: &Folder, etcd: &EtcdBootstrap) -> Result<(), Failure> {
     let file = folder.etcd_database();
-    tracing::info!(file = %file.display(), "importing what `etcdutl snapshot restore` has written");
+    tracing::info!(file = %file.display(), "importing the database written by `etcdutl snapshot restore`");
     let peers = imported::of_bootstrap(etcd).map_err(Failure::Usage)?;
     let (reservation, own) = (reserve(folder)?, Some(peers[etcd.own].clone()));
     let unreadable = |error| Failure::of_file(&file, &error);
@@ -109,7 +109,7 @@ pub(super) fn convert(folder: &Folder, etcd: &EtcdBootstrap) -> Result<(), Failu
     let imported = load(folder, reservation, &plan, peers, etcd.cluster.to_string())?;
     folder.finish_import(&Imported { own, ..imported }).map_err(Failure::failed)?;
     let kept = folder.set_etcd_aside().map_err(Failure::failed)?;
-    tracing::info!(items = plan.items(0), "imported; {} is no longer needed", kept.display());
+    tracing::info!(items = plan.items(0), "import finished; {} is no longer needed", kept.display());
     Ok(())
 }
 

@@ -84,8 +84,8 @@ pub(super) fn cluster(
     }
     let (own, all) = member::of_flags(flags)?;
     if all.len() > 1 {
-        let why = "the snapshot was restored for a single member, so these would become separate \
-                   clusters; list only this member, or restore it again with --initial-cluster";
+        let why = "the snapshot was restored for a single member, so the listed members would become \
+             separate clusters; list only this member, or restore it again with --initial-cluster";
         return Err(flags.refuse("initial-cluster", why));
     }
     Ok((own, all))
@@ -96,7 +96,7 @@ fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), Str
     let Some([file, _]) = folder.snapshot() else { return Ok(()) };
     let (stored, _) = Source::open(&file, false)
         .and_then(|source| source.etcd_cluster())
-        .map_err(|error| format!("{}: {error}; repeat `roadstead etcd import`", file.display()))?;
+        .map_err(|error| format!("{}: {error}; run `roadstead etcd import` again", file.display()))?;
     if voters(&stored).iter().flatten().eq(&imported.peers) {
         founders(Some(&stored), None)?;
     }
@@ -126,7 +126,7 @@ fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, Str
     }
     match Vec::from_iter(own.intersection(founders))[..] {
         [own] => Ok(own.clone()),
-        _ => Err(refuse(flag, "set this to the URL of one of them")),
+        _ => Err(refuse(flag, "set this flag to the peer URL of one of them")),
     }
 }
 

@@ -74,14 +74,15 @@ const REFUSED: [(&str, &str, &str); 4] = [
     (
         "discovery discovery-srv discovery-token discovery-endpoints",
         "",
-        "there is no discovery; list the members with --initial-cluster",
+        "discovery is not supported; list the members with --initial-cluster",
     ),
     (
         "enable-v2 experimental-enable-v2v3",
         "false",
-        "the API v2 is not served; switch clients to v3 (in Patroni: `etcd3:`), and leave it out",
+        "the v2 API is not supported; switch clients to v3 (in Patroni: `etcd3:`), and remove \
+         this setting",
     ),
-    ("proxy", "off", "there is no proxy; let clients dial the members"),
+    ("proxy", "off", "proxy mode is not supported; connect clients directly to the members"),
 ];
 
 /// `None` if etcd has no such flag.

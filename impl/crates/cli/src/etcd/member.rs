@@ -84,7 +84,7 @@ pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, 
         members.entry(name.to_owned()).or_insert(address);
     }
     if members.is_empty() {
-        return Err("it names no member".to_owned());
+        return Err("the member list is empty".to_owned());
     }
     if BTreeSet::from_iter(members.values().map(ToString::to_string)).len() < members.len() {
         return Err("two members have the same URL".to_owned());
@@ -107,12 +107,12 @@ pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), Stri
     let members = initial_cluster(text).map_err(|why| refuse(&why))?;
     let own = members
         .get(name)
-        .ok_or_else(|| refuse(&format!("it has no member {name:?}; add it, or correct --name")))?;
+        .ok_or_else(|| refuse(&format!("the list has no member {name:?}; add it, or correct --name")))?;
     let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
     let named = flags.list("initial-advertise-peer-urls");
     if !named.is_empty() && !named.iter().any(|url| url::peer(url).as_ref() == Some(own)) {
         return Err(refuse(&format!(
-            "it has {name} at {own}, which is not in --initial-advertise-peer-urls"
+            "the list has {name} at {own}, which is not in --initial-advertise-peer-urls"
         )));
     }
     Ok((own.to_string(), all))
@@ -137,7 +137,8 @@ impl Member {
         extras: &mut Extras,
     ) -> Result<(), String> {
         let damaged = || {
-            "member.json is damaged; remove this member, and add it with an empty folder".to_owned()
+            "member.json is corrupt; remove this member, and add it again with an empty data \
+             directory".to_owned()
         };
         let peers =
             self.peers.iter().map(|(id, address)| Some((NodeId(*id), address.parse().ok()?)));
@@ -184,7 +185,7 @@ fn ask(
         });
         Ok(JoinSet::from_iter(questions).join_all().await)
     };
-    block_on(asking).map_err(|failure| format!("the other members cannot be asked: {failure:?}"))
+    block_on(asking).map_err(|failure| format!("failed to query the other members: {failure:?}"))
 }
 
 type Answer = Result<(HostPort, NodeStatus), AdminError>;
@@ -194,10 +195,10 @@ fn refuse_other_cluster(member: &Member, answers: Vec<Answer>) -> Result<(), Str
     let other = answers.into_iter().flatten().find(|(_, status)| status.cluster != member.cluster);
     other.map_or(Ok(()), |(address, _)| {
         Err(format!(
-            "{address} is a member of another cluster than this one would found. After \
-                     `etcdctl member add`, set --initial-cluster-state existing. Otherwise give \
-                     all members the same --initial-cluster and token, or import the same snapshot \
-                     on all"
+            "{address} is a member of another cluster than the one that these flags would \
+             bootstrap. After `etcdctl member add`, set --initial-cluster-state existing. \
+             Otherwise give all members the same --initial-cluster and token, or import the same \
+             snapshot on all"
         ))
     })
 }
@@ -209,14 +210,14 @@ fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<
                     --initial-cluster"
             .to_owned());
     }
-    tracing::info!("asking the other members for this one's id");
+    tracing::info!("requesting this member's id from the other members");
     let begun = Instant::now();
     loop {
         let (mut found, mut reasons) = (Vec::new(), Vec::new());
         for answer in ask(own, cluster, connector)? {
             match answer.map(|(address, status)| (seen_by(status, &address, own), address)) {
                 Ok((Some(member), _)) => found.push(member),
-                Ok((None, address)) => reasons.push(format!("{address} knows no member at {own}")),
+                Ok((None, address)) => reasons.push(format!("{address} has no member with the peer address {own}")),
                 Err(error) => reasons.push(error.to_string()),
             }
         }

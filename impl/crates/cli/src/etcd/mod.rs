@@ -27,9 +27,10 @@ use crate::{
 use roadstead_config::{Extras, NodeConfig};
 
 const AFTER_HELP: &str = "\
-Takes etcd's flags, its ETCD_* variables and its --config-file. A flag that has no meaning here \
-is named once in the log, and one whose promise cannot be kept is refused. A directory from \
-`etcdutl snapshot restore` is imported; one in which etcd has run is refused, and not touched.
+Accepts etcd's flags, ETCD_* environment variables and --config-file. Flags that have no effect \
+in Roadstead are logged once and ignored. Flags that request unsupported behavior are rejected. A \
+data directory created by `etcdutl snapshot restore` is imported. A directory in which etcd has \
+run is rejected and left unchanged.
 
 Examples:
   roadstead etcd
@@ -44,13 +45,13 @@ started. If the command is interrupted, run it again. SNAPSHOT is a path or s3:/
 Example:
   roadstead etcd import snapshot.db --data-dir /var/lib/etcd";
 
-/// Run a node with etcd's flags, in the place of a member of etcd
+/// Run a node as a drop-in replacement for an etcd member, with etcd's flags
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// As etcd takes them
+    /// Flags of the etcd server
     #[arg(value_name = "FLAG", allow_hyphen_values = true, trailing_var_arg = true)]
     flags: Vec<String>,
 }
@@ -74,11 +75,11 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     // All flags are checked before the folder records anything.
     let (mut config, mut extras) = node::configure(&flags).map_err(usage)?;
     if !flags.unused.is_empty() {
-        tracing::warn!("these settings have no meaning here: {}", flags.unused.join(", "));
+        tracing::warn!("ignoring etcd settings that have no effect in Roadstead: {}", flags.unused.join(", "));
     }
     if !flags.unknown.is_empty() {
         tracing::warn!(
-            "etcd has no such settings; check their spelling: {}",
+            "ignoring unknown settings; check their spelling: {}",
             flags.unknown.join(", ")
         );
     }
@@ -112,7 +113,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
 fn force_new_cluster(config: &NodeConfig) -> Result<(), Failure> {
     let forced = roadstead_node::offline::force_new_cluster(&config.clone().into());
     if forced.map_err(|error| Failure::logged(1, &format!("--force-new-cluster: {error}")))? {
-        tracing::warn!("all other members are removed; writes that only they had are lost");
+        tracing::warn!("--force-new-cluster removed all other members; writes that only they had are lost");
     }
     tracing::warn!(
         "remove --force-new-cluster, or the next start removes the members that you add"

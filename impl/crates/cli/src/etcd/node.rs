@@ -69,7 +69,7 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     let mut extras = Extras::default();
     let mut listeners = peer_listeners(flags)?.into_iter();
     let own =
-        listeners.next().ok_or_else(|| flags.refuse("listen-peer-urls", "it names no URL"))?;
+        listeners.next().ok_or_else(|| flags.refuse("listen-peer-urls", "at least one URL is required"))?;
     let (tls, policy) = own.tls.unzip();
     (extras.listeners.policy, extras.listeners.terms) =
         (policy.unwrap_or_default(), Some(own.terms));
@@ -80,7 +80,7 @@ pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     let mut addresses = BTreeSet::from([&own.address]);
     if let Some(twice) = extras.listeners.further.iter().find(|it| !addresses.insert(&it.address)) {
         return Err(format!(
-            "{} is in two of the --listen-*-urls; each needs a port of its own",
+            "{} appears in two --listen-*-urls flags; each needs a port of its own",
             twice.address
         ));
     }
@@ -127,7 +127,7 @@ pub(super) fn check_files(
 ) -> Result<(), String> {
     let open = |listeners: Listeners, own, whose: &str| {
         let opened = listeners.open(own, config.node).map(drop);
-        opened.map_err(|error| format!("the certificate, key and authority for {whose}: {error}"))
+        opened.map_err(|error| format!("failed to load the certificate, key and CA for {whose}: {error}"))
     };
     open(
         Listeners { further: Vec::new(), ..extras.listeners.clone() },
@@ -153,7 +153,7 @@ pub(super) fn check_files(
             "{}",
             flags.refuse(
                 flag,
-                &format!("{address} is http:// or unix://, so it serves anybody in plain text")
+                &format!("{address} is http:// or unix://, so it accepts any client in plain text")
             )
         );
     }
@@ -210,14 +210,14 @@ fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
             .parsed(retention, "a number of revisions", |it| it.parse().ok())?
             .filter(|it| *it > 0);
     } else {
-        let time = flags.parsed(retention, "a number of hours, or a time such as 30m", |it| {
+        let time = flags.parsed(retention, "a number of hours, or a duration such as 30m", |it| {
             input::duration(it, Duration::from_secs(3600))
         })?;
         config.history = time.filter(|it| !it.is_zero()).map(|it| it.max(Duration::from_secs(1)));
     }
     for flag in ["experimental-watch-progress-notify-interval", "watch-progress-notify-interval"] {
         let time = flags
-            .parsed(flag, "a time such as 5s", |it| input::duration(it, Duration::from_secs(1)))?;
+            .parsed(flag, "a duration such as 5s", |it| input::duration(it, Duration::from_secs(1)))?;
         config.progress = time
             .filter(|it| !it.is_zero())
             .map(|it| it.max(Duration::from_millis(100)))
@@ -291,7 +291,8 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
     if addresses.iter().map(|(_, it)| *it).chain(others).any(|it| it != is_https) {
         return Err(flags.refuse(
             "listen-peer-urls",
-            "all peer URLs, also in --initial-cluster, must be http:// or all https://",
+            "all peer URLs, including those in --initial-cluster, must use the same scheme: \
+             http:// or https://",
         ));
     }
     let tls = is_https.then(|| tls(flags, "peer-")).transpose()?;
@@ -395,11 +396,11 @@ mod tests {
         for (arguments, said) in [
             (&*format!("{https} --client-cert-auth"), "--trusted-ca-file: "),
             ("--listen-client-urls https://127.0.0.1:1", "--cert-file: "),
-            ("--initial-cluster default=https://a:1", "all https://"),
+            ("--initial-cluster default=https://a:1", "the same scheme"),
             ("--listen-client-urls tcp://127.0.0.1:1", "is not http://IP:PORT"),
             (&*format!("{https} --client-cert-allowed-hostname a"), "--trusted-ca-file: "),
-            (&*format!("{https} --trusted-ca-file a --client-cert-allowed-hostname ,"), "no name"),
-            (&*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"), "below"),
+            (&*format!("{https} --trusted-ca-file a --client-cert-allowed-hostname ,"), "is empty"),
+            (&*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"), "not be lower"),
             ("--auth-token-ttl 60", "do not expire"),
             ("--auth-token jwt,sign-method=none", "must be one of"),
             ("--auth-token jwt,sign-method=HS256", "shared secret"),

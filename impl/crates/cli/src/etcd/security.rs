@@ -14,7 +14,7 @@ const TOKEN_TTL: Duration = Duration::from_secs(300);
 pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), String> {
     let (is_peer, flag) = (!prefix.is_empty(), |name: &str| format!("{prefix}{name}"));
     let file = |name| {
-        let why = format!("an https:// or unixs:// URL needs it, or --{prefix}auto-tls");
+        let why = format!("an https:// or unixs:// URL requires this flag or --{prefix}auto-tls");
         flags.text(&flag(name)).map(PathBuf::from).ok_or_else(|| flags.refuse(&flag(name), &why))
     };
     let generated = auto_tls::files(flags, prefix)?;
@@ -45,7 +45,8 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
         }
         None if role == Role::Peer || needs_ca => {
             let why =
-                format!("name the CA of {side} certificates; those of the system are not trusted");
+                format!("specify the CA that signs {side} certificates; the system's trust store is \
+                     not used");
             return Err(flags.refuse(&flag("trusted-ca-file"), &why));
         }
         ca => ca.unwrap_or_default(),
@@ -58,12 +59,12 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
     let only_13 = version("tls-min-version")? == Some("TLS1.3");
     let only_12 = version("tls-max-version")? == Some("TLS1.2");
     if only_12 && only_13 {
-        return Err(flags.refuse("tls-max-version", "it is below the minimum version"));
+        return Err(flags.refuse("tls-max-version", "must not be lower than --tls-min-version"));
     }
     if only_12 && is_peer {
         tracing::warn!(
             "{}",
-            flags.refuse("tls-max-version", "applies to clients; peers use TLS 1.3")
+            flags.refuse("tls-max-version", "applies only to clients; peers use TLS 1.3")
         );
     }
     let policy = Policy {
@@ -91,8 +92,8 @@ fn client_identity(flags: &Flags) -> Result<Option<(PathBuf, PathBuf)>, String> 
     let (cert, key) = ("peer-client-cert-file", "peer-client-key-file");
     match (flags.text(cert), flags.text(key)) {
         (Some(cert), Some(key)) => Ok(Some((cert.into(), key.into()))),
-        (Some(_), None) => Err(flags.refuse(cert, &format!("it needs --{key}"))),
-        (None, Some(_)) => Err(flags.refuse(key, &format!("it needs --{cert}"))),
+        (Some(_), None) => Err(flags.refuse(cert, &format!("requires --{key}"))),
+        (None, Some(_)) => Err(flags.refuse(key, &format!("requires --{cert}"))),
         (None, None) => Ok(None),
     }
 }
@@ -103,7 +104,7 @@ pub(super) fn refuse_without_tls(
     settings: &[&str],
     urls: &str,
 ) -> Result<(), String> {
-    let why = format!("it has no effect without TLS; use https:// in --{urls}, or remove it");
+    let why = format!("this setting has no effect without TLS; use https:// in --{urls}, or remove it");
     settings.iter().find(|it| flags.restricts(it)).map_or(Ok(()), |it| Err(flags.refuse(it, &why)))
 }
 
@@ -135,8 +136,8 @@ pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
         None | Some("simple") if has_ttl => {
             return Err(flags.refuse(
                 "auth-token-ttl",
-                "simple tokens do not expire here. Remove this setting, and for tokens that expire \
-                 set auth-token to jwt,priv-key=FILE,sign-method=RS256,ttl=5m",
+                "simple tokens do not expire in Roadstead. Remove this setting, and for tokens \
+                 that expire set auth-token to jwt,priv-key=FILE,sign-method=RS256,ttl=5m",
             ));
         }
         None | Some("simple") => {
@@ -146,12 +147,12 @@ pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
             return Ok(None);
         }
         Some("jwt") => {}
-        Some(_) => return Err(refuse("write simple, or jwt and its options")),
+        Some(_) => return Err(refuse("expected `simple`, or `jwt` with its options")),
     }
     if has_ttl {
         tracing::warn!(
             "{}",
-            flags.refuse("auth-token-ttl", "JWTs use ttl= of auth-token, as in etcd")
+            flags.refuse("auth-token-ttl", "ignored for JWTs, which use the ttl= option of --auth-token, as in etcd")
         );
     }
     let mut options = BTreeMap::new();

@@ -51,14 +51,14 @@ impl Loader<'_> {
             self.parser.next_token().map_err(|error| format!("invalid YAML: {error}"))?;
         let at_line = |why: &str| format!("line {}: {why}", mark.line());
         let (node, anchor) = match event {
-            _ if depth > DEPTH_MAX => return Err(at_line("the nesting is too deep")),
+            _ if depth > DEPTH_MAX => return Err(at_line("the YAML nesting is too deep")),
             Event::Nothing | Event::StreamStart | Event::DocumentStart | Event::DocumentEnd => {
                 return self.next(depth);
             }
             Event::StreamEnd | Event::SequenceEnd | Event::MappingEnd => return Ok(None),
             Event::Alias(anchor) => {
                 let node = self.anchors.get(&anchor).cloned();
-                (node.ok_or_else(|| at_line("an anchor contains itself"))?, anchor)
+                (node.ok_or_else(|| at_line("a YAML anchor contains itself"))?, anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
                 (scalar(text, style, tag.as_ref()).map_err(at_line)?, anchor)
@@ -92,7 +92,7 @@ fn scalar(text: String, style: TScalarStyle, tag: Option<&Tag>) -> Result<Node, 
             _ => text,
         })),
         (Some("str" | "bool" | "int" | "float"), _) => Ok(Node::Scalar(text)),
-        (Some(_), _) => Err("this tag is not supported; write the value without it"),
+        (Some(_), _) => Err("this YAML tag is not supported; write the value without it"),
     }
 }
 

@@ -15,8 +15,8 @@ use roadstead_spec::{
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(super) const RECORDED: &str = "the request stays in the catalog, and the controller carries it \
-                                   out when it can; `roadstead group show` has the progress";
+pub(super) const RECORDED: &str = "the request is recorded in the catalog, and the cluster will complete it when possible; \
+     check its progress with `roadstead group show`";
 
 impl Job<'_> {
     /// Waits until the request is done or blocked in a group. Returns the group as it is then.
@@ -137,7 +137,7 @@ impl Job<'_> {
             wait => (wait, REPORT),
         };
         let error = task.error.clone().unwrap_or_else(|| wait.to_string());
-        let hint = if self.catalog.is_some() { RECORDED } else { "repeat the command afterwards" };
+        let hint = if self.catalog.is_some() { RECORDED } else { "fix the cause, and run the command again" };
         if waited < limit { Ok(()) } else { Err(Failure::unavailable(error, hint)) }
     }
 
@@ -161,8 +161,8 @@ impl Job<'_> {
         let follows = is_expected && approval::follows(&self.request, id, now, &change.voters);
         if !is_trusted && !follows {
             return Err(Failure::refused(format!(
-                "the change to {} does not follow from this command, so it is not approved; \
-                 `roadstead group members {id}` changes members directly",
+                "refusing to approve the membership change to {}, which does not follow from \
+                 this command; change the members directly with `roadstead group members {id}`",
                 crate::output::list(&change.voters)
             )));
         }

@@ -48,9 +48,10 @@ impl<'a> Job<'a> {
         }
         let groups = catalog.submit(&request).await?.groups;
         if std::io::stderr().is_terminal() && !groups.is_empty() {
-            terminal::report("recorded in the catalog; interrupting this command cancels nothing");
+            terminal::report("the request is recorded in the catalog, and continues even if you interrupt \
+                 this command");
         }
-        let lost = || Failure::unavailable("no node answers any more", follow::RECORDED);
+        let lost = || Failure::unavailable("lost contact with all nodes", follow::RECORDED);
         let catalog = nodes.catalog(ids).await.ok_or_else(lost)?;
         let (intent, controller) = (catalog.intent.clone(), Controller::of_command());
         Ok(Self { nodes, request, controller, catalog: Some(catalog), own_plan, intent, groups })
@@ -82,7 +83,8 @@ impl<'a> Job<'a> {
             let hint = match keyless[..] {
                 _ if !why.is_about_availability() => return Failure::refused(why),
                 [] => "`roadstead node list` shows the nodes",
-                _ => "of the nodes that answer, not all have the `key` that pbft needs",
+                _ => "some reachable nodes have no signing key; pbft needs `key` in each member's \
+                     configuration",
             };
             Failure::unavailable(why.to_string(), hint)
         })?;

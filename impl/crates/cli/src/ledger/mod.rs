@@ -17,14 +17,14 @@ pub(crate) enum Utxo {
     Wallet(read::Wallet),
     List(read::List),
     Transaction(read::One),
-    /// Print the public key of a secret, which is how others name its owner
+    /// Print the public key for a private key, which identifies its owner, or generate a key
     #[command(after_help = "Examples:\n  \
                             roadstead utxo keys carol.key --new\n  \
                             roadstead ledger keys carol.key")]
     Keys {
-        /// File with the secret
+        /// Private key file
         file: PathBuf,
-        /// Make the secret; a file that is there is never overwritten
+        /// Generate the key first; an existing file is never overwritten
         #[arg(long)]
         new: bool,
     },
@@ -57,6 +57,6 @@ fn owner(text: &str) -> Result<Owner, String> {
         file if file.is_file() => {
             SecretKey::load(file).map(|key| key.public().into()).map_err(|error| error.to_string())
         }
-        _ => text.parse().map_err(|error| format!("{error}; or name a file with a secret")),
+        _ => text.parse().map_err(|error| format!("{error}; expected a public key, or the path of a private key file")),
     }
 }

@@ -11,13 +11,13 @@ use roadstead_services::ledger::{Id, Operation, Owner, Recorded, calls};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Show what somebody owns
+/// Show an owner's balances
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Examples:\n  \
                         roadstead utxo wallet alice.key\n  \
                         roadstead ledger wallet ed25519:3b6a…")]
 pub(crate) struct Wallet {
-    /// A public key, or the file of its secret
+    /// Public key, or private key file
     #[arg(value_parser = owner)]
     owner: Owner,
     #[command(flatten)]
@@ -30,13 +30,13 @@ pub(crate) struct Wallet {
                         roadstead utxo list --after 100 --limit 10\n  \
                         roadstead ledger list --asset 9f2c…")]
 pub(crate) struct List {
-    /// Only the history of this asset
+    /// List only the transactions of this asset
     #[arg(long)]
     asset: Option<Id>,
-    /// Only those with a higher number
+    /// List only transactions after this sequence number
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     after: u64,
-    /// At most so many [default: all]
+    /// Maximum number of transactions [default: all]
     #[arg(long, value_name = "N")]
     limit: Option<u32>,
     #[command(flatten)]
@@ -47,7 +47,7 @@ pub(crate) struct List {
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead utxo transaction 9f2c…")]
 pub(crate) struct One {
-    /// Its id
+    /// Transaction id
     id: Id,
     #[command(flatten)]
     target: Target,

@@ -8,14 +8,14 @@ use serde_json::json;
 use std::path::PathBuf;
 
 const CREATE_HELP: &str = "\
-Prints the id of the transaction, which is that of the asset.
+Prints the transaction id, which is also the asset id.
 
 Example:
   roadstead ledger create '{\"ship\": \"Vasa\"}' --amount 100 --from alice.key";
 
 const TRANSFER_HELP: &str = "\
-Spends the largest outputs of the senders; the change goes to the owner of the last one. Prints \
-the id of the transaction.
+Spends the senders' largest unspent outputs. The change goes to the owner of the last output \
+spent. Prints the transaction id.
 
 Examples:
   roadstead utxo transfer ed25519:3b6a…=30 --from alice.key
@@ -26,35 +26,35 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_help = CREATE_HELP)]
 pub(crate) struct Create {
-    /// What it is: any text
+    /// Description of the asset (any text)
     data: String,
-    /// How many units of it there are
+    /// Number of units to issue
     #[arg(long, default_value_t = 1)]
     amount: u64,
-    /// File with the secret of its first owner
+    /// Private key file of the first owner
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
-    /// Any text about this transaction
+    /// Free-form text to store with the transaction
     #[arg(long, default_value = "")]
     metadata: String,
     #[command(flatten)]
     target: Target,
 }
 
-/// Give units to others
+/// Transfer coins or units of an asset
 #[derive(clap::Args, Debug)]
 #[command(after_help = TRANSFER_HELP)]
 pub(crate) struct Transfer {
-    /// Who gets how many: a public key or the file of its secret
+    /// Recipient (a public key or a private key file) and amount
     #[arg(value_name = "OWNER=AMOUNT", required = true, value_parser = payment)]
     to: Vec<Output>,
-    /// File with the secret of a sender; may be given more than once
+    /// Private key file of a sender; may be repeated
     #[arg(long, value_name = "FILE", required = true)]
     from: Vec<PathBuf>,
-    /// The asset [default: the coin of a utxo group]
+    /// Id of the asset to transfer [default: the coin of a utxo group]
     #[arg(long)]
     asset: Option<Id>,
-    /// Any text about this transaction
+    /// Free-form text to store with the transaction
     #[arg(long, default_value = "")]
     metadata: String,
     #[command(flatten)]
@@ -87,7 +87,7 @@ impl Transfer {
 }
 
 fn payment(text: &str) -> Result<Output, String> {
-    let (to, amount) = text.rsplit_once('=').ok_or("write OWNER=AMOUNT")?;
+    let (to, amount) = text.rsplit_once('=').ok_or("expected OWNER=AMOUNT")?;
     Ok(Output {
         owner: owner(to)?,
         amount: amount.parse().map_err(|error| format!("amount: {error}"))?,

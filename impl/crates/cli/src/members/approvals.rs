@@ -21,8 +21,8 @@ impl Nodes {
     pub(super) async fn approvals(&self, node: u32, id: i32) -> Result<Approvals, Failure> {
         let address = self.addresses.get(&node).ok_or_else(|| {
             Failure::unavailable(
-                format!("group {id}: node {node} does not answer, so its key is not known"),
-                format!("start it, or name its key with `--member-key {node}=ed25519:…`"),
+                format!("group {id}: node {node} does not respond, so its public key is unknown"),
+                format!("start the node, or pass its public key with `--member-key {node}=ed25519:…`"),
             )
         })?;
         Ok(self.admin.get(address, &path(id)).await?)
@@ -40,7 +40,7 @@ impl Nodes {
         let id = seen.status.id;
         if !change.learners.is_empty() {
             return Err(Failure::refused(format!(
-                "group {id} uses pbft, where every member votes; use `add` or `remove`"
+                "group {id} uses pbft, which has no learners; use `add` or `remove`"
             )));
         }
         let joins =
@@ -90,7 +90,7 @@ impl Nodes {
             Some((node, Failure::Failed(ErrorBody { error, .. }))) => {
                 format!("node {node}: {error}")
             }
-            _ => "they do not answer".to_owned(),
+            _ => "those nodes are unreachable".to_owned(),
         };
         let (done, verb) = if is_withdrawal {
             ("cancelled", "cancel --own")
@@ -104,8 +104,8 @@ impl Nodes {
                 list(&others)
             ),
             format!(
-                "{quorum} members must; repeat the command when they run, or have their \
-                 operators run `roadstead group members {id} {verb}`"
+                "{quorum} members must agree; run the command again when they are up, or have \
+                 their operators run `roadstead group members {id} {verb}`"
             ),
         ))
     }
@@ -137,7 +137,8 @@ impl Nodes {
                 } else if now.index > wanted.on || under_way.elapsed() >= JOIN {
                     let progress = seen.progress();
                     return Err(Failure::refused(format!(
-                        "somebody has asked for other members; {progress}"
+                        "the membership change was cancelled or superseded by another request; \
+                         {progress}"
                     )));
                 }
             }
@@ -159,16 +160,17 @@ impl Nodes {
         let said = ask_each::<Approvals>(&self.admin, &self.addresses, &path(id)).await.said;
         for (node, key) in wanted.keys.iter().filter(|(it, _)| self.addresses.contains_key(it)) {
             let why = match said.get(node) {
-                Some(it) if it.key != *key => "it has another key now, so repeat the command",
+                Some(it) if it.key != *key => "the node's key has changed, so run the command again",
                 Some(it) if self.are_own || (!it.members.is_empty() && it.index >= wanted.on) => {
                     continue;
                 }
-                _ => "its log says why",
+                _ => "see the node's log for the cause",
             };
             return Err(Failure::unavailable(
-                format!("node {node} does not join; {}", seen.progress()),
+                format!("node {node} has not joined the group; {}", seen.progress()),
                 format!(
-                    "{why}; the change waits for it until `roadstead group members {id} cancel`"
+                    "{why}; the change stays pending until the node joins or you run `roadstead \
+                     group members {id} cancel`"
                 ),
             ));
         }
@@ -187,12 +189,12 @@ pub(super) fn pending(id: i32, seen: &Approvals, code: Option<&str>) -> Result<A
             Ok(Approval::new(seen.index, change.members.keys().copied().collect(), keys))
         }
         [] => Err(Failure::refused(format!(
-            "group {id}: no such change waits for approval; `roadstead group members {id} --own` \
-             shows those that do"
+            "group {id}: no matching membership change is awaiting approval; list the pending \
+             changes with `roadstead group members {id} --own`"
         ))),
         _ => Err(Failure::refused(format!(
-            "group {id}: several changes wait; `roadstead group members {id} --own` shows them, \
-             and --change names one"
+            "group {id}: several membership changes are awaiting approval; list them with \
+             `roadstead group members {id} --own`, and select one with --change"
         ))),
     }
 }

@@ -11,20 +11,20 @@ use roadstead_command::{ids::Ids, terminal::report};
 use serde::Serialize;
 
 const AFTER_HELP: &str = "\
-Clients go on writing. A new member gets the data first, and its vote when it has caught up. The \
-command ends when the
-change is committed; the group then finishes it by itself, whoever leads.
+Clients can keep writing during a change. A new member first receives the data, and becomes a \
+voter when it has caught up. The command returns when the request is committed. The group then \
+completes the change by itself, even if its leader changes.
 
-In a pbft group a quorum of the members must approve, and the command asks each of them. If they \
-have different owners, one
-adds --own, and the others look at the change and `approve` it.
+In a pbft group, a quorum of the members must approve the change, and the command requests \
+approval from each. If the nodes have different operators, one of them proposes the change with \
+--own, and the others review it and run `approve`.
 
 Examples:
   roadstead group members 7
   roadstead group members 7 add 4 --wait
   roadstead group members 7 add 4 --learner
   roadstead group members 7 replace 3 5 --wait
-  roadstead group members 7 cancel                 (node 5 never came)
+  roadstead group members 7 cancel                 (node 5 never joined)
   roadstead group members 7 replace 3 5 --own --member-key 5=ed25519:…
   roadstead group members 7 approve";
 
@@ -32,27 +32,27 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The group's id, or a range such as 100..199
+    /// Group id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// What to do
+    /// Membership change to make; omit it to show the members
     verb: Option<Verb>,
-    /// To which nodes
+    /// Ids of the nodes that the change applies to
     #[arg(value_name = "NODE")]
     nodes: Vec<crate::endpoints::List<u32>>,
-    /// With `add`: the nodes get the data, and no vote
+    /// With `add`: add the nodes as learners (non-voting members)
     #[arg(long)]
     learner: bool,
-    /// End when the change is over
+    /// Wait until the change is complete
     #[arg(long)]
     wait: bool,
-    /// pbft: ask only the nodes of --endpoints, as `approve` does
+    /// For pbft: contact only your own nodes, listed in --endpoints, as `approve` does
     #[arg(long)]
     own: bool,
-    /// pbft: the public key of a new member, or with `rekey` [default: the one that it names]
+    /// For pbft: public key of a new or rekeyed member [default: the key that the node reports]
     #[arg(long, value_name = "NODE=KEY", value_parser = member_key)]
     member_key: Vec<(u32, String)>,
-    /// With `approve`: only the change with this code [default: the only one that waits]
+    /// With `approve`: code of the change to approve [default: the only pending change]
     #[arg(long, value_name = "CODE")]
     change: Option<String>,
     #[command(flatten)]
@@ -61,27 +61,27 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Verb {
-    /// Make them members
+    /// Add the nodes as members
     Add,
-    /// Take them out; they delete their copies
+    /// Remove the nodes from the group, and delete their replicas
     Remove,
-    /// The second node takes the place of the first
+    /// Replace the first node with the second
     Replace,
-    /// Make learners voters
+    /// Promote learners to voters
     Promote,
-    /// Make voters learners
+    /// Demote voters to learners
     Demote,
-    /// Give up a change that waits for nodes to catch up; those are removed
+    /// Cancel a change that is waiting for new members to catch up, and remove those members
     Cancel,
-    /// pbft: give members their vote back under the keys that they have now
+    /// For pbft: approve the members' current signing keys, so that they can vote again
     Rekey,
-    /// pbft: approve the change that another member has approved, on the nodes of --endpoints
+    /// For pbft: approve a change that another member proposed, on the nodes in --endpoints
     Approve,
 }
 
 fn member_key(text: &str) -> Result<(u32, String), String> {
     let parts = text.split_once('=').and_then(|(node, key)| Some((node.trim().parse().ok()?, key)));
-    let (node, key) = parts.ok_or("write the node's id and its key, such as 5=ed25519:…")?;
+    let (node, key) = parts.ok_or("expected a node id and its public key, such as 5=ed25519:…")?;
     let key = key.trim().trim_matches('"').parse::<PublicKey>().map_err(|why| why.to_string())?;
     Ok((node, key.to_string()))
 }
@@ -99,11 +99,11 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let approves = args.verb == Some(Verb::Approve);
     let takes_keys = matches!(args.verb, Some(Verb::Add | Verb::Replace | Verb::Rekey));
     if approves && (!args.nodes.is_empty() || args.learner) {
-        return Err(Failure::Usage("approve takes no nodes; --endpoints names yours".into()));
+        return Err(Failure::Usage("`approve` takes no nodes; list your own nodes in --endpoints".into()));
     } else if args.change.is_some() && !approves {
-        return Err(Failure::Usage("--change goes with approve".into()));
+        return Err(Failure::Usage("--change can only be used with `approve`".into()));
     } else if !args.member_key.is_empty() && !takes_keys {
-        return Err(Failure::Usage("--member-key goes with add, replace or rekey".into()));
+        return Err(Failure::Usage("--member-key can only be used with `add`, `replace` or `rekey`".into()));
     }
     block_on(async {
         let nodes = Nodes::of(&args.writer, args.own || approves).await?;
@@ -117,7 +117,7 @@ async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
         (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
             let own = nodes.approvals(*node, id).await.map_err(|_| failure)?;
             return output.value(&own, |it| {
-                format!("node {node} is no member; it joins with `--member-key {node}={}`", it.key)
+                format!("node {node} is not a member; to add it, pass `--member-key {node}={}`", it.key)
             });
         }
         (seen, _) => seen?,
@@ -140,7 +140,7 @@ async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
 async fn raft(args: &Args, nodes: &Nodes, id: i32, seen: &Seen) -> Result<Seen, Failure> {
     if matches!(args.verb, Some(Verb::Rekey | Verb::Approve)) || !args.member_key.is_empty() {
         return Err(Failure::refused(format!(
-            "group {id} uses raft, which has neither keys nor approvals"
+            "group {id} uses raft; `rekey`, `approve` and --member-key apply only to pbft groups"
         )));
     }
     let mut change = seen.configuration()?.unchanged();
@@ -164,7 +164,7 @@ async fn pbft(args: &Args, nodes: &Nodes, id: i32, seen: &Seen) -> Result<Seen, 
             let keys = approvals::Keys::from_iter(args.member_key.clone());
             if let Some(node) = keys.keys().find(|it| !named.contains(it)) {
                 return Err(Failure::Usage(format!(
-                    "--member-key names node {node}, and the command does not"
+                    "--member-key names node {node}, which is not among the nodes to change"
                 )));
             }
             nodes
@@ -204,11 +204,11 @@ pub(super) fn edit(
 ) -> Result<MembersChange, Failure> {
     let (now, id) = (seen.configuration()?, seen.status.id);
     let is_member = |node: &u32| seen.status.everybody().contains(node);
-    let no_member = |node| Err(Failure::refused(format!("node {node} is no member of group {id}")));
+    let no_member = |node| Err(Failure::refused(format!("node {node} is not a member of group {id}")));
     let each = |edit: fn(_, _) -> _| nodes.iter().copied().fold(now.unchanged(), edit);
     let change = match (verb, nodes) {
         (verb, _) if learner && verb != Verb::Add => {
-            return Err(Failure::Usage("--learner goes with add".into()));
+            return Err(Failure::Usage("--learner can only be used with `add`".into()));
         }
         (Verb::Cancel, []) => {
             let none = MembersChange { voters: Vec::new(), ..now.unchanged() };
@@ -220,8 +220,8 @@ pub(super) fn edit(
                 (false, false) => return no_member(old),
                 _ if now.voters.contains(&new) => {
                     return Err(Failure::refused(format!(
-                        "node {new} is a voter of group {id} already; name another node, or remove \
-                         node {old}"
+                        "node {new} is already a voter of group {id}; choose another node, or \
+                         remove node {old}"
                     )));
                 }
                 (true, _) => now.unchanged().without(old).with_voter(new),
@@ -230,11 +230,12 @@ pub(super) fn edit(
         }
         (Verb::Cancel | Verb::Replace, _) | (_, []) => {
             return Err(Failure::Usage(
-                "replace takes two nodes, cancel none, the others one or more".into(),
+                "wrong number of nodes: `replace` takes two, `cancel` takes none, and the other \
+                 actions take one or more".into(),
             ));
         }
         (Verb::Add, _) if learner && nodes.iter().any(|it| now.voters.contains(it)) => {
-            return Err(Failure::refused("a voter becomes a learner by `demote`"));
+            return Err(Failure::refused("cannot add a voter as a learner; use `demote`"));
         }
         (Verb::Add, _) if learner => each(MembersChange::with_learner),
         (Verb::Add | Verb::Promote, _) => each(MembersChange::with_voter),

@@ -97,12 +97,12 @@ impl Seen {
             // Whoever takes part reports it: in Raft since release 0.2, in PBFT since 0.3.
             if self.status.role != Role::None {
                 return Failure::refused(format!(
-                    "group {}: node {} runs an earlier release, which neither changes members nor \
-                     moves leaders; {UPGRADE}",
+                    "group {}: node {} runs an earlier release, which supports neither \
+                     membership changes nor leadership transfers; {UPGRADE}",
                     self.status.id, self.node
                 ));
             }
-            let why = self.status.unavailable.as_deref().unwrap_or("it does not run");
+            let why = self.status.unavailable.as_deref().unwrap_or("the replica is not running");
             Failure::refused(format!("group {}: {why}", self.status.id))
         })
     }
@@ -111,7 +111,7 @@ impl Seen {
     pub(super) fn progress(&self) -> String {
         let GroupStatus { id, members, progress, configuration, unavailable, .. } = &self.status;
         let learners = progress.iter().filter(|it| !members.contains(&it.node) && it.behind > 0);
-        let lags = learners.map(|it| format!("node {} lacks {} entries", it.node, it.behind));
+        let lags = learners.map(|it| format!("node {} is {} entries behind", it.node, it.behind));
         let parts =
             configuration.iter().map(|it| it.text.clone()).chain(lags).chain(unavailable.clone());
         format!("group {id}: {}", parts.collect::<Vec<_>>().join("; "))
@@ -180,7 +180,7 @@ impl Nodes {
             return run(id).await;
         }
         let lists = ask_each::<GroupList>(&self.admin, &self.known, "/v1/groups").await;
-        output.warn_of_silent(&lists.silent, "groups that no other node has are skipped");
+        output.warn_of_silent(&lists.silent, "skipping groups that exist only on unreachable nodes");
         let all = lists.said.values().flat_map(|it| &it.groups).map(|it| it.id);
         let found = std::collections::BTreeSet::from_iter(all.filter(|id| ids.contains(*id)));
         let (count, mut failed) = (found.len(), 0);
@@ -192,7 +192,7 @@ impl Nodes {
             }
         }
         if count == 0 {
-            return Err(Failure::refused(format!("no node that answers has any of the {ids}")));
+            return Err(Failure::refused(format!("no reachable node has any of the {ids}")));
         }
         all_done(failed, || format!("the command failed for {failed} of {count} groups"))
     }
@@ -224,7 +224,7 @@ impl Nodes {
     pub(super) async fn group(&self, id: i32) -> Result<Seen, Failure> {
         Seen::newest(self.views(id).await.into_iter()).ok_or_else(|| {
             Failure::unavailable(
-                format!("no node that answers has group {id}"),
+                format!("no reachable node has group {id}"),
                 "`roadstead status` shows the groups",
             )
         })
@@ -252,10 +252,10 @@ impl Nodes {
         };
         if let Some(Seen { node, status }) = views.iter().find(waits) {
             return Err(Failure::unavailable(
-                format!("node {node} waits: {}", status.unavailable.as_deref().unwrap_or_default()),
+                format!("node {node} cannot join yet: {}", status.unavailable.as_deref().unwrap_or_default()),
                 format!(
-                    "if that node is lost: `roadstead group members {id} cancel`, `remove` it, and \
-                     then `add {node}`"
+                    "if the node that it is waiting for is permanently lost, run `roadstead \
+                     group members {id} cancel`, `remove` the lost node, and then `add {node}`"
                 ),
             ));
         }
@@ -263,10 +263,10 @@ impl Nodes {
             |node| self.addresses.contains_key(&node) && views.iter().all(|it| it.node != node);
         let Some(node) = joiners.find(|node| lacks(**node)) else { return Ok(()) };
         Err(Failure::unavailable(
-            format!("node {node} does not join; {}", seen.progress()),
+            format!("node {node} has not joined the group; {}", seen.progress()),
             format!(
-                "its log says why; the change waits for it until `roadstead group members {id} \
-                 cancel`"
+                "see the node's log for the cause; the change stays pending until the node joins \
+                 or you run `roadstead group members {id} cancel`"
             ),
         ))
     }
@@ -321,7 +321,7 @@ impl Nodes {
                 Some((true, _)) if seen.status.is_settled() => return Ok(seen),
                 Some((false, index)) if index > change.on => {
                     return Err(Failure::refused(format!(
-                        "somebody has asked for other members; {}",
+                        "the membership change was cancelled or superseded by another request; {}",
                         seen.progress()
                     )));
                 }
@@ -352,15 +352,15 @@ pub(super) const fn is_transient(code: ErrorCode) -> bool {
 fn another_change(seen: &Seen) -> Failure {
     let id = seen.status.id;
     Failure::unavailable(
-        format!("another change is under way; {}", seen.progress()),
+        format!("another membership change is in progress; {}", seen.progress()),
         format!(
-            "wait for it with `roadstead group members {id} --wait`, or give it up with `cancel`"
+            "wait for it with `roadstead group members {id} --wait`, or abort it with `cancel`"
         ),
     )
 }
 
 /// The end of a command for many groups, of which so many have failed.
 pub(super) fn all_done(failed: usize, error: impl FnOnce() -> String) -> Result<(), Failure> {
-    let hint = "fix what is reported above, and repeat the command";
+    let hint = "fix what is reported above, and run the command again";
     if failed == 0 { Ok(()) } else { Err(Failure::unavailable(error(), hint)) }
 }

@@ -15,21 +15,23 @@ use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 const BALANCE_HELP: &str = "\
-Members move until each group is spread over the zones, and nodes have equally many. \
-Then leaders move until
-nodes lead equally many groups. Clients write on. A group that lacks a member keeps its members.
-With a catalog, interrupting the command cancels nothing. Without one, run it again.
+Moves replicas until each group is spread across zones and all nodes have about the same number \
+of replicas. Then transfers leadership until all nodes lead about the same number of groups. \
+Clients can keep writing. The replicas of a group with a missing member are not moved.
+
+If the cluster has a catalog, the operation continues even if you interrupt the command. \
+Otherwise, run the command again to resume it.
 
 Examples:
   roadstead group balance --dry-run
   roadstead group balance --moves 32
   roadstead group balance --leaders-only";
 
-/// Spread members and leaders evenly over the nodes that answer
+/// Balance replicas and leaders across the reachable nodes
 #[derive(clap::Args, Debug)]
 #[command(after_help = BALANCE_HELP)]
 pub(crate) struct Balance {
-    /// Leave all members where they are
+    /// Only transfer leadership; do not move replicas
     #[arg(long)]
     leaders_only: bool,
     #[command(flatten)]
@@ -41,17 +43,17 @@ pub(crate) struct Balance {
 /// Options of the commands that move members.
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
 pub(crate) struct Moving {
-    /// Only say what would move
+    /// Print the planned moves without making them
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Groups whose members change at a time, instead of the cluster's setting [default: 8]
+    /// Maximum number of groups to move concurrently; overrides the cluster's setting [default: 8]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=256))]
     moves: Option<u16>,
 }
 
 pub(crate) async fn balance(args: &Balance, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(&args.writer).await?;
-    output.warn_of_silent(&nodes.silent, "no member and no leader moves to or from there");
+    output.warn_of_silent(&nodes.silent, "no replica or leader is moved to or from an unreachable node");
     let mut request = Request::Balance { leaders_only: args.leaders_only };
     // Its release does not serve groups that are elsewhere.
     if let Some((node, _)) = nodes.statuses.iter().find(|it| it.1.data_format.is_none())
@@ -134,7 +136,7 @@ async fn follow(
             planned.and_then(|to| before.get(&id.get())?.status.leader.filter(|it| *it != to));
         let has_moved = |it: &Seen| !is_pending(it) && (old.is_none() || it.status.leader != old);
         let seen = Some(job.follow(id, &batch).await?).filter(has_moved);
-        seen.ok_or_else(|| Failure::unavailable("it has not moved", "`roadstead status` says why"))
+        seen.ok_or_else(|| Failure::unavailable("the move did not complete", "run `roadstead status` to see the cause"))
     };
     let (moved, leads) = if dry_run { ("would move", "would lead") } else { ("moved", "leads") };
     let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });
@@ -157,7 +159,7 @@ async fn follow(
     let failed = batch.run(ids.iter().copied(), work, show).await?;
     all_done(failed, || format!("{failed} of {} groups have not moved", ids.len()))?;
     if shows_leaders && !has_new_leader && !output.json {
-        output.line("no leader has to move")?;
+        output.line("no leadership transfer is needed")?;
     }
     Ok(())
 }

@@ -27,53 +27,58 @@ use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
 
 const REMOVE_HELP: &str = "\
-Each of its groups gets a member on another node, chosen by zone and load. Then the node is \
-forgotten, and can be stopped. It
-may be dead already. Clients write on, through the other nodes.
-With a catalog, interrupting the command cancels nothing. Without one, run it again.
+Moves each of the node's replicas to another node, chosen by zone and load. Every group needs a \
+running node that is not yet one of its voters. The node is then removed from the cluster, and \
+can be stopped. This also works if it is already down. Clients can keep writing through the other \
+nodes.
+
+If the cluster has a catalog, the operation continues even if you interrupt the command. \
+Otherwise, run the command again to resume it.
 
 Examples:
   roadstead node remove 5 --dry-run
   roadstead node remove 5";
 
 const REPLACE_HELP: &str = "\
-Start the new node first: a new id, an empty data folder, the others as [[peer]], and no \
-[[group]]. The old one may be
-dead. Clients write on while the groups are copied, within each leader's copy_bytes_per_second.
-With a catalog, interrupting the command cancels nothing. Without one, run it again.
+Start the new node first, with a new id, an empty data directory, the other nodes as [[peer]] \
+entries, and no [[group]] entries. The old node may be down. Clients can keep writing while the \
+data is copied, at a rate limited by each leader's copy_bytes_per_second.
+
+If the cluster has a catalog, the operation continues even if you interrupt the command. \
+Otherwise, run the command again to resume it.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
 
 const REKEY_HELP: &str = "\
-A member of a pbft group has no vote after it has lost its disk, got an older one, or was started \
-with another key. This
-has the other members approve the key that it has now. It must run. Clients write on.
+A member of a pbft group cannot vote after it has lost its disk, or was started with an older \
+copy of its data or a different key. This command makes the other members approve the node's \
+current key. The node must be running. Clients can keep writing.
 
 Example:
   roadstead node rekey 3";
 
 const FORGET_HELP: &str = "\
-Nothing is sent to a forgotten node any more. If it returns, it keeps its copies, and lost members \
-of a recovered group go on
-as a second group. So forget only nodes that cannot return with their data. `roadstead node \
-address` takes it back.
+The cluster no longer sends anything to a forgotten node. If the node comes back, it keeps its \
+replicas, and members that `group recover` declared lost can continue as a second group (split \
+brain). Only forget nodes that cannot come back with their data. To undo this, run `roadstead \
+node address`.
 
 Example:
   roadstead node forget 3";
 
 const PRIORITY_HELP: &str = "\
-A raft group goes to its voter of the highest priority. One of priority 0 leads only while no \
-other can. To keep a priority,
-write `priority` into the node's configuration.
+A raft group transfers leadership to the voter with the highest priority. A voter with priority 0 \
+leads only while no other voter can. To keep a priority across restarts, set `priority` in the \
+node's configuration.
 
 Examples:
   roadstead node priority 2 5
   roadstead node priority 3 0 --group 7";
 
 const CLEAR_ALARM_HELP: &str = "\
-The files that the alarm names move to set-aside/cleared/ in the node's data directory. Nothing \
-is deleted. Other alarms end with their cause.
+Moves the files listed in the set_aside alarm to set-aside/cleared/ in the node's data directory. \
+Nothing is deleted. Other alarms clear automatically when their cause is fixed.
 
 Example:
   roadstead node clear-alarm 2";
@@ -83,87 +88,87 @@ pub(crate) enum Command {
     /// List the nodes with their zones, states and replicas
     #[command(after_help = "Example:\n  roadstead node list")]
     List(Writer),
-    /// Put a new node in the place of an old one, in all its groups
+    /// Replace a node with a new one in all its groups
     #[command(after_help = REPLACE_HELP)]
     Replace {
-        /// The node that goes
+        /// Id of the node to replace
         old: u32,
-        /// The node that comes
+        /// Id of the new node
         new: u32,
-        /// Where the new one is, unless the cluster knows that
+        /// Address of the new node, if the cluster does not know it yet
         #[arg(long, value_name = "HOST:PORT")]
         addr: Option<HostPort>,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Move all members of a node to other nodes, and forget it
+    /// Move all replicas off a node, and remove it from the cluster
     #[command(after_help = REMOVE_HELP)]
     Remove {
-        /// The node
+        /// Node id
         node: u32,
         #[command(flatten)]
         moving: Moving,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Give a node its votes in pbft groups back, under a new key
+    /// Approve a node's new signing key, so that it can vote in its pbft groups again
     #[command(after_help = REKEY_HELP)]
     Rekey {
-        /// The node
+        /// Node id
         node: u32,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Tell all nodes where a node is; this counts before their configuration files
+    /// Set a node's address on all nodes; overrides the configured address
     #[command(after_help = "Example:\n  roadstead node address 4 10.0.0.4:7400")]
     Address {
-        /// The node
+        /// Node id
         node: u32,
-        /// Where it is dialled
+        /// Address that other nodes connect to
         #[arg(value_name = "HOST:PORT")]
         addr: HostPort,
-        /// Tell only the nodes of --endpoints: the others have other owners
+        /// Update only the nodes in --endpoints, if the other nodes have different operators
         #[arg(long)]
         own: bool,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Stop dialling a node that is in no group any more, and refuse its connections
+    /// Stop connecting to a node that is no longer in any group, and reject its connections
     #[command(after_help = FORGET_HELP)]
     Forget {
-        /// The node
+        /// Node id
         node: u32,
-        /// Tell only the nodes of --endpoints: the others have other owners
+        /// Update only the nodes in --endpoints, if the other nodes have different operators
         #[arg(long)]
         own: bool,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Have others lead the groups that a node leads; a node that gets SIGTERM does so itself
+    /// Transfer leadership of all groups away from a node; a node also does this on SIGTERM
     #[command(after_help = "Example:\n  roadstead node drain 2")]
     Drain {
-        /// The node
+        /// Node id
         node: u32,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Set a node's priority as a leader, until it restarts
+    /// Set a node's leader election priority, until it restarts
     #[command(after_help = PRIORITY_HELP)]
     Priority {
-        /// The node
+        /// Node id
         node: u32,
-        /// 0 to 255; nodes have 1 by default
+        /// Priority from 0 to 255; nodes have priority 1 by default
         priority: u8,
-        /// Only in this group or range [default: in all that have no priority of their own]
+        /// Apply only to this group id or range [default: all groups without their own priority]
         #[arg(long, value_name = "ID", value_parser = Ids::valid)]
         group: Option<Ids>,
         #[command(flatten)]
         writer: Writer,
     },
-    /// Clear a node's alarm about data that it has set aside
+    /// Clear a node's set_aside alarm, which reports data that the node has quarantined
     #[command(after_help = CLEAR_ALARM_HELP)]
     ClearAlarm {
-        /// The node
+        /// Node id
         node: u32,
         #[command(flatten)]
         writer: Writer,
@@ -214,7 +219,7 @@ async fn set_priority(
     output: Output,
 ) -> Result<(), Failure> {
     let Some(address) = nodes.addresses.get(&node) else {
-        return Err(Failure::refused(format!("node {node} does not answer")));
+        return Err(Failure::refused(format!("node {node} does not respond")));
     };
     nodes.admin.post::<NodePriority>(address, "/v1/priority", &body).await?;
     let scope = body.group.map_or(String::new(), |id| format!(" in group {id}"));
@@ -226,14 +231,14 @@ async fn set_priority(
 async fn clear_alarm(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(writer).await?;
     let Some(address) = nodes.addresses.get(&node) else {
-        return Err(Failure::refused(format!("node {node} does not answer")));
+        return Err(Failure::refused(format!("node {node} does not respond")));
     };
     let cleared: AlarmsCleared = nodes.admin.post(address, "/v1/alarms/clear", &()).await?;
     output.value(&cleared, |cleared| {
         if cleared.groups.is_empty() {
-            return format!("node {node} has no alarm set_aside");
+            return format!("node {node} has no set_aside alarm");
         }
-        let line = |group| format!("group {group}: the alarm set_aside of node {node} is cleared");
+        let line = |group| format!("group {group}: cleared the set_aside alarm of node {node}");
         Vec::from_iter(cleared.groups.iter().map(line)).join("\n")
     })
 }
@@ -249,7 +254,7 @@ async fn set_address(
         nodes.all().find(|it| addr.is_none() && it.status.everybody().contains(&node))
     {
         return Err(Failure::refused(format!(
-            "node {node} is a member of group {}; take it out of that group first",
+            "node {node} is a member of group {}; remove it from that group first",
             seen.status.id
         )));
     }
@@ -257,14 +262,15 @@ async fn set_address(
         nodes.addresses.iter().find(|(it, at)| **it != node && Some(*at) == addr)
     {
         return Err(Failure::refused(format!(
-            "node {other} answers at {at}; name another address, or stop that node first"
+            "node {other} is already running at {at}; choose another address, or stop that node \
+             first"
         )));
     }
     let silent = nodes.silent_besides(node);
     if !silent.is_empty() && nodes.addresses.keys().all(|it| *it == node) {
         return Err(Failure::unavailable(
-            format!("no answer from node {}, so nobody was told", list(&silent)),
-            "start one of them, and repeat the command",
+            format!("no response from node {}, so no node was updated", list(&silent)),
+            "start one of those nodes, and run the command again",
         ));
     }
     let body = NodeAddress { node, addr: addr.map(HostPort::to_string) };
@@ -273,20 +279,21 @@ async fn set_address(
     }
     if addr.is_none() {
         let consequence =
-            format!("if node {node} is a member of a group there, undo this with `node address`");
+            format!("if node {node} is a member of a group on an unreachable node, undo this with \
+                 `roadstead node address`");
         output.warn_of_silent(&silent, &consequence);
     }
     let again = addr.map_or(format!("forget {node}"), |addr| format!("address {node} {addr}"));
     output.warn_of_silent(
         &in_pbft_groups(&nodes, silent),
         &format!(
-            "members of pbft groups do not learn every address from others: if they run again, run \
-             `roadstead node {again}`"
+            "pbft members do not learn every address change from their peers; when the \
+             unreachable nodes are back, run `roadstead node {again}`"
         ),
     );
     output.value(&body, |body| match &body.addr {
         Some(addr) => format!("node {node} is at {addr}"),
-        None => format!("node {node} is no peer any more"),
+        None => format!("node {node} is no longer a peer"),
     })
 }
 
@@ -299,14 +306,14 @@ fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
 
 async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<(), Failure> {
     if !nodes.addresses.contains_key(&new) {
-        let hint = "start it, and name its address with --addr";
-        return Err(Failure::unavailable(format!("node {new} does not answer"), hint));
+        let hint = "start the new node, and pass its address with --addr";
+        return Err(Failure::unavailable(format!("node {new} does not respond"), hint));
     }
-    let consequence = format!("node {old} stays a member of groups that no other node has");
+    let consequence = format!("node {old} remains a member of any groups that exist only on unreachable nodes");
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
     let groups = Vec::from_iter(nodes.all().filter(|it| it.status.everybody().contains(&old)));
     if groups.is_empty() {
-        return Err(Failure::refused(format!("no node that answers has a group with node {old}")));
+        return Err(Failure::refused(format!("no reachable node has a group with node {old}")));
     } else if groups.iter().all(|it| it.status.configuration.is_none()) {
         groups[0].configuration()?;
     }
@@ -320,7 +327,7 @@ async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure
     let ids = Vec::from_iter(ids.map(|it| it.status.id));
     if ids.is_empty() {
         return Err(Failure::refused(format!(
-            "no node that answers has a pbft group with node {node}"
+            "no reachable node has a pbft group with node {node}"
         )));
     }
     wait_until_admitted(nodes, node).await?;
@@ -330,7 +337,7 @@ async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure
         let change = edit(&seen, Verb::Rekey, &[node], false)?;
         let approval = nodes.approval(&seen, &change, &[node], Default::default()).await?;
         if nodes.has(&seen, &approval).await {
-            return Ok((seen, "has its vote already".to_owned()));
+            return Ok((seen, "can already vote".to_owned()));
         }
         nodes.approve(&seen, &approval).await?;
         let seen = nodes.wait_for_epoch(*id, &approval, &|line| batch.note(line)).await?;
@@ -341,15 +348,16 @@ async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure
     };
     let failed = batch.run(ids.iter(), work, show).await?;
     all_done(failed, || {
-        format!("node {node} still has no vote in {failed} of {} groups", ids.len())
+        format!("node {node} still cannot vote in {failed} of {} groups", ids.len())
     })
 }
 
 /// A node learns from its peers that it has lost data, and takes its new key then.
 async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
-    let hint = "start it; an empty folder needs `--replaces ID`, which `roadstead status` names";
+    let hint = "start the node; with an empty data directory it needs `--replaces ID`, and `roadstead \
+         status` shows the ID";
     let Some(address) = nodes.addresses.get(&node) else {
-        return Err(Failure::unavailable(format!("node {node} does not answer"), hint));
+        return Err(Failure::unavailable(format!("node {node} does not respond"), hint));
     };
     let begun = Instant::now();
     loop {
@@ -358,7 +366,7 @@ async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
         let connected = peers.iter().filter(|it| it.state == PeerState::Connected).count();
         match (connected, begun.elapsed() >= super::JOIN / 3) {
             (0, true) => {
-                return Err(Failure::unavailable(format!("no peer admits node {node}"), hint));
+                return Err(Failure::unavailable(format!("no peer accepts connections from node {node}"), hint));
             }
             (_, is_late) if is_late || connected == peers.len() => return Ok(()),
             _ => sleep(LOOK_AGAIN).await,
@@ -368,7 +376,7 @@ async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
 
 async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> Result<(), Failure> {
     let mut nodes = Nodes::find(writer).await?;
-    let consequence = format!("node {node} stays a member of groups that no other node has");
+    let consequence = format!("node {node} remains a member of any groups that exist only on unreachable nodes");
     output.warn_of_silent(&nodes.silent_besides(node), &consequence);
     if nodes.silent.contains(&node) {
         output.warn_of_silent(&[node], "a group that has no other member is not moved");
@@ -397,7 +405,8 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         sleep(LOOK_AGAIN).await;
     }
     if state(&nodes).await == Some(NodeState::Draining) {
-        let hint = "the controller goes on, unless it is paused; repeat the command to wait for it";
+        let hint = "the cluster keeps moving replicas off the node, unless moves are paused; run the \
+             command again to keep waiting";
         return Err(Failure::unavailable(format!("node {node} is still draining"), hint));
     }
     set_address(Nodes::find(writer).await?, node, None, output).await

@@ -14,26 +14,25 @@ use roadstead_command::ids::Ids;
 use serde::Serialize;
 
 const AFTER_HELP: &str = "\
-The last resort: acknowledged writes that only the lost nodes held are lost. The survivor with the \
-newest log begins a
-new life of the group, and the other survivors take its data. The lost nodes must be off: if they \
-run where no survivor
-reaches them, they go on as a second group. Without --yes nothing is changed.
+Use this only as a last resort: acknowledged writes that were stored only on the lost nodes are \
+lost. The surviving member with the newest log restarts the group as a new incarnation, and the \
+other survivors copy its data. The lost nodes must stay off: if they run where no survivor can \
+reach them, they continue as a second group (split brain). Without --yes, this is a dry run.
 
 Example:
   roadstead group recover 7 --lost 1,2";
 
-/// Recover a group that has permanently lost most of its voters
+/// Recover a group that has permanently lost its quorum
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// The group's id, or a range such as 100..199
+    /// Group id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// All members that are lost
+    /// Ids of all permanently lost members
     #[arg(long, value_name = "NODE,…")]
     lost: Vec<crate::endpoints::List<u32>>,
-    /// Yes, do it
+    /// Recover the group (default: dry run)
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -66,8 +65,8 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     let seen = nodes.group(id).await?;
     if !seen.is_raft() {
         return Err(Failure::refused(format!(
-            "group {id}: only raft groups go on from one member; if a pbft group has lost its \
-             quorum, restore a backup into a new group"
+            "group {id}: only raft groups can be recovered from a surviving member; if a pbft \
+             group has lost its quorum, restore a backup into a new group"
         )));
     }
     seen.configuration()?;
@@ -92,9 +91,9 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
             "nothing was changed; with --yes the voters become"
         };
         format!(
-            "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} \
-             entries of it may never have been acknowledged\n\
-             later writes, which only lost members can have held, are lost\n{end} {}",
+            "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} of \
+             its entries may never have been acknowledged\nlater writes, which only lost members \
+             can have held, are lost\n{end} {}",
             list(survivors)
         )
     })
@@ -106,10 +105,10 @@ fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Fail
     if let Some(alive) =
         views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
     {
-        return refuse(format!("node {} runs it, so it is not lost", alive.node));
+        return refuse(format!("node {} is listed in --lost, but is still running this group", alive.node));
     }
     let Some(best) = Seen::newest(views.iter().cloned()) else {
-        return refuse("it runs on no node".into());
+        return refuse("no reachable node is running this group".into());
     };
     let runs = |node: &u32| views.iter().any(|seen| seen.node == *node);
     let (survivors, silent): (Vec<u32>, Vec<u32>) =
@@ -118,7 +117,8 @@ fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Fail
         silent.iter().find(|node| !crate::endpoints::items(&args.lost).contains(node))
     {
         return refuse(format!(
-            "member {node} does not answer, and may hold more; start it, or add it to --lost"
+            "member {node} does not respond, and may have newer writes; start it, or add it to \
+             --lost"
         ));
     }
     let votes =

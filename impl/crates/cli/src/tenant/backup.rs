@@ -16,16 +16,17 @@ use std::path::{Path, PathBuf};
 
 #[cfg(feature = "etcd")]
 const BACKUP_HELP: &str = "\
-The snapshot has the tenant's keys with their history, and its leases, users and roles. \
-`roadstead tenant restore` and `etcdutl snapshot restore` read it. The tenant may be suspended, \
-full, or deleted and not yet purged. The command needs a temporary file of the same size, in $TMPDIR.
+The snapshot contains the tenant's keys with their history, and its leases, users and roles. \
+`roadstead tenant restore` and `etcdutl snapshot restore` can read it. The tenant may be \
+suspended, full, or deleted and not yet purged. The command needs a temporary file of the same \
+size, in $TMPDIR.
 
 Examples:
   roadstead tenant backup acme acme.db
   roadstead tenant backup acme s3://backups/acme.db";
 
 const RESTORE_HELP: &str = "\
-The tenant keeps its certificates and limits. It rejects clients until it has all the data, and \
+The tenant keeps its certificates and limits. It rejects clients until all data is restored, and \
 keeps the replaced data for --undo. If the command is interrupted, run it again.
 
 Examples:
@@ -39,14 +40,14 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_help = BACKUP_HELP)]
 pub(crate) struct Backup {
-    /// The tenant
+    /// Tenant name
     name: TenantName,
-    /// A path or s3://BUCKET/KEY; - is standard output
+    /// Output path or s3://BUCKET/KEY; `-` writes to standard output
     file: PathBuf,
     /// The id of a deleted tenant whose name is in use again; see `tenant list --deleted`
     #[arg(long)]
     id: Option<TenantId>,
-    /// `stale` saves what one member has, and needs no quorum
+    /// Read consistency; `stale` saves one member's local data, and needs no quorum
     #[arg(long, value_enum, default_value_t = crate::kv::Freshness::Linearizable)]
     consistency: crate::kv::Freshness,
     #[command(flatten, next_help_heading = "Connection")]
@@ -57,12 +58,13 @@ pub(crate) struct Backup {
 #[derive(clap::Args, Debug)]
 #[command(after_help = RESTORE_HELP)]
 pub(crate) struct Restore {
-    /// The tenant
+    /// Tenant name
     name: TenantName,
-    /// An etcd snapshot, or a file of `backup save`: a path or s3://BUCKET/KEY
+    /// An etcd snapshot, or a file written by `backup save`: a path or s3://BUCKET/KEY
     #[arg(required_unless_present = "Kept", conflicts_with = "Kept")]
     file: Option<PathBuf>,
-    /// The tenant's or kv group in a file of `backup save` [default: the tenant of the same name]
+    /// Tenant group or kv group to read from a `backup save` file [default: the tenant of the same
+    /// name]
     #[arg(long, value_name = "ID")]
     from_group: Option<i32>,
     /// Confirm the restore, or --discard
@@ -81,13 +83,13 @@ pub(crate) struct Restore {
 #[derive(clap::Args, Debug)]
 #[group(multiple = false, conflicts_with_all = ["from_group", "bump_revision", "skip_hash_check", "start_over"])]
 struct Kept {
-    /// Return to the data that the last restore has replaced
+    /// Undo the last restore
     #[arg(long)]
     undo: bool,
-    /// Return to the data that the last undo has replaced
+    /// Reverse the last undo
     #[arg(long)]
     redo: bool,
-    /// Delete the replaced data, to free its disk space
+    /// Delete the data that was kept for --undo, to free disk space
     #[arg(long)]
     discard: bool,
 }
@@ -100,7 +102,7 @@ pub(super) fn backup(args: &Backup, output: Output) -> Result<(), Failure> {
     let (downloader, inventory) = save::connect(writer, &[], args.consistency)?;
     let (group, policy) = find(inventory.catalog.as_ref(), name, args.id)?;
     if policy.state == TenantState::Deleted {
-        output.warn(&format!("tenant {name} is deleted; saving the data that it has left"));
+        output.warn(&format!("tenant {name} is deleted; saving its retained data"));
     }
     let data = save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
     let input = roadstead_backup::EtcdInput::Once(Box::new(data));
@@ -113,7 +115,7 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
         let loader = Loader::new(&args.writer).await?;
         let (group, policy) = find(loader.inventory.catalog.as_ref(), name, None)?;
         if !loader.inventory.groups.contains_key(&group) {
-            let why = format!("no node that responds has a replica of tenant {name}");
+            let why = format!("no reachable node has a replica of tenant {name}");
             return Err(Failure::unavailable(why, "see `roadstead status`"));
         }
         let done = match &args.file {
@@ -147,8 +149,8 @@ async fn replace(
         let bytes = plan.source().quota_bytes(0).map_err(|error| Failure::of_file(file, &error))?;
         if bytes > quota {
             return Err(Failure::refused(format!(
-                "the data takes {}, and the quota of tenant {name} is {}, so nothing was changed; \
-                 raise it with `roadstead tenant set {name} --quota {}MiB`",
+                "the data to restore takes {}, but the quota of tenant {name} is {}, so nothing \
+                 was changed; raise the quota with `roadstead tenant set {name} --quota {}MiB`",
                 HumanBytes(bytes),
                 HumanBytes(quota),
                 (bytes + bytes / 4).div_ceil(1 << 20)
@@ -157,8 +159,9 @@ async fn replace(
     }
     if !args.yes {
         return Err(Failure::Usage(format!(
-            "this replaces the keys, leases and users of tenant {name}; the replaced data is kept \
-             for --undo, and any that was kept before is deleted; add --yes if that is what you want"
+            "this replaces the keys, leases and users of tenant {name}; the replaced data is \
+             kept for --undo, and data kept by an earlier restore is deleted; add --yes to \
+             confirm"
         )));
     }
     loader.load(&plan, &How::in_place(args.unfinished), output).await??;
@@ -171,7 +174,7 @@ async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'stati
         Kept { undo: true, .. } => Undo::Revert,
         Kept { redo: true, .. } => Undo::Redo,
         Kept { discard: true, .. } => Undo::Discard,
-        Kept { .. } => return Err(Failure::Usage("name a file, or add --undo".to_owned())),
+        Kept { .. } => return Err(Failure::Usage("specify a file to restore, or pass --undo".to_owned())),
     };
     let done = crate::backup::undo::confirm(what, args.yes)?;
     let (targets, options) = (loader.existing(|id| id == group)?, loader.options().await);

@@ -46,14 +46,14 @@ pub(crate) enum Command {
     Revoke(Revoke),
 }
 
-/// Write a further certificate, with its key and env file
+/// Issue another client certificate, with its key and env file
 #[derive(Debug, clap::Args)]
 #[command(after_help = ISSUE_HELP)]
 pub(crate) struct Issue {
-    /// Write ca.pem, client.pem, client-key.pem and env here
+    /// Write ca.pem, client.pem, client-key.pem and env to this directory
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// The user inside the tenant
+    /// User in the tenant that the certificate authenticates as
     #[arg(long, value_name = "USER", default_value = ROOT, value_parser = common_name)]
     common_name: String,
     #[command(flatten)]
@@ -68,7 +68,7 @@ pub(crate) struct Issue {
 #[derive(Debug, clap::Args)]
 #[command(after_help = ADD_HELP)]
 pub(crate) struct Add {
-    /// The tenant's name
+    /// Tenant name
     name: TenantName,
     /// The certificate, as PEM; `-` reads standard input
     file: PathBuf,
@@ -80,7 +80,7 @@ pub(crate) struct Add {
 #[derive(Debug, clap::Args)]
 #[command(after_help = ROTATE_HELP)]
 pub(crate) struct Rotate {
-    /// The tenant's name
+    /// Tenant name
     name: TenantName,
     /// A directory that `tenant create` or `tenant cert issue` has written
     dir: PathBuf,
@@ -90,13 +90,13 @@ pub(crate) struct Rotate {
     writer: Writer,
 }
 
-/// Stop accepting a certificate, also on open connections
+/// Revoke a certificate, including on open connections
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  roadstead tenant cert revoke acme ada/client.pem")]
 pub(crate) struct Revoke {
-    /// The tenant's name
+    /// Tenant name
     name: TenantName,
-    /// Its file, or the fingerprint that `tenant show` prints
+    /// Certificate file, or the fingerprint that `tenant show` prints
     certificate: PathBuf,
     #[command(flatten, next_help_heading = "Connection")]
     writer: Writer,
@@ -104,7 +104,7 @@ pub(crate) struct Revoke {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Validity {
-    /// Days that the new certificate is valid
+    /// Validity of the new certificate, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     pub(super) days: i32,
 }
@@ -148,7 +148,7 @@ async fn rotate(args: &Rotate, output: Output) -> Result<(), Failure> {
     let credentials = Credentials { tenants, name: &args.name, dir, days: args.validity.days };
     let response = credentials.rotate().await?;
     let (new, next) = (published(&credentials)?, credentials.revoke_previous_command());
-    report(&response, format!("{new}\nonce all clients have reconnected with it: {next}"), output)
+    report(&response, format!("{new}\nonce all clients have reconnected with the new certificate, run: {next}"), output)
 }
 
 async fn revoke(args: &Revoke, output: Output) -> Result<(), Failure> {
@@ -162,7 +162,7 @@ async fn revoke(args: &Revoke, output: Output) -> Result<(), Failure> {
              {name}` lists the valid ones"
         ));
     }
-    report(&response, format!("tenant {name} rejects {fingerprint}"), output)
+    report(&response, format!("tenant {name} now rejects certificate {fingerprint}"), output)
 }
 
 fn fingerprint(argument: &Path, name: &TenantName) -> Result<Fingerprint, Failure> {
@@ -186,5 +186,5 @@ fn common_name(text: &str) -> Result<String, String> {
     if (1..=COMMON_NAME_MAX).contains(&text.len()) && !text.contains(char::is_control) {
         return Ok(text.to_owned());
     }
-    Err(format!("write 1 to {COMMON_NAME_MAX} bytes, without control characters"))
+    Err(format!("expected 1 to {COMMON_NAME_MAX} bytes, without control characters"))
 }

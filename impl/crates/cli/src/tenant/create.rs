@@ -23,9 +23,9 @@ use roadstead_spec::{NodeId, cluster::TenantSettings, tenant::TenantState};
 use std::path::PathBuf;
 
 const HELP: &str = "\
-NAME is a DNS label. Each limit also takes the word `unlimited`. By default a tenant gets 2GiB, \
-100000 leases, 1000 connections, 10000 watches, and no rate limit.
-The command overwrites no file. If it is interrupted, run it again.
+NAME must be a DNS label. Each limit also accepts `unlimited`. By default a tenant gets 2GiB of \
+storage, 100000 leases, 1000 connections, 10000 watches, and no rate limit.
+The command never overwrites a file. If it is interrupted, run it again.
 
 Examples:
   roadstead tenant create acme --quota 2GiB --rate 500 --out acme/
@@ -36,18 +36,18 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Args {
-    /// Write ca.pem, client.pem, client-key.pem and env, with the ETCDCTL_* variables, here
+    /// Write ca.pem, client.pem, client-key.pem and env (the ETCDCTL_* variables) to this directory
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
     settings: Settings,
-    /// raft tolerates crashes, pbft also Byzantine members [default: raft]
+    /// Consensus protocol: raft tolerates crashes, pbft also Byzantine members [default: raft]
     #[arg(long, value_parser = crate::dev::protocol)]
     protocol: Option<Protocol>,
-    /// How many nodes store its data [default: up to 3, and 4 for pbft]
+    /// Number of replicas [default: up to 3, and 4 for pbft]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..))]
     replicas: Option<u8>,
-    /// Pin its replicas to these nodes
+    /// Pin the tenant's replicas to these nodes
     #[arg(long, value_name = "NODE,…", conflicts_with = "replicas")]
     members: Vec<List<u32>>,
     /// Register a client certificate from your own CA; may be repeated

@@ -9,8 +9,8 @@ use serde::de::IgnoredAny;
 use std::time::Duration;
 
 const HELP: &str = "\
-A deleted tenant never serves again, and its name is free at once. During the grace period, \
-`roadstead tenant backup` can still save its data. To stop a tenant for a while, suspend it.
+Deletion is permanent, and the tenant's name can be reused immediately. During the grace period, \
+`roadstead tenant backup` can still save its data. To stop a tenant temporarily, suspend it.
 
 Examples:
   roadstead tenant delete acme --yes
@@ -23,13 +23,13 @@ pub(crate) struct Args {
     /// Confirm the deletion
     #[arg(long)]
     yes: bool,
-    /// How long to keep its data, such as 12h or 30d [default: 7d]
+    /// How long to keep the tenant's data, such as 12h or 30d [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = grace)]
     grace: Option<Duration>,
-    /// Remove its data now
+    /// Remove the tenant's data immediately
     #[arg(long, conflicts_with = "grace")]
     purge: bool,
-    /// Which tenant of this name, from `tenant list --deleted` [default: the newest]
+    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
     #[arg(long)]
     id: Option<TenantId>,
     #[command(flatten)]
@@ -62,7 +62,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let data = match tenant.purge_at.filter(|_| !tenant.is_purging) {
         Some(_) if is_pbft => {
-            format!("is kept until you repeat this with --purge --id {}", tenant.id)
+            format!("is kept until you run this command again with --purge --id {}", tenant.id)
         }
         Some(at) => format!("is kept until {}", rfc3339(at)),
         None => "is being removed".to_owned(),
@@ -86,7 +86,7 @@ async fn remove_replicas(tenants: &Tenants, tenant: &TenantInfo) -> Result<(), F
     }
     Err(Failure::unavailable(
         format!("tenant {} is deleted, but replicas remain: {}", tenant.name, errors.join("; ")),
-        format!("repeat the command with --id {} when those nodes are up", tenant.id),
+        format!("run the command again with --id {} when those nodes are up", tenant.id),
     ))
 }
 
@@ -95,5 +95,5 @@ async fn remove_replicas(tenants: &Tenants, tenant: &TenantInfo) -> Result<(), F
 fn grace(text: &str) -> Result<Duration, &'static str> {
     let is_ambiguous = text.trim().parse::<f64>().is_ok() || text.contains('M');
     let time = input::duration(text, Duration::ZERO).filter(|_| !is_ambiguous);
-    time.ok_or("write a time with its unit, such as 30min, 12h or 30d")
+    time.ok_or("expected a duration with a unit, such as 30min, 12h or 30d")
 }

@@ -46,7 +46,7 @@ impl<'a> Env<'a> {
         let mut text = format!("# Roadstead tenant {name}. Source this file, and run etcdctl.\n");
         if dir.has(ENV) && !dir.has(CERT) && !dir.read(ENV)?.starts_with(text.as_bytes()) {
             return Err(Failure::refused(format!(
-                "{} exists, and is not for tenant {name}; name another directory with --out",
+                "{} exists, and is not for tenant {name}; choose another directory with --out",
                 dir.file(ENV).display()
             )));
         }
@@ -80,8 +80,8 @@ impl<'a> Env<'a> {
                 self.dir.write(name, text.as_bytes(), READABLE)?;
             } else if self.dir.read(name)? != text.as_bytes() {
                 output.warn(&format!(
-                    "kept {}, which was edited or is out of date; to renew it, delete it and \
-                     repeat this command",
+                    "kept {}, which was edited or is out of date; to regenerate it, delete it \
+                     and run this command again",
                     self.dir.file(name).display()
                 ));
             }
@@ -106,8 +106,9 @@ async fn addresses(tenants: &Tenants, options: &Options) -> Result<Vec<HostPort>
 async fn domain(tenants: &Tenants) -> Result<String, Failure> {
     tenants.read::<TenantList>("?usage=false").await?.domain.ok_or_else(|| {
         Failure::refused(
-            "no client could select this tenant: use TLS (--cacert, or `roadstead dev --tls`), or \
-             set `[tenants] domain` on all nodes",
+            "clients would have no way to reach this tenant, because it is selected by \
+             certificate or host name; use TLS (--cacert, or `roadstead dev --tls`), or set \
+             `[tenants] domain` on all nodes",
         )
     })
 }

@@ -23,10 +23,10 @@ pub(crate) enum Command {
     List(show::List),
     Show(show::Show),
     Set(settings::Set),
-    /// Reject all clients of a tenant, and keep its data and leases
+    /// Suspend a tenant: reject all its clients, but keep its data and leases
     #[command(after_help = "Example:\n  roadstead tenant suspend acme")]
     Suspend(Target),
-    /// Serve the clients of a suspended tenant again
+    /// Resume a suspended tenant
     #[command(after_help = "Example:\n  roadstead tenant resume acme")]
     Resume(Target),
     Delete(delete::Args),
@@ -40,7 +40,7 @@ pub(crate) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Target {
-    /// The tenant's name
+    /// Tenant name
     name: TenantName,
     #[command(flatten, next_help_heading = "Connection")]
     writer: Writer,

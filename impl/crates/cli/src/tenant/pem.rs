@@ -19,8 +19,8 @@ pub(super) fn certificates(file: &Path) -> Result<String, Failure> {
     if pem.is_empty() {
         return Err(invalid(
             file,
-            "no complete PEM certificate is in it; `openssl x509 -inform der -in FILE` converts \
-             one from DER",
+            "the file contains no complete PEM certificate; `openssl x509 -inform der -in FILE` \
+             converts one from DER",
         ));
     }
     Ok(pem)

@@ -9,12 +9,12 @@ use roadstead_spec::cluster::{Limit, TenantSettings};
 pub(super) const UNLIMITED: &str = "unlimited";
 
 const SET_HELP: &str = "\
-Each limit also takes the word `unlimited`. Settings that you leave out stay as they are.
+Each limit also accepts `unlimited`. Settings that you omit are unchanged.
 
 Example:
   roadstead tenant set acme --quota 8GiB --rate unlimited";
 
-/// Change a tenant's limits, while it serves
+/// Change a tenant's limits without downtime
 #[derive(Debug, clap::Args)]
 #[command(after_help = SET_HELP, override_usage = "roadstead tenant set [OPTIONS] <NAME>")]
 #[command(mut_group("Settings", |group| group.required(true)))]
@@ -27,19 +27,19 @@ pub(crate) struct Set {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Settings {
-    /// Bytes of keys and values, including their history, such as 2GiB
+    /// Storage quota for keys and values, including their history, such as 2GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     quota: Option<Bound>,
-    /// Requests per second, on each node
+    /// Maximum requests per second on each node
     #[arg(long, value_name = "COUNT", value_parser = rate)]
     rate: Option<Bound>,
-    /// Connections, on each node
+    /// Maximum number of connections on each node
     #[arg(long, value_name = "COUNT", value_parser = count)]
     connections: Option<Bound>,
-    /// Watches, on each node
+    /// Maximum number of watches on each node
     #[arg(long, value_name = "COUNT", value_parser = count)]
     watches: Option<Bound>,
-    /// Leases
+    /// Maximum number of leases
     #[arg(long, value_name = "COUNT", value_parser = count)]
     leases: Option<Bound>,
     /// Admit anyone who uses the tenant's host name, until the tenant enables authentication
@@ -99,6 +99,6 @@ fn bound(text: &str, number: Option<u64>, expected: &str) -> Result<Bound, Strin
     match number {
         Some(1..) => Ok(Bound(number)),
         _ if text.trim().eq_ignore_ascii_case(UNLIMITED) => Ok(Bound(None)),
-        _ => Err(format!("write {expected}, or `{UNLIMITED}`")),
+        _ => Err(format!("expected {expected}, or `{UNLIMITED}`")),
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct List {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  roadstead tenant show acme")]
 pub(crate) struct Show {
-    /// Which tenant of this name, from `tenant list --deleted` [default: the newest]
+    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
     #[arg(long)]
     id: Option<TenantId>,
     #[command(flatten)]
@@ -48,7 +48,7 @@ pub(crate) struct Show {
 pub(super) async fn list(args: &List, output: Output) -> Result<(), Failure> {
     let mut list: TenantList = Tenants::new(&args.writer)?.read("").await?;
     if list.is_stale {
-        output.warn("the catalog does not respond, so this list may be out of date");
+        output.warn("the catalog is unavailable, so this list may be out of date");
     }
     list.tenants.retain(|it| (it.state == TenantState::Deleted) == args.deleted);
     output.value(&list, |list| match (&list.tenants[..], args.deleted) {
@@ -86,7 +86,7 @@ fn deleted_table(tenants: &[TenantInfo]) -> String {
 
 fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
     let access = if tenant.is_public {
-        "anyone, until it enables authentication"
+        "anyone, until the tenant enables authentication"
     } else {
         "with a certificate or a login"
     };

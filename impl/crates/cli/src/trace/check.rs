@@ -34,8 +34,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         && !matches!(gap, Gap::Unfinished(_))
     {
         return Err(Failure::Usage(format!(
-            "{gap}: record {record} of {file} depends on records that are not there; stop the \
-             nodes and copy their files again, or record a new run with --trace on every start"
+            "{gap}: record {record} of {file} depends on missing trace records; stop the nodes \
+             and copy their files again, or record a new run with --trace on every start"
         )));
     }
     verdict.notes.iter().for_each(|note| output.warn(note));

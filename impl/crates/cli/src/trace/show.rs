@@ -11,7 +11,8 @@ use std::{
 
 const AFTER_HELP: &str = "\
 Each line begins with the record's number in its file. 7@2 is the entry with index 7 and term 2.
-Exit codes: 0 done, 1 the steps of a dump do not lead to its states, 2 unreadable input.
+Exit codes: 0 success, 1 replaying a dump does not reproduce its recorded states, 2 unreadable \
+input.
 
 Examples:
   roadstead trace show run-1 --group 1 | grep RequestVote
@@ -25,16 +26,16 @@ Examples:
 pub(crate) struct Args {
     /// A trace directory, a trace file (*.trace) or a dump (*.ring)
     path: PathBuf,
-    /// Only records of this node
+    /// Show only the records of this node
     #[arg(long)]
     node: Option<u32>,
-    /// Only records of this group
+    /// Show only the records of this group
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
-    /// First record of each file
+    /// Number of the first record to show from each file
     #[arg(long, value_name = "RECORD", default_value_t = 0)]
     from: u64,
-    /// Last record of each file [default: the last one]
+    /// Number of the last record to show from each file [default: the last one]
     #[arg(long, value_name = "RECORD")]
     to: Option<u64>,
 }
@@ -57,10 +58,10 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     })?;
     shown.warnings.iter().for_each(|warning| output.warn(warning));
     if shown.records == 0 {
-        output.warn("no record matches");
+        output.warn("no trace record matches the filters");
     }
     if shown.diverges {
-        return Err(Failure::failed("the steps of the dump do not lead to its recorded states"));
+        return Err(Failure::failed("replaying the dump does not reproduce its recorded states"));
     }
     Ok(())
 }
