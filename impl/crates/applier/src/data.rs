@@ -74,11 +74,11 @@ pub(super) fn applied(
 
 fn decode_applied(record: &Bytes) -> Result<EntryId, String> {
     let Ok(record) = <[u8; APPLIED_BYTES]>::try_from(&record[..]) else {
-        return Err(format!("{} bytes instead of {APPLIED_BYTES}", record.len()));
+        return Err(format!("expected {APPLIED_BYTES} bytes, found {}", record.len()));
     };
     let ([term, index], crc) = split(record);
     if crc32fast::hash(&record[..16]) != crc {
-        return Err("the checksum does not fit".to_owned());
+        return Err("checksum mismatch".to_owned());
     }
     Ok(EntryId { term: Term(term), index: Index(index) })
 }

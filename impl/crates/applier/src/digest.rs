@@ -103,7 +103,7 @@ impl Reading {
             batch_size(4096, SLICE_COST as usize) as u64,
         );
         let digest = digest.inspect_err(|error| {
-            tracing::warn!(%local, %error, "a state cannot be compared; check the disk");
+            tracing::warn!(%local, %error, "failed to read a replica's data for the corruption check; check the disk");
         });
         self.answer(digest.ok())
     }

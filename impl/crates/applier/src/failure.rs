@@ -1,94 +1,95 @@
 //! The errors that stop one group. The text is shown in the group's status; the applier and the
 //! other groups go on.
 
+use roadstead_store::RESET;
 use roadstead_spec::{EntryId, Index};
 
 use super::job::StateEpoch;
 use roadstead_base::state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Why a group cannot go on. `Clone`: every job that comes later is answered with it.
+/// The reason why a group has stopped on this node. All later work for it fails with this error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// No machine was opened for this local number and incarnation.
+    /// The group's state machine has not been opened.
     #[error("the group is not open on this node; add it, or wait until it has started")]
     NotOpen,
-    /// An entry is missing between what is applied and what came.
+    /// There is a gap between the last applied entry and the next entry received.
     #[error(
-        "entry {expected} is missing: {got} came instead; restart the node so that the log is \
-         applied again, and report this as a bug"
+        "expected to apply log entry {expected}, but got entry {got}; restart the node to replay \
+         the log, and report this as a bug"
     )]
     Gap {
-        /// The entry behind the last applied.
+        /// The index after the last applied entry.
         expected: Index,
-        /// The one that came.
+        /// The index that was received.
         got: Index,
     },
-    /// An entry came again.
+    /// An entry that was already applied was received again.
     #[error(
-        "entry {got} came a second time: {expected} is next; restart the node so that the log is \
-         applied again, and report this as a bug"
+        "log entry {got} was already applied (expected entry {expected}); restart the node to \
+         replay the log, and report this as a bug"
     )]
     Repeat {
-        /// The entry behind the last applied.
+        /// The index after the last applied entry.
         expected: Index,
-        /// The one that came.
+        /// The index that was received.
         got: Index,
     },
-    /// The data has applied less than the log can repeat.
+    /// The state needs entries that have been compacted out of the log.
     #[error(
-        "the state database has applied {applied} only, but the log begins behind {log_base}: data \
-         is missing; remove this member's data of the group and let it receive a snapshot"
+        "data is missing: the state database has applied only through index {applied}, but the \
+         log is compacted through index {log_base}; {RESET}"
     )]
     StateLost {
-        /// What the data says.
+        /// The applied index stored with the state.
         applied: EntryId,
-        /// Where the log begins.
+        /// The index through which the log is compacted.
         log_base: Index,
     },
     /// The state machine returned an error.
     #[error(
-        "the state machine stopped while it had to {doing} behind entry {applied}: {text}; correct \
-         the machine or its data, then restart the node"
+        "the state machine failed to {doing} (applied index {applied}): {text}; fix the state \
+         machine or its data, then restart the node"
     )]
     Machine {
-        /// What it was called for.
+        /// The operation that failed.
         doing: &'static str,
         /// Last applied entry.
         applied: EntryId,
-        /// What it said.
+        /// The error message.
         text: String,
     },
     /// The state machine panicked.
     #[error(
-        "the state machine panicked while it had to {doing} behind entry {applied}: {text}; \
-         correct the machine, then restart the node"
+        "the state machine panicked while trying to {doing} (applied index {applied}): {text}; \
+         fix the state machine, then restart the node"
     )]
     Panicked {
-        /// What it was called for.
+        /// The operation that panicked.
         doing: &'static str,
         /// Last applied entry.
         applied: EntryId,
-        /// What it said.
+        /// The panic message.
         text: String,
     },
-    /// Answers and commands must match one to one.
+    /// The state machine did not return exactly one response per command.
     #[error(
-        "the state machine gave {answers} answers to {commands} commands behind entry {applied}; \
-         correct the machine, then restart the node"
+        "the state machine returned {answers} responses for {commands} commands (applied index \
+         {applied}); make `apply` return one response per command, then restart the node"
     )]
     AnswerCount {
-        /// Commands given.
+        /// The number of commands.
         commands: usize,
-        /// Answers returned.
+        /// The number of responses.
         answers: usize,
         /// Last applied entry.
         applied: EntryId,
     },
-    /// A write that no store holds.
+    /// The state machine wrote a key or value that exceeds the size limit.
     #[error(
         "the state machine wrote a key of {key_bytes} bytes with a value of {value_bytes} bytes \
-         behind entry {applied}, at most {KEY_BYTES_MAX} and {VALUE_BYTES_MAX} are possible; \
-         correct the machine, then restart the node"
+         (applied index {applied}), but the limits are {KEY_BYTES_MAX} and {VALUE_BYTES_MAX} \
+         bytes; fix the state machine, then restart the node"
     )]
     ItemTooLarge {
         /// Length of the key.
@@ -98,24 +99,24 @@ pub enum Failure {
         /// Last applied entry.
         applied: EntryId,
     },
-    /// The record of the applied entry cannot be read.
+    /// The stored applied index cannot be read.
     #[error(
-        "the record of the applied entry (epoch {epoch}) is damaged: {what}; \
-         remove this member's data of the group and let it receive a snapshot"
+        "the stored applied index (state epoch {epoch}) is damaged: {what}; {RESET}"
     )]
     AppliedRecord {
-        /// Which epoch.
+        /// The state epoch: the version of the group's data, which changes with each installed
+        /// snapshot.
         epoch: StateEpoch,
-        /// What is wrong.
+        /// A description of the damage.
         what: String,
     },
     /// The state database could not be read.
     #[error("the state database cannot be read: {0}; check the disk, then restart the node")]
     Unreadable(String),
-    /// The log database names an epoch that is not staged here.
+    /// The log database refers to a snapshot whose data has not been staged.
     #[error(
-        "epoch {0} should be installed but is not staged; restart the node, it then opens the \
-         epoch that the log database names"
+        "cannot install a snapshot: its data (state epoch {0}) has not been staged; restart the \
+         node to load the state that the log database refers to"
     )]
     NotStaged(StateEpoch),
 }

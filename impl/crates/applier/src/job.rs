@@ -21,8 +21,8 @@ pub struct GroupKey {
     pub incarnation: Incarnation,
 }
 
-/// A generation of a group's data: the snapshot being installed lies under a higher number than the
-/// data in use. The log database names the one that counts; all others are leftovers.
+/// The version of a group's stored data, unrelated to Raft terms. Each incoming snapshot is written
+/// under a higher number. The log database records which version is current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StateEpoch(pub u64);
 
@@ -348,22 +348,23 @@ pub enum JobName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Gone {
     /// As asked.
-    #[error("the transfer is closed")]
+    #[error("the snapshot transfer is closed")]
     Closed,
     /// Never opened here, or the node has restarted since.
-    #[error("no such transfer; open a new one")]
+    #[error("unknown snapshot transfer; start a new transfer")]
     Unknown,
     /// There are [`super::VIEWS_MAX`] views, and this receiver has one.
-    #[error("too many snapshot transfers at once; try again when one has ended")]
+    #[error("too many concurrent snapshot transfers; retry when one has finished")]
     TooMany,
     /// Not read for [`super::VIEW_IDLE_MAX`].
-    #[error("the view was held for {0:?} and given back; open a new one")]
+    #[error("the snapshot transfer expired after {0:?}; start a new transfer")]
     TooOld(Duration),
     /// The disk gave an error, which the log tells. The group goes on with what it can read.
     #[error("the state database cannot be read; check the disk of the sender")]
     Unreadable,
     /// The sequence lies before the ones that can be repeated, or was never reached.
-    #[error("chunk {wanted} cannot be read again (next is {next}); open a new transfer")]
+    #[error("snapshot chunk {wanted} is not available (the next chunk is {next}); start a new \
+         transfer")]
     OutOfReach {
         /// What was asked for.
         wanted: u64,
@@ -376,16 +377,18 @@ pub enum Gone {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// As asked.
-    #[error("the reception is thrown away")]
+    #[error("the incoming snapshot was discarded")]
     Aborted,
     /// Never begun here, or the node has restarted since.
-    #[error("no such reception; begin a new transfer")]
+    #[error("unknown incoming snapshot; start a new transfer")]
     Unknown,
     /// A complete snapshot waits for its installation.
-    #[error("the snapshot of transfer {0} waits to be installed; install or abort it first")]
+    #[error("the snapshot of transfer {0} is waiting to be installed; install or abort that snapshot \
+         first")]
     Installing(TransferId),
     /// The snapshot is not newer than what is applied.
-    #[error("the snapshot ends at {at}, but {applied} is applied already; send entries instead")]
+    #[error("the snapshot ends at index {at}, but index {applied} is already applied; send log \
+         entries instead")]
     Stale {
         /// Where the snapshot ends.
         at: EntryId,
@@ -393,11 +396,12 @@ pub enum Refusal {
         applied: EntryId,
     },
     /// Earlier data of the group waits to be deleted.
-    #[error("earlier data of the group is still being deleted; begin again later")]
+    #[error("the group's previous data is still being deleted; retry the snapshot transfer later")]
     Cleaning,
     /// A chunk with a right checksum that cannot be decoded: the sender has another format.
     #[error(
-        "chunk {0} does not decode; sender and receiver disagree about the format of snapshots"
+        "failed to decode snapshot chunk {0}: the sender and the receiver use different snapshot \
+         formats"
     )]
     Malformed(u64),
 }

@@ -156,7 +156,7 @@ impl Fenced {
         new_leader: bool,
         applied: EntryId,
     ) -> Result<Vec<Bytes>, Failure> {
-        fence("hear of the time", applied, || {
+        fence("handle a timer tick", applied, || {
             if new_leader {
                 self.machine.leader_changed();
             }
@@ -208,5 +208,5 @@ fn fence<T>(
 #[doc(hidden)]
 pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no panic message".to_owned())
 }

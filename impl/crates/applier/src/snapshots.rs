@@ -104,7 +104,7 @@ impl Applier {
                     local = key.local.0,
                     %transfer,
                     %error,
-                    "a snapshot cannot be sent: check the disk"
+                    "failed to read a snapshot for sending; check the disk"
                 );
                 self.views.close((key.local, transfer));
                 Outcome::SnapshotGone { transfer, why: Gone::Unreadable }

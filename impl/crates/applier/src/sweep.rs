@@ -75,7 +75,8 @@ impl Sweeper {
             tracing::warn!(
                 local = range.local.0,
                 %error,
-                "data that is no longer needed cannot be read and stays; check the disk"
+                "failed to read obsolete replica data, so the data was not deleted; check the \
+                 disk"
             );
         }
         if let Some(Change::Delete(_, last)) = batch.changes.last() {

@@ -1,5 +1,5 @@
-//! [`StateMachineHarness`]: unit tests of a state machine by the code that hosts it in production,
-//! on a store in memory.
+//! Unit-test a state machine with [`StateMachineHarness`], which runs the production apply path on
+//! an in-memory store.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -60,40 +60,40 @@ use roadstead_store::{
 const CHUNK_BYTES: usize = 64;
 const GROUP: GroupKey = GroupKey { local: Local(1), incarnation: Incarnation(1) };
 
-/// What a test of a machine can run into.
+/// An error from [`StateMachineHarness`].
 #[derive(Debug, thiserror::Error)]
 pub enum HarnessError {
-    /// The machine returned an error, panicked, or gave too few answers. In production its group
-    /// would have stopped.
+    /// The state machine returned an error, panicked, or returned the wrong number of responses. In
+    /// production, its group would have stopped.
     #[error(transparent)]
     Stopped(#[from] Failure),
-    /// The same commands led to something else. In production the members of the group would have
-    /// parted.
+    /// The same commands produced different results. In production, the replicas would have
+    /// diverged.
     #[error(
-        "not deterministic: {way} gives another {what} than one command at a time: {got} instead \
-         of {expected}"
+        "the state machine is not deterministic: with {way}, the {what} is {got}, but with one \
+         command at a time it is {expected}"
     )]
     Diverged {
         /// How the commands were applied.
         way: &'static str,
-        /// What differs: an answer, the data, a query's answer.
+        /// What differs: a command's response, the data, or a query's response.
         what: String,
-        /// That way.
+        /// The result when the commands were applied as `way` describes.
         got: String,
-        /// One at a time.
+        /// The result when the commands were applied one at a time.
         expected: String,
     },
-    /// The store in memory failed; it never does by itself.
+    /// The in-memory store failed. This does not happen in normal use.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The host gave an answer that it never gives to this job: a bug of roadstead.
-    #[error("the host answered {0}; this is a bug of roadstead")]
+    /// The harness got an unexpected internal result. This is a bug in Roadstead.
+    #[error("the test harness got the unexpected result {0}; please report this as a bug in Roadstead")]
     Unexpected(String),
 }
 
 type Make = Arc<dyn Fn() -> Box<dyn StateMachine>>;
 
-/// One member's state machine on a store in memory, without consensus.
+/// Runs one replica of a state machine on an in-memory store, without consensus.
 pub struct StateMachineHarness {
     make: Make,
     engine: MemoryEngine,
@@ -112,8 +112,8 @@ impl fmt::Debug for StateMachineHarness {
 }
 
 impl StateMachineHarness {
-    /// Opens a machine on empty data. `make` gives a machine as it is at the start of a process; it
-    /// is called again for restarts and copies.
+    /// Opens a state machine with no data. `make` must return a fresh instance, as at process
+    /// startup. It is called again for every restart and every new replica.
     pub fn new<M: StateMachine>(make: impl Fn() -> M + 'static) -> Result<Self, HarnessError> {
         Self::begin(Arc::new(move || Box::new(make())))
     }
@@ -133,8 +133,8 @@ impl StateMachineHarness {
         Ok(harness)
     }
 
-    /// Applies commands in one batch and returns their answers. A machine that stops leaves the
-    /// data as it was before.
+    /// Applies commands in one batch and returns their responses. If the state machine fails, the
+    /// data is unchanged.
     pub fn apply<C: Into<Bytes>>(
         &mut self,
         commands: impl IntoIterator<Item = C>,
@@ -144,8 +144,8 @@ impl StateMachineHarness {
         self.apply_entries(commands.into_iter().map(entry).collect())
     }
 
-    /// Applies what a new leader writes at the start of its term: it takes an index and changes
-    /// nothing.
+    /// Applies the no-op entry that a new leader writes at the start of its term. It advances the
+    /// applied index, and changes no data.
     pub fn apply_noop(&mut self) -> Result<(), HarnessError> {
         self.apply_entries(vec![Entry {
             term: Term(1),
@@ -166,7 +166,7 @@ impl StateMachineHarness {
         }
     }
 
-    /// Asks the machine.
+    /// Runs a read-only query and returns its response.
     pub fn query(&mut self, query: impl Into<Bytes>) -> Result<Bytes, HarnessError> {
         match self.run(Work::Query {
             id: QueryId(0),
@@ -178,7 +178,7 @@ impl StateMachineHarness {
         }
     }
 
-    /// A new machine on the same data, as after a restart of the process.
+    /// Simulates a process restart: opens a new instance of the state machine on the same data.
     pub fn restart(&mut self) -> Result<(), HarnessError> {
         let machine = (self.make)();
         match self.run(Work::Open { machine, epoch: self.epoch, log_base: self.applied.index })? {
@@ -187,8 +187,8 @@ impl StateMachineHarness {
         }
     }
 
-    /// A second member that gets this one's data by a snapshot, in chunks, as a follower does that
-    /// was away for too long.
+    /// Creates a second replica by transferring a snapshot in chunks, as for a follower that has
+    /// fallen too far behind.
     pub fn copy_by_snapshot(&mut self) -> Result<Self, HarnessError> {
         self.transfers += 1;
         let transfer = TransferId { sender: NodeId(1), number: self.transfers };
@@ -222,7 +222,7 @@ impl StateMachineHarness {
         Ok(copy)
     }
 
-    /// All the machine's data, keys ascending.
+    /// Returns all of the state machine's key-value pairs, in ascending key order.
     pub fn items(&self) -> Result<Vec<(Bytes, Bytes)>, HarnessError> {
         let mut items = Vec::new();
         let prefix = prefix::state_data(GROUP.local, self.epoch.0);
@@ -234,15 +234,16 @@ impl StateMachineHarness {
         Ok(items)
     }
 
-    /// Last applied entry.
+    /// Returns the id of the last applied entry.
     pub fn applied(&self) -> EntryId {
         self.applied
     }
 
-    /// Applies the same commands one at a time; all at once; with a restart before each; and with a
-    /// copy by snapshot in the middle. Answers, data and queries at the end must be the same. Most
-    /// mistakes that part replicas show here: time, randomness, unordered maps, state that `open`
-    /// does not rebuild, reads that miss the batch's own writes.
+    /// Checks that the state machine is deterministic. Applies the commands in four ways: one at a
+    /// time, in one batch, with a restart before each, and with a snapshot transfer halfway. The
+    /// responses, the final data and the query results must be equal. This detects the common
+    /// causes of divergence: clocks, randomness, unordered maps, state that `open` does not
+    /// rebuild, and reads that miss earlier writes in the same batch.
     pub fn check_determinism<M: StateMachine>(
         make: impl Fn() -> M + 'static,
         commands: &[impl AsRef<[u8]>],

@@ -59,10 +59,10 @@ pub struct ApplierSender {
 #[derive(Debug, thiserror::Error)]
 pub enum NotSent {
     /// [`QUEUED_BATCHES_MAX`] messages are waiting.
-    #[error("the applier is busy: {QUEUED_BATCHES_MAX} batches are waiting; try again")]
+    #[error("the apply queue is full: {QUEUED_BATCHES_MAX} batches are waiting; retry later")]
     Full(Vec<Job>),
     /// The applier has ended, by [`ApplierThread`]'s drop or by a failure of the state database.
-    #[error("the applier has ended; the node is stopping")]
+    #[error("the apply thread has exited; the node is shutting down")]
     Stopped(Vec<Job>),
 }
 
@@ -150,7 +150,7 @@ impl Drop for ApplierThread {
         let _ = self.inbox.send(Input::Stop);
         for thread in self.threads.drain(..) {
             if !thread.join() {
-                tracing::error!("an applier thread panicked; this is a bug of roadstead");
+                tracing::error!("an apply thread panicked; please report this as a bug in Roadstead");
             }
         }
     }

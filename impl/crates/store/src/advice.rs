@@ -2,13 +2,14 @@
 //! `impl/tests/process/copies.rs` tests that it works.
 
 /// For a folder of which nobody can say what it has forgotten.
-pub(super) const REPLACE: &str = "move the folder away, keep it, and start the node with \
-                                  `--replaces ID`, ID being the `store` that the folder's file \
-                                  `identity` names: its groups come back from their other members, \
-                                  PBFT groups after `roadstead node rekey NODE` \
-                                  (docs/operate/disks.md, Lost and damaged disks)";
+pub(super) const REPLACE: &str = "move the data directory away, keep it, and start the node with `--replaces ID` \
+     (library: `LauncherBuilder::replaces`), \
+     where ID is \
+     the `store` value in the old directory's `identity` file. The node then recovers its groups \
+     from their other members; PBFT groups also need `roadstead node rekey NODE` (see \"Lost and \
+     damaged disks\" in docs/operate/disks.md)";
 
 /// For one group of a folder.
-pub const RESET: &str = "stop the node and run `roadstead repair DATA --group N`: the group \
-                                comes back from its other members (docs/operate/disks.md, Lost and \
-                                damaged disks)";
+pub const RESET: &str = "stop the node, run `roadstead repair DATA --group N --yes`, and start the node to rebuild \
+     this replica from the other members (see \"Lost and damaged disks\" in \
+     docs/operate/disks.md)";

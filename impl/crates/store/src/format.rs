@@ -68,8 +68,8 @@ pub enum FormatError {
     },
     /// Another process has the lock.
     #[error(
-        "data folder {} is in use by process {holder}; stop that process, or give this node a \
-         folder of its own",
+        "data directory {} is in use by process {holder}; stop that process, or give this node \
+         its own directory",
         dir.display()
     )]
     InUse {
@@ -80,8 +80,8 @@ pub enum FormatError {
     },
     /// The folder is another node's.
     #[error(
-        "data folder {} belongs to node {found}, the configuration says node {expected}; set \
-         `data` to this node's own folder, or correct the node id",
+        "data directory {} belongs to node {found}, but the configuration says node {expected}; \
+         set `data` to this node's own directory, or correct the node id",
         dir.display()
     )]
     OtherNode {
@@ -94,8 +94,8 @@ pub enum FormatError {
     },
     /// The folder is another cluster's.
     #[error(
-        "data folder {} belongs to cluster {found:032x}, the configuration says cluster \
-         {expected:032x}; set `data` to a folder of this cluster",
+        "data directory {} belongs to cluster {found:032x}, but the configuration says cluster \
+         {expected:032x}; set `data` to a directory of this cluster",
         dir.display()
     )]
     OtherCluster {
@@ -108,8 +108,8 @@ pub enum FormatError {
     },
     /// Written by a later release.
     #[error(
-        "data folder {} has format {found}, this program reads formats up to {FORMAT}; use the \
-         release of roadstead that wrote it, or a later one",
+        "data directory {} has format {found}, but this program reads formats up to {FORMAT}; use \
+         the Roadstead release that wrote the directory, or a later one",
         dir.display()
     )]
     OtherFormat {
@@ -120,8 +120,8 @@ pub enum FormatError {
     },
     /// The identity file does not verify.
     #[error(
-        "{} is damaged or was edited; put the original back. If there is none, the node's peers \
-         name its store id when they refuse another one: {REPLACE}",
+        "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. Peers also \
+         report the old store id when they reject a new one",
         path.display()
     )]
     Damaged {
@@ -130,8 +130,8 @@ pub enum FormatError {
     },
     /// There is data, but no identity.
     #[error(
-        "data folder {} has data of a running node but no file `identity`; put the file back. If \
-         there is none, the node's peers name its store id when they refuse another one: {REPLACE}",
+        "data directory {} contains data but no file `identity`; restore that file. Otherwise, \
+         {REPLACE}. Peers also report the old store id when they reject a new one",
         dir.display()
     )]
     Missing {

@@ -41,13 +41,13 @@ const PER_ENTRY: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ItemError {
     /// Checksum and content disagree, or it is too short to have one.
-    #[error("its checksum is wrong")]
+    #[error("checksum mismatch")]
     Checksum,
     /// Written by another version of the program.
-    #[error("it has format version {0}, this program reads version {VERSION}")]
+    #[error("the log record has format version {0}, but this release reads version {VERSION}")]
     Version(u8),
     /// The checksum is right, but lengths or kinds are malformed.
-    #[error("its content does not decode")]
+    #[error("the log record is malformed")]
     Content,
 }
 

@@ -80,9 +80,10 @@ pub enum JournalError {
     /// A write that was under way when the machine went down is half there. Nothing that was
     /// promised is lost.
     #[error(
-        "journal {} ends with a torn write at byte {}; everything through batch {} is intact, and \
-         the witness remembers no later one than {witnessed}: what is torn was never acknowledged \
-         as durable term or vote. Run `roadstead repair {}` to cut it off",
+        "journal {} ends with a torn write at byte {}; everything through write batch {} is \
+         intact, and the last batch recorded in the witness file is {witnessed}, so no \
+         acknowledged term or vote is affected. Run `roadstead repair {} --yes` to truncate the \
+         torn write",
         damage.file.display(), damage.offset, shown(damage.last_batch), dir.display()
     )]
     TornTail {
@@ -95,8 +96,8 @@ pub enum JournalError {
     },
     /// Nobody can say whether synced batches are lost.
     #[error(
-        "log file {} is damaged at byte {}, and no intact batch before it says its number, so \
-         nobody can say whether the witness remembers what is lost; {REPLACE}",
+        "log file {} is damaged at byte {}, and no intact write batch precedes the damage, so \
+         fsynced data may be lost; {REPLACE}",
         damage.file.display(), damage.offset
     )]
     Undated {
@@ -105,8 +106,8 @@ pub enum JournalError {
     },
     /// A state database's older journal is damaged.
     #[error(
-        "journal {} of the state database is damaged at byte {}, and it was synced: the state \
-         machines' data is lost; {REPLACE}",
+        "journal {} of the state database is damaged at byte {}: fsynced state machine data is \
+         lost; {REPLACE}",
         damage.file.display(), damage.offset
     )]
     State {
@@ -115,8 +116,8 @@ pub enum JournalError {
     },
     /// Synced batches are lost.
     #[error(
-        "log file {} is damaged at byte {}: {} cannot be read, and {}. Synced data, perhaps a \
-         vote, is lost, so this node may not go on with it; {REPLACE}",
+        "log file {} is damaged at byte {}: {} cannot be read, and {}. The node cannot start \
+         safely, because fsynced data, possibly a vote, is lost; {REPLACE}",
         damage.file.display(), damage.offset, unreadable(damage), because(damage, *witnessed)
     )]
     Damaged {
@@ -132,14 +133,14 @@ fn shown(batch: Option<u64>) -> String {
 }
 
 fn unreadable(damage: &Damage) -> String {
-    damage.last_batch.map_or_else(|| "a batch".to_owned(), |last| format!("batches behind {last}"))
+    damage.last_batch.map_or_else(|| "a write batch".to_owned(), |last| format!("write batches after {last}"))
 }
 
 fn because(damage: &Damage, witnessed: u64) -> String {
     if damage.intact_behind {
-        "later batches are intact, so it was no torn write".to_owned()
+        "later batches are intact, so this is not a torn write".to_owned()
     } else {
-        format!("the witness remembers batch {witnessed}")
+        format!("the witness file records batch {witnessed} as fsynced")
     }
 }
 
@@ -201,7 +202,8 @@ pub(crate) fn cut_state(state: &Path) -> Result<(), JournalError> {
         file = %damage.file.display(),
         offset = damage.offset,
         bytes,
-        "cut writes that were not synced from the state database; the logs replay them"
+        "truncated unsynced writes from the state database's journal; they will be replayed from \
+         the log"
     );
     Ok(())
 }
@@ -468,8 +470,8 @@ mod tests {
             );
             let text = damage.check(3, dir.path()).unwrap_err().to_string();
             let why =
-                if is_lost { "later batches are intact" } else { "the witness remembers batch 3" };
-            assert!(text.contains(&format!("behind 2 cannot be read, and {why}")), "{text}");
+                if is_lost { "later batches are intact" } else { "witness file records batch 3" };
+            assert!(text.contains(&format!("after 2 cannot be read, and {why}")), "{text}");
             assert!(matches!(cut_state(dir.path()), Err(JournalError::State { .. })));
         }
     }

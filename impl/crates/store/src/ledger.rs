@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Clash {
     /// Somebody owns exactly these keys.
-    #[error("key prefix {claimed:02x?} is owned by {owner:?} already")]
+    #[error("key prefix {claimed:02x?} is already owned by {owner:?}")]
     Equal {
         /// What was claimed.
         claimed: Vec<u8>,
@@ -21,7 +21,7 @@ pub enum Clash {
         owner: Owner,
     },
     /// One of the two lies within the other.
-    #[error("key prefix {claimed:02x?} is nested with {taken:02x?} of {owner:?}")]
+    #[error("key prefix {claimed:02x?} overlaps prefix {taken:02x?} of {owner:?}")]
     Nested {
         /// What was claimed.
         claimed: Vec<u8>,
@@ -31,7 +31,8 @@ pub enum Clash {
         owner: Owner,
     },
     /// The prefix names another group than the one that claims it.
-    #[error("group number {claimant} claims key prefix {claimed:02x?} of group number {named}")]
+    #[error("local replica {claimant} claims key prefix {claimed:02x?}, which belongs to local \
+         replica {named}")]
     CrossGroup {
         /// What was claimed.
         claimed: Vec<u8>,
@@ -41,7 +42,7 @@ pub enum Clash {
         named: Local,
     },
     /// No purpose has such a prefix.
-    #[error("key prefix {claimed:02x?} belongs to no purpose")]
+    #[error("key prefix {claimed:02x?} is not a known storage prefix")]
     Unknown {
         /// What was claimed.
         claimed: Vec<u8>,

@@ -11,7 +11,7 @@ pub enum LogError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// An item is not what was written.
-    #[error("log of group number {local}: the item at index {first}: {source}")]
+    #[error("log of local replica {local}: failed to read the record at index {first}: {source}")]
     Damaged {
         /// Whose log.
         local: Local,
@@ -23,8 +23,8 @@ pub enum LogError {
     },
     /// Entries are missing, or there twice.
     #[error(
-        "log of group number {local}: entry {expected} should follow, the next item begins at \
-         {found}"
+        "log of local replica {local}: expected entry {expected}, but the next record begins at \
+         index {found}"
     )]
     Gap {
         /// Whose log.
@@ -35,7 +35,8 @@ pub enum LogError {
         found: Index,
     },
     /// Terms never decrease in a log.
-    #[error("log of group number {local}: term {found} at index {index} follows term {before}")]
+    #[error("log of local replica {local}: the term decreases from {before} to {found} at index \
+         {index}")]
     Terms {
         /// Whose log.
         local: Local,
@@ -47,7 +48,7 @@ pub enum LogError {
         found: Term,
     },
     /// A record of the group is missing or damaged.
-    #[error("{what} of group number {local}: {why}")]
+    #[error("{what} of local replica {local}: {why}")]
     Record {
         /// Whose.
         local: Local,
@@ -62,7 +63,7 @@ pub enum LogError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misuse {
     /// Entries must follow the last one.
-    #[error("append at {first} to a log that ends at {last}")]
+    #[error("cannot append at index {first} to a log that ends at index {last}")]
     Gap {
         /// Where the entries were to begin.
         first: Index,
@@ -70,13 +71,14 @@ pub enum Misuse {
         last: Index,
     },
     /// An append of nothing, or with decreasing terms.
-    #[error("append of no entries, or of decreasing terms, at {first}")]
+    #[error("cannot append at index {first}: there are no entries, or their terms decrease")]
     Entries {
         /// Where the entries were to begin.
         first: Index,
     },
     /// A snapshot's data must lie under an epoch of its own.
-    #[error("snapshot under state epoch {epoch}, the group is at {current} already")]
+    #[error("cannot install a snapshot with state epoch {epoch}: the group is already at state epoch \
+         {current}")]
     Epoch {
         /// What was named.
         epoch: u64,
@@ -85,7 +87,7 @@ pub enum Misuse {
     },
     /// Compacted entries cannot be deleted one by one, nor can entries behind the end be compacted.
     #[error(
-        "index {index} is not in the log, which holds the entries behind {base} through {last}"
+        "index {index} is not in the log, which holds the entries after {base} through {last}"
     )]
     Outside {
         /// What was named.

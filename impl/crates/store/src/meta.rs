@@ -180,7 +180,7 @@ pub(crate) fn put_kept(batch: &mut Batch, local: Local, kept: &Kept) -> Result<(
 
 /// `None` if the protocol never kept anything.
 pub(crate) fn get_kept(read: &dyn Read, record: &GroupRecord) -> Result<Option<Kept>, MetaError> {
-    let what = || format!("what the protocol of group {} keeps", record.group);
+    let what = || format!("the consensus protocol state of group {}", record.group);
     match get(read, prefix::kept(record.local).as_slice(), what) {
         Err(MetaError::Missing { .. }) => Ok(None),
         found => found.map(Some),
@@ -306,8 +306,8 @@ pub(crate) fn get_snapshot(
 /// Groups without their epochs, tombstones, peers and the last local number.
 pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored), MetaError> {
     let mut stored = Stored {
-        last_local: get(read, &last_local_key(), || "the last local number".to_owned())?,
-        boots: get(read, &boots_key(), || "the record of the folder's starts".to_owned())?,
+        last_local: get(read, &last_local_key(), || "the last local replica number".to_owned())?,
+        boots: get(read, &boots_key(), || "the record of node restarts".to_owned())?,
         addresses: match get(read, &addresses_key(), || "the addresses of nodes".to_owned()) {
             Err(MetaError::Missing { .. }) => Default::default(),
             found => found?,

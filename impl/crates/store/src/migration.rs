@@ -65,7 +65,7 @@ pub(crate) fn migrate(dir: &Path, old: Identity, witness: &Witness) -> Result<Id
         check_free_space(&log, contents.bytes)?;
         tracing::warn!(
             folder = %dir.display(), from = old.format, to = FORMAT, bytes = contents.bytes,
-            "migrating the data folder; the release that wrote it cannot open it afterwards"
+            "migrating the data directory; the release that wrote it cannot open it afterwards"
         );
         let copied = copy(&*source, &log).and_then(|()| verify_copy(&log, contents));
         // Returns the space. If this fails too, the next attempt repeats it.
@@ -73,7 +73,7 @@ pub(crate) fn migrate(dir: &Path, old: Identity, witness: &Witness) -> Result<Id
     }
     let identity = Identity { format: FORMAT, ..old };
     format::write_identity(dir, &identity)?;
-    tracing::info!(format = FORMAT, "migrated the data folder");
+    tracing::info!(format = FORMAT, "migrated the data directory");
     Ok(identity)
 }
 
@@ -125,7 +125,7 @@ fn copy(source: &dyn Read, log: &Path) -> Result<(), OpenError> {
 fn verify_copy(log: &Path, original: Contents) -> Result<(), OpenError> {
     let source = match SegmentEngine::open(log) {
         Ok(copy) if Contents::of(&copy)? == original => return Ok(()),
-        Ok(_) => "the copy differs from the original".into(),
+        Ok(_) => "the migrated log differs from the original".into(),
         Err(error) => error.into(),
     };
     Err(EngineError { what: "migration", place: log.display().to_string(), source }.into())

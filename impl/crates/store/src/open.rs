@@ -50,8 +50,9 @@ pub enum OpenError {
     Format(#[from] FormatError),
     /// The log database has lost batches that were synced.
     #[error(
-        "the log database ends at batch {found}, but the witness remembers batch {witnessed}: \
-         synced data, perhaps a vote, is lost, so this node may not go on with it; {REPLACE}"
+        "the log database ends at write batch {found}, but the witness file records batch \
+         {witnessed} as fsynced. The node cannot start safely, because fsynced data, possibly a \
+         vote, is lost; {REPLACE}"
     )]
     Behind {
         /// Last batch that is there.
@@ -61,9 +62,9 @@ pub enum OpenError {
     },
     /// Terms and votes are not those that were written.
     #[error(
-        "terms and votes in the log database do not add up to what {who} remembers of batch \
-         {batch}: they are not the ones that were synced, so this node may not go on with them; \
-         {REPLACE}"
+        "the terms and votes in the log database do not match the checksum that {who} recorded \
+         for write batch {batch}. The node cannot start safely, because they differ from what was \
+         fsynced; {REPLACE}"
     )]
     OtherVotes {
         /// Whose memory it is.
@@ -73,8 +74,9 @@ pub enum OpenError {
     },
     /// Somebody wants to begin anew where a folder is.
     #[error(
-        "the data folder holds store {found:032x}, which is not the one to replace; move it away \
-         first, or leave `--replaces` out to start with it"
+        "cannot replace a lost disk: the data directory already holds a different store, \
+         {found:032x}; move the directory away first, or omit `--replaces` \
+         (library: `LauncherBuilder::replaces`) to start with its data"
     )]
     InTheWay {
         /// Whose folder is there.
@@ -82,8 +84,8 @@ pub enum OpenError {
     },
     /// The database in the folder is another store's.
     #[error(
-        "the log database belongs to store {found:032x}, the folder to store {expected:032x}; put \
-         the folder's own database back"
+        "the log database belongs to store {found:032x}, but the data directory belongs to store \
+         {expected:032x}; restore this directory's original log database"
     )]
     OtherDatabase {
         /// The folder's.
@@ -95,7 +97,7 @@ pub enum OpenError {
     #[error(transparent)]
     Journal(#[from] JournalError),
     /// A database does not open or fails.
-    #[error("{0}; check the disk and the message, then start again")]
+    #[error("{0}; check the disk, fix the cause, and restart the node")]
     Engine(#[from] EngineError),
     /// The witness cannot testify.
     #[error(transparent)]
@@ -104,13 +106,13 @@ pub enum OpenError {
     #[error(transparent)]
     Meta(#[from] MetaError),
     /// A record does not encode.
-    #[error("a record of the store does not encode: {0}")]
+    #[error("failed to encode a storage record: {0}")]
     Record(#[from] RecordError),
     /// The registry holds two groups with the same keys.
-    #[error("the group registry is damaged: {0}; run `roadstead check` on the folder")]
+    #[error("the group registry is damaged: {0}; run `roadstead check` on the data directory")]
     Clash(#[from] Clash),
     /// The system gives no random numbers.
-    #[error("the system gives no random numbers for the store's id or its start: {0}")]
+    #[error("failed to get random numbers from the operating system for the store id or boot id: {0}")]
     Random(io::Error),
 }
 
@@ -430,7 +432,7 @@ pub(crate) fn create(
     for place in [folder.log(), folder.state()] {
         if fs::kind(&place).is_ok() {
             fs::remove_dir_all(&place)
-                .map_err(FormatError::io("remove the rest of an interrupted creation", &place))?;
+                .map_err(FormatError::io("remove the partially created database", &place))?;
         }
     }
     let identity =

@@ -122,7 +122,7 @@ fn reclaim(
 
 /// Nothing is lost by it. If the disk is broken, the next commit finds out.
 fn warn(error: &EngineError) {
-    tracing::warn!(%error, "disk space could not be given back; trying on");
+    tracing::warn!(%error, "failed to reclaim disk space; will retry");
 }
 
 #[cfg(test)]

@@ -19,16 +19,16 @@ pub(crate) const WITH_MEMBERS: u8 = 2;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// Shorter than its fixed part, or checksum and content disagree.
-    #[error("its checksum is wrong: the data folder is damaged; {REPLACE}")]
+    #[error("checksum mismatch: the data directory is damaged; {REPLACE}")]
     Checksum,
     /// Written by another version of the program.
     #[error(
-        "it has version {0}, this program reads version {VERSION}; use the version of roadstead \
-         that wrote the data folder"
+        "the record has version {0}, but this release reads version {VERSION}; use the Roadstead \
+         release that wrote the data directory"
     )]
     Version(u8),
     /// The checksum is right, the content is malformed.
-    #[error("its content does not decode; the program that wrote it is not this one")]
+    #[error("failed to decode the record: it was written by a different program or release")]
     Content,
 }
 

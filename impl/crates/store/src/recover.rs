@@ -117,7 +117,7 @@ impl Kept {
 
 /// What is wrong with one group's data.
 #[derive(Debug, thiserror::Error)]
-#[error("group {group}: {why}; the other groups are not affected. To repair it, {RESET}")]
+#[error("group {group}: {why}; the other groups are not affected. To repair the group, {RESET}")]
 pub struct GroupDamage {
     /// The group.
     pub group: GroupId,

@@ -254,12 +254,12 @@ impl Boots {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegistryError {
     /// The number is in use.
-    #[error("group {0} exists already; remove it first, or choose another id")]
+    #[error("group {0} already exists; remove it first, or choose another id")]
     Exists(GroupId),
     /// This incarnation of the group has ended on this node.
     #[error(
         "group {group} with this generation and these members was removed from this node and may \
-         not vote again; to make a new group under this id raise `generation` on all members"
+         not vote again; to create a new group with this id, raise `generation` on all members"
     )]
     Removed {
         /// The group.
@@ -269,24 +269,25 @@ pub enum RegistryError {
     },
     /// This node was taken out of the group.
     #[error(
-        "this node is no member of group {0} any more; `roadstead group members {0} add NODE` adds \
-         it again"
+        "this node is no longer a member of group {0}; add the node again with `roadstead group \
+         members {0} add NODE` (library: `Group::change_members` on a member)"
     )]
     Left(GroupId),
     /// Nothing of that number.
-    #[error("group {0} does not exist on this node; `roadstead group list` shows those that do")]
+    #[error("group {0} does not exist on this node; list the groups with `roadstead group list` \
+         (library: `Launcher::groups`)")]
     Unknown(GroupId),
     /// Every local number was used.
     #[error(
-        "this data folder has held {LOCAL_MAX} groups, the most it can number; start a new data \
-         folder"
+        "this data directory has reached its lifetime limit of {LOCAL_MAX} groups; use a new data \
+         directory"
     )]
     Exhausted,
     /// A peer came with another data folder than before.
     #[error(
-        "node {node} comes with store {found:032x}, but had store {known:032x} before: its data \
-         folder was wiped or exchanged, so it may have forgotten votes; bring back its old folder, \
-         or if that is lost start it with an empty one and `--replaces {known:032x}`"
+        "node {node} has store id {found:032x}, but had {known:032x} before: its data directory \
+         was wiped or replaced, so it may have forgotten votes; restore its old directory, or if \
+         that is lost, start it with an empty one and `--replaces {known:032x}`"
     )]
     PeerStore {
         /// The peer.
@@ -298,9 +299,10 @@ pub enum RegistryError {
     },
     /// An invitation names another data folder for a member than is remembered here.
     #[error(
-        "node {node} has data folder {told:032x} for the member that invites, and {known:032x} for \
-         this node: one of the two may have forgotten votes; take node {node} out of the group \
-         first, by `roadstead group members ID cancel` and `remove {node}`"
+        "the inviting member knows node {node} by store id {told:032x}, but this node knows it by \
+         {known:032x}, so node {node} may have lost its disk and forgotten votes; remove node \
+         {node} from the group first, with `roadstead group members ID cancel` and `remove \
+         {node}`"
     )]
     Disputed {
         /// The member.
@@ -311,7 +313,8 @@ pub enum RegistryError {
         told: u128,
     },
     /// An invitation names more nodes than are remembered.
-    #[error("this node would know of more than {TOLD_MAX} nodes that it has never met")]
+    #[error("too many unknown nodes: this node tracks at most {TOLD_MAX} nodes that have never \
+         connected to it")]
     TooManyNodes,
     /// The program planned keys that overlap.
     #[error(transparent)]

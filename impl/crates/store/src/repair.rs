@@ -59,7 +59,7 @@ pub enum RepairError {
     #[error("nothing was changed: {0}")]
     Refused(String),
     /// Cutting failed; the file is as it was, or cut with its backup complete.
-    #[error("repair of {}: {source}", path.display())]
+    #[error("failed to repair {}: {source}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
@@ -125,7 +125,7 @@ pub fn reset_group(dir: &Path, group: GroupId, yes: bool) -> Result<GroupReport,
     let Report { identity, groups, problems, .. } = check(dir)?;
     let Some(found) = groups.into_iter().find(|found| found.group == group) else {
         let why = if problems.is_empty() {
-            format!("group {group} is not in this folder")
+            format!("group {group} is not in this data directory")
         } else {
             problems.join("; ")
         };
@@ -133,7 +133,7 @@ pub fn reset_group(dir: &Path, group: GroupId, yes: bool) -> Result<GroupReport,
     };
     if found.members.len() < 2 {
         return Err(RepairError::Refused(format!(
-            "group {group} has no other member that it could come back from"
+            "group {group} has no other member to recover its data from"
         )));
     }
     if yes {

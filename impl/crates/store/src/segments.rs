@@ -243,7 +243,8 @@ impl Shared {
 
 fn error(what: &'static str, dir: &Path, source: io::Error) -> EngineError {
     const FULL: &str =
-        "no space left on the disk; free room before the next start (nothing acknowledged is lost)";
+        "no space left on the disk; free some space before restarting the node (nothing \
+         acknowledged is lost)";
     let source = match source.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FULL.into(),
         _ => source.into(),

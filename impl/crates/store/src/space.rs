@@ -77,8 +77,8 @@ impl Disk {
 pub enum SpaceError {
     /// The reserve takes most of the disk.
     #[error(
-        "storage.reserve_bytes = {asked} ({}) is more than half of the disk ({}); write at most \
-         {}, or leave it out",
+        "storage.reserve_bytes = {asked} ({}) is more than half of the disk ({}); set it to at \
+         most {}, or omit it",
         text(*asked), text(*total), total / DISK_SHARE_MAX
     )]
     Senseless {
@@ -89,8 +89,8 @@ pub enum SpaceError {
     },
     /// Too little is free to start.
     #[error(
-        "no space: {} of the disk are free, and a start needs {}; free room, then start again \
-         (nothing is lost)",
+        "no space: the disk has {} free, and startup needs {}; free some space, \
+         then start again (nothing is lost)",
         text(*free),
         text(*needed)
     )]
@@ -236,9 +236,9 @@ impl SpaceWatch {
         let disk = self.disk();
         format!(
             "{} of {} are free on the disk of {}, less than the reserve of {}; writes are refused \
-             and reads go on until {} are free. The node compacts its logs by itself; if that is \
-             not enough, compact old revisions and delete keys (both are accepted), remove what is \
-             not Roadstead's from the disk, or enlarge it",
+             until {} are free, but reads still work. The node compacts its logs automatically; \
+             if that is not enough, compact old revisions and delete keys (both are still \
+             accepted), remove unrelated files from the disk, or enlarge the disk",
             text(disk.free),
             text(disk.total),
             self.folder.display(),
@@ -324,7 +324,7 @@ mod tests {
         let error = Reserve(800 << 20).check_start(Disk { free: 1 << 20, total: GIB }).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "no space: 1 MiB of the disk are free, and a start needs 100 MiB; free room, then \
+            "no space: the disk has 1 MiB free, and startup needs 100 MiB; free some space, then \
              start again (nothing is lost)"
         );
     }
@@ -341,7 +341,7 @@ mod tests {
             })
             .unwrap();
         assert_eq!(hears.recv(), Ok(Room::Full));
-        assert!(watch.explain().contains("writes are refused and reads go on"));
+        assert!(watch.explain().contains("are free, but reads still work"));
         drop(watch);
         assert!(hears.recv().is_err(), "the thread is gone");
     }

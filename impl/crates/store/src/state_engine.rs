@@ -223,8 +223,8 @@ fn error(
     path: &Path,
     source: impl Into<Box<dyn Error + Send + Sync>>,
 ) -> EngineError {
-    const FULL: &str = "no space left on the disk; free room before the next start (nothing \
-                        acknowledged is lost)";
+    const FULL: &str = "no space left on the disk; free some space before restarting the node (nothing \
+         acknowledged is lost)";
     let source = source.into();
     let is_full = std::iter::successors(Some::<&dyn Error>(&*source), |it| (*it).source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())

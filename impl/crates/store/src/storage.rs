@@ -20,23 +20,23 @@ use std::sync::Arc;
 pub enum StorageError {
     /// The log database failed.
     #[error(
-        "{0}; the node ends and recovers from disk at its next start; if this comes back, check \
-         the disk"
+        "{0}; the node is shutting down, and will recover from disk when restarted; if this \
+         happens again, check the disk"
     )]
     Engine(#[from] EngineError),
     /// A log that had to be rewritten does not verify.
-    #[error("{0}; the node ends; run `roadstead check` on its data folder")]
+    #[error("{0}; the node is shutting down; run `roadstead check` on its data directory")]
     Log(#[from] LogError),
     /// The witness failed.
     #[error("{0}")]
     Witness(#[from] WitnessError),
     /// A record does not encode.
-    #[error("a record of the store does not encode: {0}")]
+    #[error("failed to encode a storage record: {0}")]
     Record(#[from] RecordError),
     /// The event loop submitted what a log does not allow.
     #[error(
-        "group number {local}, ticket {ticket}: {why}; this is a bug in the program: please report \
-         it"
+        "invalid log write (ticket {ticket}) for local replica {local}: {why}; please report this as a bug \
+         in Roadstead"
     )]
     Misuse {
         /// Whose submission.

@@ -63,7 +63,7 @@ impl Backlog {
 /// The storage threads have ended: after a fatal error, which the completion callback has received,
 /// or after [`StorageThread::stop`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the storage thread has ended; the node is going down")]
+#[error("the storage thread has exited; the node is shutting down")]
 pub struct Stopped;
 
 /// The running storage machine.

@@ -66,14 +66,14 @@ pub enum WitnessError {
     Io(#[from] io::Error),
     /// Neither slot verifies.
     #[error(
-        "both slots of the witness file are damaged, so nothing says whether the log database is \
-         complete; {REPLACE}"
+        "both slots of the witness file, which records the last fsynced write, are damaged, so \
+         the node cannot verify that its log is complete; {REPLACE}"
     )]
     Damaged,
     /// The file belongs to another data folder.
     #[error(
-        "the witness file belongs to store {found:032x}, this folder is store {expected:032x}; put \
-         the folder's own witness file back"
+        "the witness file belongs to store {found:032x}, but the data directory belongs to store \
+         {expected:032x}; restore this directory's original witness file"
     )]
     OtherStore {
         /// The folder's store id.

@@ -122,8 +122,9 @@ impl Group {
                 (result, Called::Export(reply, export))
             }
             Call::Close { destroys } => {
-                if destroys && let Err(error) = self.ask("delete", |it| it.database.destroy()) {
-                    tracing::warn!(%error, "a removed group's database stays; delete its files");
+                if destroys && let Err(error) = self.ask("delete its database", |it| it.database.destroy()) {
+                    tracing::warn!(%error, "failed to delete the database of a removed group; delete the database \
+                         files manually");
                 }
                 (Err(Failure::NotOpen), Called::Close)
             }
@@ -156,7 +157,7 @@ impl Group {
         let in_database = data::applied(&records, LOCAL, EPOCH)?;
         let in_image = data::applied(read, self.key.local, self.epoch)?;
         let lost = |what: String| {
-            let text = format!("its database {what}; {WRONG_DATABASE} {RESET}");
+            let text = format!("the database {what}; {WRONG_DATABASE} {RESET}");
             Err(Failure::Machine { doing, applied: in_database, text })
         };
         let keys = self.keys().clone();
@@ -167,8 +168,8 @@ impl Group {
             log_base,
             log_last,
         }) {
-            Resume::Ahead => return lost(format!("is ahead of the log, which ends at {log_last}")),
-            Resume::Behind => return lost(format!("is behind the log's base, {log_base}")),
+            Resume::Ahead => return lost(format!("is ahead of the log, which ends at index {log_last}")),
+            Resume::Behind => return lost(format!("is behind the log, which is compacted through index {log_base}")),
             Resume::Database => {
                 (self.applied, self.executed) =
                     (in_database, Executed::read(&records, LOCAL, EPOCH)?);
@@ -183,7 +184,7 @@ impl Group {
                 }
                 if self.ask(doing, |_| image::commands(&view))?.is_none() {
                     return lost(format!(
-                        "is behind the snapshot that it had, at {}",
+                        "is behind the snapshot that was installed at index {}",
                         in_image.index
                     ));
                 }

@@ -48,7 +48,7 @@ impl Image {
             (Some(error), _) => Err(error),
             (None, Ok(Ok(()))) => (pieces.emit)(pieces.number, &pieces.piece, true).map(Ok),
             (None, Ok(Err(error))) => Ok(Err(error.to_string())),
-            (None, Err(panic)) => Ok(Err(format!("it panicked: {}", panic_text(&*panic)))),
+            (None, Err(panic)) => Ok(Err(format!("the snapshot function panicked: {}", panic_text(&*panic)))),
         }
     }
 }
@@ -71,7 +71,7 @@ impl Write for Pieces<'_> {
             self.piece.clear();
         }
         if self.failed.is_some() {
-            return Err(io::Error::other("nobody reads the snapshot any more"));
+            return Err(io::Error::other("the snapshot transfer was cancelled"));
         }
         let (fits, _) = bytes.split_at(bytes.len().min(self.piece_bytes - self.piece.len()));
         self.piece.extend_from_slice(fits);

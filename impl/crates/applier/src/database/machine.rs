@@ -26,7 +26,7 @@ const ENTRY_COST: usize = 1 << 10;
 const SNAPSHOTS_MAX: usize = 32;
 
 /// Comes before the advice to repair the member.
-pub(super) const WRONG_DATABASE: &str = "put back the right one, or";
+pub(super) const WRONG_DATABASE: &str = "restore the correct database files, or";
 
 /// The state machine that runs a [`Database`].
 pub struct DatabaseMachine {
@@ -72,7 +72,7 @@ pub fn prepare(machine: &mut dyn StateMachine, record: &GroupRecord, log_last: I
 }
 
 impl DatabaseMachine {
-    /// Nothing is opened until a node runs it.
+    /// Wraps `database`. It is not opened until a node starts the group.
     pub fn new(database: impl Database) -> Self {
         Self {
             timeout: database.timeout(),
@@ -99,17 +99,18 @@ impl DatabaseMachine {
 
     /// Returns the last entry of the log.
     pub(super) fn open_database(&mut self) -> Result<Index, DatabaseError> {
-        let setup = self.setup.ok_or("test a database with `database::testing::check_crashes`")?;
+        let setup = self.setup.ok_or("a `DatabaseMachine` runs only on a node; to test a `Database`, use \
+             `database::testing::check_crashes`")?;
         if setup.is_pbft && !self.database.has_canonical_snapshots() {
-            return Err("the members of a pbft group compare their snapshots, so these must be \
-                        canonical: see `Database::has_canonical_snapshots`"
+            return Err("PBFT members compare their snapshots, so snapshots must be canonical \
+                 (byte-identical for equal data); see `Database::has_canonical_snapshots`"
                 .into());
         }
         self.records = self.database.open(setup.place)?;
         if let Some(other) = self.records.get(&OWNER).filter(|it| **it != setup.owner()) {
             let (other, own) = (other.escape_ascii(), setup.place);
             return Err(format!(
-                "the database of {own} is that of {other}; {WRONG_DATABASE} {RESET}"
+                "the database opened for {own} belongs to {other}; {WRONG_DATABASE} {RESET}"
             )
             .into());
         }
@@ -163,13 +164,14 @@ impl DatabaseMachine {
     }
 
     fn restore(&mut self, image: &dyn StateRead) -> Result<(), DatabaseError> {
-        self.commands = image::commands(image)?.ok_or("the data is not that of a database")?;
+        self.commands = image::commands(image)?.ok_or("the snapshot or backup was not written by a `Database` state machine")?;
         self.database.restore(&mut Reader::new(image, &self.pulse), &self.records)
     }
 
     pub(super) fn image(&mut self) -> Result<Image, DatabaseError> {
         if Arc::strong_count(&self.snapshots) > SNAPSHOTS_MAX {
-            return Err(format!("{SNAPSHOTS_MAX} of its snapshots hang").into());
+            return Err(format!("{SNAPSHOTS_MAX} snapshot functions have not returned; a snapshot function must \
+                 return when a write fails").into());
         }
         let (commands, open) = (self.commands, Arc::clone(&self.snapshots));
         Ok(Image { commands, snapshot: self.database.snapshot()?, open })

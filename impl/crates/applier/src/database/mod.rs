@@ -1,8 +1,8 @@
-//! State machines that keep their data in a database of their own: SQLite, RocksDB, files.
+//! State machines that keep their data in their own database, such as SQLite, RocksDB or files.
 //!
-//! Implement [`Database`], and give the node a [`DatabaseMachine`] of it wherever it takes a state
-//! machine. The node keeps the log, members, exactly-once writes and backups. [`testing`] crashes a
-//! database at every step. The guide is `docs/use/database.md`.
+//! Implement [`Database`], wrap it in a [`DatabaseMachine`], and pass that wherever the node
+//! accepts a state machine. The node handles the log, membership, exactly-once writes and backups.
+//! [`testing`] checks crash recovery. The guide is `docs/use/database.md`.
 
 mod calls;
 pub(crate) mod image;
@@ -34,26 +34,35 @@ use std::{
     time::Duration,
 };
 
-/// Stops the group on this node, and no other. Its status shows the text.
+/// A fatal error from a [`Database`]. It stops the affected group on this node, and appears in the
+/// group's status. Other groups keep running.
 pub type DatabaseError = Box<dyn Error + Send + Sync>;
 
-/// What the node stores in the database, so that it changes in one transaction with the data: the
-/// last applied entry, and which writes were executed. About 1 MiB at most.
+/// Metadata that the node stores in your database, in the same transaction as your data: the last
+/// applied entry, and which writes were executed. Its size is at most about 1 MiB.
 pub type Records = BTreeMap<Bytes, Bytes>;
 
-/// Writes the data of one moment. It runs on a thread of its own while commands are applied, and
-/// its writes block while the receiver is slow. It must end when one of them fails.
+/// A function that writes a point-in-time snapshot. It runs on its own thread while commands are
+/// applied, and its writes block if the receiver is slow. It must return when a write fails.
 pub type Snapshot = Box<dyn FnOnce(&mut dyn Write) -> Result<(), DatabaseError> + Send>;
 
-/// Whose database it is. Its text, such as `group-7.3`, is meant as the name of a file or folder.
+/// Identifies the replica that a database belongs to. Its `Display` form, such as `group-7.3`, is
+/// suitable as a file or directory name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Place {
-    /// The group.
+    /// The id of the group.
     pub group: GroupId,
-    /// Never used twice in one data folder. A member that is added again or repaired gets a new
-    /// one, and must begin with an empty database.
+    /// The replica's number, which is never reused within a data directory. A member that is added
+    /// again or repaired gets a new number, and must start with an empty database.
     pub copy: u32,
+}
+
+impl Place {
+    /// Creates a `Place`, so that a test can call [`Database::open`] without a node.
+    pub const fn new(group: GroupId, copy: u32) -> Self {
+        Self { group, copy }
+    }
 }
 
 impl fmt::Display for Place {
@@ -62,57 +71,60 @@ impl fmt::Display for Place {
     }
 }
 
-/// A deterministic state machine with durable storage of its own.
+/// A deterministic state machine with its own durable storage.
 ///
-/// Calls come one at a time, on threads that may block. After an error or a panic there is no
-/// further call, and the value is dropped.
+/// Methods are called one at a time, and may block. After an error or a panic, the node makes no
+/// further calls and drops the value.
 pub trait Database: Send + 'static {
-    /// The first call: opens or creates the database of this place, and returns its records. They
-    /// say how far it has applied; a new database has none.
+    /// Opens or creates the database for `place`, and returns its stored [`Records`], from which
+    /// the node reads the applied index. A new database has no records. This is always the first
+    /// call.
     fn open(&mut self, place: Place) -> Result<Records, DatabaseError>;
 
-    /// Applies commands in order, and pushes one answer for each. They belong to a transaction that
-    /// the next [`Database::commit`] ends; several calls may come before that. An invalid command
-    /// gets an answer that says so.
+    /// Applies commands in order, and pushes one response per command to `answers`. The changes
+    /// belong to a transaction that the next [`Database::commit`] ends; `apply` may be called
+    /// several times before that. Report an invalid command in its response, not as an error.
     fn apply(
         &mut self,
         commands: &[Command],
         answers: &mut Vec<Bytes>,
     ) -> Result<(), DatabaseError>;
 
-    /// Commits what was applied, if anything, together with these changes of the records; `None`
-    /// deletes one. It need not sync: a crash may lose the last commits, each as a whole.
+    /// Atomically commits the applied commands, if any, and these changes to the records. A value
+    /// of `None` deletes the record. No fsync is required: a crash may lose the most recent
+    /// commits, but never part of a commit.
     fn commit(&mut self, records: &[(Bytes, Option<Bytes>)]) -> Result<(), DatabaseError>;
 
-    /// Makes all commits durable. The log is compacted only through what was synced.
+    /// Makes all commits durable. The node compacts the log only up to the last sync.
     fn sync(&mut self) -> Result<(), DatabaseError>;
 
-    /// Answers a read from what is committed; it changes nothing.
+    /// Runs a read-only query against the committed data.
     fn query(&self, query: &[u8]) -> Result<Bytes, DatabaseError>;
 
-    /// Captures what is committed, without the records. The group waits for this call, and not for
-    /// the snapshot's writing. Several snapshots may be open at once.
+    /// Captures the committed data, excluding the records. The group waits for this call, but not
+    /// for the returned function. Several snapshots may be open at once.
     fn snapshot(&mut self) -> Result<Snapshot, DatabaseError>;
 
-    /// Replaces all data by a snapshot's, and all records by these. A crash leaves the old content
-    /// or the new one, and the new one is durable when this returns.
+    /// Replaces all data with the contents of `snapshot`, and all records with `records`. The
+    /// change must be atomic across a crash, and durable when this method returns.
     fn restore(
         &mut self,
         snapshot: &mut dyn BufRead,
         records: &Records,
     ) -> Result<(), DatabaseError>;
 
-    /// The last call if the group was removed from this node: deletes the database.
+    /// Deletes the database. This is the last call after the group is removed from this node.
     fn destroy(&mut self) -> Result<(), DatabaseError>;
 
-    /// Whether equal data gives equal snapshots, byte for byte, on every member. Their hash is then
-    /// the digest of the state, which PBFT and `roadstead group digest` need. Default: no.
+    /// Returns whether equal data produces byte-identical snapshots on every member. If so, the
+    /// snapshot's hash is the state digest, which PBFT and `roadstead group digest` require. The
+    /// default is `false`.
     fn has_canonical_snapshots(&self) -> bool {
         false
     }
 
-    /// A call that takes longer hangs, and stops the group. For a restore the time begins anew with
-    /// each piece that it reads. Default: a minute.
+    /// Returns the time limit for each call. A call that exceeds it stops the group on this node.
+    /// During a restore, the timer restarts with each chunk read. The default is one minute.
     fn timeout(&self) -> Duration {
         Duration::from_secs(60)
     }

@@ -1,4 +1,4 @@
-//! Tests a [`Database`] with the code that hosts it in production, and crashes it at every step.
+//! Crash-recovery tests for a [`Database`], using the same code that runs it in production.
 
 #![expect(clippy::disallowed_methods, reason = "these are the files of the embedder's database")]
 
@@ -29,20 +29,22 @@ const TRANSFER: TransferId = TransferId { sender: NodeId(1), number: 1 };
 /// Small, so that a restore is crashed in its middle, too.
 const CHUNK_BYTES: usize = 256;
 
-/// Runs the life of a member once for each of its steps, and crashes it there. Returns the number of
-/// crashes.
+/// Runs a scenario repeatedly, simulating a crash at a different step each time. Returns the number
+/// of simulated crashes.
 ///
-/// The member applies a third of the commands one by one, syncs, gets the second third by a
-/// snapshot, and applies the rest at once. A step is a call of the database, or a read of its
-/// restore. A crash copies its folder as it is, as `kill -9` leaves it; the member then goes on from
-/// the copy. Its answers and `queries` must be those of a member that never crashed. So choose
-/// commands whose loss or repetition shows.
+/// In the scenario, a member applies the first third of `commands` one by one, syncs, receives the
+/// second third as a snapshot, and applies the rest in one batch. A step is a [`Database`] call, or
+/// a read from the snapshot during a restore. A crash copies the directory as `kill -9` would leave
+/// it, and the member restarts from the copy. Its responses to `commands` and `queries` must equal
+/// those of a member that never crashed, so choose commands that change the results if they are
+/// lost or applied twice.
 ///
-/// `make` gives a database that keeps all its files in the folder that it gets. `scratch` is an
-/// empty folder. A copy has what was written and not synced, so a missing `fsync` is not found.
+/// `make` must return a database that keeps all its files in the given directory. `scratch` must be
+/// an empty directory. The copy includes unsynced writes, so this test cannot detect a missing
+/// `fsync`.
 ///
 /// # Errors
-/// After which step the member stopped or differed, and how.
+/// Fails if the member stops or diverges. The error names the step and the cause.
 pub fn check_crashes<D: Database>(
     scratch: &Path,
     make: impl Fn(&Path) -> D,
@@ -50,7 +52,7 @@ pub fn check_crashes<D: Database>(
     queries: &[impl AsRef<[u8]>],
 ) -> Result<usize, DatabaseError> {
     if commands.len() < 3 {
-        return Err("name at least three commands".into());
+        return Err("`check_crashes` needs at least three commands".into());
     }
     let commands = Vec::from_iter(commands.iter().map(|it| Bytes::copy_from_slice(it.as_ref())));
     let queries = Vec::from_iter(queries.iter().map(|it| Bytes::copy_from_slice(it.as_ref())));
@@ -142,14 +144,15 @@ impl Member {
         self.check(life, self.applied..count)?;
         for (query, expected) in &life.queries {
             same(
-                &format!("the answer to the query {query:?}"),
+                &format!("the response to the query {query:?}"),
                 &self.query(query.clone())?,
                 expected,
             )?;
         }
         if self.canonical_snapshot()? != life.last_snapshot {
             return Err(
-                "its snapshot differs from another member's, and is said to be canonical".into()
+                "the snapshot differs from that of a member with the same commands, although \
+                 `has_canonical_snapshots` returns true".into()
             );
         }
         Ok(())
@@ -159,7 +162,7 @@ impl Member {
         let answers = self.apply(&life.commands, range.clone())?;
         let mut expected = life.answers.iter().enumerate().skip(range.start).zip(&answers);
         expected
-            .try_for_each(|((at, it), got)| same(&format!("the answer to command {at}"), got, it))
+            .try_for_each(|((at, it), got)| same(&format!("the response to command {at}"), got, it))
     }
 
     fn apply(&mut self, all: &[Bytes], range: Range<usize>) -> Result<Vec<Bytes>, DatabaseError> {
@@ -220,7 +223,7 @@ impl Member {
     }
 
     fn run(&mut self, work: Work) -> Result<Option<Outcome>, DatabaseError> {
-        let applier = self.applier.as_mut().ok_or("the member is not open")?;
+        let applier = self.applier.as_mut().ok_or("the test member's database is not open")?;
         let mut done = applier.turn(Duration::ZERO, &mut vec![Job::Group(GROUP, work)])?;
         if let Some(ticket) = applier.sync_wanted() {
             done.extend(applier.synced(&ticket.sync()?));
@@ -246,7 +249,8 @@ fn same(what: &str, got: &Bytes, expected: &Bytes) -> Result<(), DatabaseError> 
 }
 
 fn unexpected(outcome: Option<Outcome>) -> DatabaseError {
-    format!("the host answered {outcome:?}; this is a bug of roadstead").into()
+    format!("the test harness got the unexpected result {outcome:?}; please report this as a bug in \
+         Roadstead").into()
 }
 
 struct Crash {

@@ -139,10 +139,10 @@ fn the_crash_check_visits_every_step_and_finds_each_flaw() {
     assert_eq!(check(Some(Flaw::NotCanonical), "abc").unwrap(), 12);
     assert!(check(None, "ab").is_err());
     for (flaw, expected) in [
-        (Flaw::SavesBeforeCommit, "step 3: the answer to command 0"),
-        (Flaw::QueryShowsPath, "the answer to the query"),
-        (Flaw::SnapshotShowsPath, "its snapshot differs"),
-        (Flaw::SyncFails, "stopped while it had to sync"),
+        (Flaw::SavesBeforeCommit, "step 3: the response to command 0"),
+        (Flaw::QueryShowsPath, "the response to the query"),
+        (Flaw::SnapshotShowsPath, "the snapshot differs"),
+        (Flaw::SyncFails, "failed to sync"),
     ] {
         let error = check(Some(flaw), "abc").unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
@@ -247,7 +247,7 @@ fn a_database_that_does_not_match_the_log_is_refused() {
     let mut host = Host::new();
     host.run(apply(1, "a"));
     for (setup, log_base, expected) in [
-        (Setup { generation: 2, ..SETUP }, 0, "is that of group-0.3, generation 1"),
+        (Setup { generation: 2, ..SETUP }, 0, "belongs to group-0.3, generation 1"),
         (Setup { log_last: Index(0), ..SETUP }, 0, "ahead of the log"),
         (SETUP, 2, "behind the log"),
         (SETUP, 1, "Opened"),

@@ -108,7 +108,7 @@ impl Threads {
             let (jobs, report) = (self.jobs.clone(), Arc::clone(&self.report));
             match Worker::spawn("databases", move || work(jobs, &report)) {
                 Ok(_) => self.started += 1,
-                Err(error) => tracing::warn!(%error, "the system refuses a thread for databases"),
+                Err(error) => tracing::warn!(%error, "failed to spawn a database worker thread"),
             }
         }
         let _ = self.sender.send(job); // `jobs` keeps the receiver

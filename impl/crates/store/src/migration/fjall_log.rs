@@ -91,7 +91,7 @@ impl FjallLog {
         match space {
             Space::Meta => Ok(&self.meta),
             Space::Log => Ok(&self.log),
-            Space::State => Err(error("read", &self.path, "a log database holds no state")),
+            Space::State => Err(error("read", &self.path, "the log database does not contain state machine data")),
         }
     }
 
@@ -140,7 +140,7 @@ impl Read for FjallLog {
 impl Engine for FjallLog {
     fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
         if !self.is_writable {
-            return Err(error("commit", &self.path, "the database was opened for reading"));
+            return Err(error("commit", &self.path, "the database is read-only"));
         }
         let mut write = self.database.batch().durability(Some(match durability {
             Durability::Buffered => PersistMode::Buffer,

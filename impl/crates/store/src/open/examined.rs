@@ -105,8 +105,8 @@ fn read_segments(log: &Path, witnessed: Mark) -> Result<(Journal, Files), Journa
                 Flaw::Record => JournalError::Damaged { damage, witnessed: witnessed.batch },
                 Flaw::Missing | Flaw::Header | Flaw::Foreign => {
                     let why = format!(
-                        "{why}. Synced data, perhaps a vote, is lost; put the original back, or \
-                         {REPLACE}"
+                        "{why}. Fsynced data, possibly a vote, is lost; restore the original \
+                         file, or {REPLACE}"
                     );
                     let source = io::Error::new(io::ErrorKind::InvalidData, why);
                     JournalError::Io { path: damage.file, source }
@@ -137,7 +137,7 @@ pub(super) fn verify(
         return Err(OpenError::Behind { found: mark.batch, witnessed: witnessed.batch });
     }
     if mark.batch == witnessed.batch && mark.digest != witnessed.digest {
-        return Err(OpenError::OtherVotes { who: "the witness", batch: mark.batch });
+        return Err(OpenError::OtherVotes { who: "the witness file", batch: mark.batch });
     }
     Ok(())
 }

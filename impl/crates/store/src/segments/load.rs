@@ -59,10 +59,10 @@ pub enum Flaw {
     #[error("the file is missing")]
     Missing,
     /// A segment's header does not verify.
-    #[error("its header is corrupt")]
+    #[error("the segment header is corrupt")]
     Header,
     /// A segment was renamed, or it or its predecessor is from another database.
-    #[error("it does not continue the previous segment")]
+    #[error("the segment does not continue the previous segment")]
     Foreign,
     /// A record other than the last one does not verify.
     #[error("a record is corrupt or missing, and later writes are intact")]

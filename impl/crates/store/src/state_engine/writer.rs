@@ -145,8 +145,8 @@ impl Writer {
     pub(super) fn check(&self) -> io::Result<()> {
         let Some(cause) = &self.failure else { return Ok(()) };
         let text = format!(
-            "an earlier write in the background failed: {cause}; see that the disk works and has \
-             free room (nothing acknowledged is lost)"
+            "an earlier background write failed: {cause}; check that the disk works and has free \
+             space (nothing acknowledged is lost)"
         );
         Err(io::Error::new(cause.kind(), text))
     }

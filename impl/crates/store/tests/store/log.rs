@@ -341,7 +341,7 @@ fn a_gap_is_refused() {
         let error = store.storage.turn(&mut vec![submit(&record, 9, write.clone())]).unwrap_err();
         assert!(
             error.to_string().contains("ticket 9")
-                && error.to_string().contains("bug in the program"),
+                && error.to_string().contains("bug in Roadstead"),
             "{write:?}: {error}"
         );
     }
@@ -367,8 +367,8 @@ fn a_damaged_item_fails_its_group_only() {
     let mut flipped = good.to_vec();
     *flipped.last_mut().unwrap() ^= 1;
     let damages = [
-        (Some(flipped), "item at index 2: its checksum is wrong"),
-        (None, "entry 2 should follow, the next item begins at 3"),
+        (Some(flipped), "record at index 2: checksum mismatch"),
+        (None, "expected entry 2, but the next record begins at index 3"),
     ];
     for (value, message) in damages {
         let mut batch = Batch::default();

@@ -66,9 +66,9 @@ fn the_witness_convicts_a_database_that_was_cut() {
     let error = Store::open(copy.path(), EXPECTED).unwrap_err();
     let OpenError::Behind { found, witnessed } = error else { panic!("{error}") };
     assert_eq!(witnessed - found, 6);
-    assert!(error.to_string().contains("perhaps a vote, is lost"), "{error}");
+    assert!(error.to_string().contains("possibly a vote, is lost"), "{error}");
     assert_eq!(error.exit_code(), 1);
-    assert!(check(copy.path()).unwrap().problems[0].contains("perhaps a vote, is lost"));
+    assert!(check(copy.path()).unwrap().problems[0].contains("possibly a vote, is lost"));
 }
 
 /// A torn write behind the witness: fjall cuts an unfinished one by itself; for one of wrong
@@ -164,7 +164,7 @@ fn damage_that_nobody_can_date_is_not_repaired() {
     assert!(matches!(&error, OpenError::Journal(JournalError::Undated { .. })), "{error}");
     assert!(matches!(
         repair(copy.path(), true),
-        Err(RepairError::Refused(why)) if why.contains("nobody can say")
+        Err(RepairError::Refused(why)) if why.contains("no intact write batch")
     ));
     assert_eq!(check(copy.path()).unwrap().problems, [error.to_string()]);
 }

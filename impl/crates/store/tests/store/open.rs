@@ -273,7 +273,7 @@ fn what_was_put_back_is_refused() {
     let error = storage.open().unwrap_err();
     assert!(
         matches!(error, OpenError::OtherVotes { .. })
-            && error.to_string().contains("not the ones that were synced"),
+            && error.to_string().contains("differ from what was fsynced"),
         "{error}"
     );
     change(None);

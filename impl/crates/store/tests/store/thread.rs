@@ -248,7 +248,7 @@ fn a_failed_commit_is_final() {
     let error = done.recv().unwrap().0.unwrap_err();
     assert!(
         matches!(error, StorageError::Engine(_))
-            && error.to_string().contains("recovers from disk at its next start"),
+            && error.to_string().contains("recover from disk when restarted"),
         "{error}"
     );
     thread.stop();
