@@ -17,7 +17,7 @@ enum Step {
     Execute(Vec<Value>),
 }
 
-fn texts(
+pub(crate) fn texts(
     connection: &Connection,
     sql: &str,
     parameters: impl Params,
@@ -25,8 +25,32 @@ fn texts(
     connection.prepare(sql)?.query_map(parameters, |row| row.get(0))?.collect()
 }
 
-fn quoted(name: &str) -> String {
+pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// The statements that copy a table's rows: with row ids, and without generated columns.
+pub(crate) fn select_and_insert(from: &Connection, table: &str) -> Result<(String, String), Error> {
+    // Not the `pragma_*` functions: a tenant's table of the same name would hide them.
+    let table = quoted(table);
+    let is_without_rowid: bool =
+        from.query_row(&format!("PRAGMA main.table_list({table})"), [], |row| row.get("wr"))?;
+    let declared: Vec<(String, i64)> = from
+        .prepare(&format!("PRAGMA main.table_xinfo({table})"))?
+        .query_map([], |row| Ok((row.get("name")?, row.get("hidden")?)))?
+        .collect::<Result<_, _>>()?;
+    // If columns hide all three names, only the order of the row ids is visible. SQLite does not
+    // rename or drop such columns.
+    let rowid = ["_rowid_", "oid", "rowid"].into_iter().find(|alias| {
+        !is_without_rowid && !declared.iter().any(|(name, _)| name.eq_ignore_ascii_case(alias))
+    });
+    let stored = declared.iter().filter(|(_, hidden)| *hidden == 0).map(|(name, _)| quoted(name));
+    let columns = Vec::from_iter(rowid.map(quoted).into_iter().chain(stored));
+    let (marks, columns) = (vec!["?"; columns.len()].join(","), columns.join(","));
+    Ok((
+        format!("SELECT {columns} FROM {table} NOT INDEXED"),
+        format!("INSERT INTO {table} ({columns}) VALUES ({marks})"),
+    ))
 }
 
 pub(crate) fn write(from: &Connection, out: &mut dyn Write) -> Result<(), DatabaseError> {
@@ -46,19 +70,13 @@ pub(crate) fn write(from: &Connection, out: &mut dyn Write) -> Result<(), Databa
         [],
     )?);
     for table in &tables {
-        // With their row ids, under a name that no column hides, and without generated columns.
-        let stored = "SELECT min(column1) FROM (VALUES ('_rowid_'), ('oid'), ('rowid')), pragma_table_list(?1)
-                      WHERE NOT wr AND column1 NOT IN (SELECT lower(name) FROM pragma_table_xinfo(?1))
-                      GROUP BY wr UNION ALL SELECT name FROM pragma_table_xinfo(?1) WHERE NOT hidden";
-        let columns = Vec::from_iter(texts(from, stored, [table])?.iter().map(|it| quoted(it)));
-        let (table, marks, columns) =
-            (quoted(table), vec!["?"; columns.len()].join(","), columns.join(","));
-        let mut select = from.prepare(&format!("SELECT {columns} FROM {table} NOT INDEXED"))?;
+        let (select, insert) = select_and_insert(from, table)?;
+        let (table, mut select) = (quoted(table), from.prepare(&select)?);
         for (number, row) in select.query_map([], values)?.enumerate() {
             if number == 0 {
                 // The inserts before have filled `sqlite_sequence`.
                 run(format!("DELETE FROM {table}")).into_iter().try_for_each(&mut step)?;
-                step(Step::Prepare(format!("INSERT INTO {table} ({columns}) VALUES ({marks})")))?;
+                step(Step::Prepare(insert.clone()))?;
             }
             step(Step::Execute(row?))?;
         }
@@ -74,6 +92,8 @@ pub(crate) fn load(into: &Connection, snapshot: &mut dyn BufRead) -> Result<(), 
             into.execute_batch(&format!("DROP {kind} {}", quoted(&name)))?;
         }
     }
+    // The rows were accepted once, and a `CHECK` may evaluate differently on the stored values.
+    into.execute_batch("PRAGMA ignore_check_constraints = ON")?;
     let (mut statement, mut length) = (None, [0; 4]);
     while !snapshot.fill_buf()?.is_empty() {
         snapshot.read_exact(&mut length)?;
@@ -85,5 +105,5 @@ pub(crate) fn load(into: &Connection, snapshot: &mut dyn BufRead) -> Result<(), 
             _ => return Err("the snapshot is malformed".into()),
         }
     }
-    Ok(())
+    Ok(into.execute_batch("PRAGMA ignore_check_constraints = OFF")?)
 }

@@ -1,6 +1,7 @@
 //! Replicated SQLite: each group is one tenant's database. `docs/use/database.md` is its guide.
 
 mod dump;
+mod restorable;
 mod tenant;
 
 pub use tenant::{Answer, Statement, Value, decode, encode};
@@ -19,7 +20,7 @@ use std::{
 };
 use tenant::Guard;
 
-/// The service `sqlite`, with its files in this folder.
+/// The service `sqlite`, with its files in this directory.
 pub fn services(folder: PathBuf) -> Services {
     Services::default().with("sqlite", move || Box::new(DatabaseMachine::new(Sqlite::new(&folder))))
 }
@@ -106,7 +107,7 @@ impl Database for Sqlite {
         Ok(())
     }
 
-    /// What has left the write-ahead log, SQLite has synced.
+    /// SQLite has already synced what it has checkpointed out of the write-ahead log.
     fn sync(&mut self) -> Result<(), DatabaseError> {
         Ok(File::open(self.file.with_extension("db-wal"))?.sync_data()?)
     }
@@ -115,7 +116,7 @@ impl Database for Sqlite {
         Ok(encode(&self.guard.run(self.connection()?, query, false)?))
     }
 
-    /// A read transaction on a second connection keeps this moment while the first one writes on.
+    /// A read transaction on a second connection preserves this state while writes continue.
     fn snapshot(&mut self) -> Result<Snapshot, DatabaseError> {
         let reader = Connection::open(&self.file)?;
         reader.execute_batch("BEGIN")?;

@@ -19,7 +19,7 @@ async fn run(arguments: &[&str]) -> Result<(), Box<dyn Error>> {
         }
         [verb @ ("sql" | "query"), endpoint, tenant, ref sql @ ..] => {
             let tenant =
-                tenant.parse().ok().and_then(GroupId::new).ok_or("a tenant is a group's id")?;
+                tenant.parse().ok().and_then(GroupId::new).ok_or("TENANT must be a group id, such as 107")?;
             let all: Vec<Statement> = sql.iter().map(|it| (it.to_string(), Vec::new())).collect();
             let tenant = Client::new(ClientOptions::of([endpoint])).group(tenant);
             let answer = match verb {
@@ -30,7 +30,7 @@ async fn run(arguments: &[&str]) -> Result<(), Box<dyn Error>> {
                     Outcome::Unknown { why } => return Err(why.into()),
                 },
             };
-            let rows = decode::<Answer>(&answer).ok_or("the group is of another service")??;
+            let rows = decode::<Answer>(&answer).ok_or("the group does not run the `sqlite` service")??;
             rows.iter().for_each(|row| println!("{row:?}"));
             Ok(())
         }

@@ -1,5 +1,6 @@
 //! Runs a tenant's SQL, and refuses what would differ between members or escape its transaction.
 
+use crate::restorable::SchemaChange;
 use bytes::Bytes;
 use rusqlite::{
     Connection, Error, ErrorCode, Row, ToSql,
@@ -16,7 +17,7 @@ use std::sync::{
 };
 
 /// They read a clock, a random number, or the connection's history. Send their values as parameters.
-const LOCAL_FUNCTIONS: &str = "random randomblob changes total_changes last_insert_rowid \
+pub(crate) const LOCAL_FUNCTIONS: &str = "random randomblob changes total_changes last_insert_rowid \
     current_date current_time current_timestamp date time datetime julianday unixepoch strftime timediff";
 
 /// `OR ROLLBACK` would undo other commands of the batch. The others begin the names of our table, and
@@ -89,13 +90,7 @@ struct Flags {
 
 impl Guard {
     pub(crate) fn install(&self, connection: &mut Connection) -> Result<(), Error> {
-        for name in LOCAL_FUNCTIONS.split(' ') {
-            connection.create_scalar_function(name, -1, FunctionFlags::SQLITE_UTF8, move |_| {
-                Err::<i64, _>(refusal(&format!(
-                    "{name}() is not replicated; use a parameter or RETURNING"
-                )))
-            })?;
-        }
+        disable_functions(connection, LOCAL_FUNCTIONS.split(' '))?;
         let flags = Arc::clone(&self.0);
         connection.update_hook(Some(move |_, _: &str, _: &str, rowid: i64| {
             flags.has_huge_rowid.fetch_or(rowid > ROWID_MAX, Relaxed);
@@ -117,30 +112,35 @@ impl Guard {
         bytes: &[u8],
         writes: bool,
     ) -> Result<Answer, Error> {
-        use ErrorCode::*;
         let Some(statements) = decode::<Vec<Statement>>(bytes) else {
             return Ok(Err("send a list of statements, in postcard".to_owned()));
         };
+        let rows = statements
+            .iter()
+            .try_fold(Vec::new(), |_, it| self.execute_and_check(connection, it, writes));
+        match rows {
+            Err(error) if is_deterministic(&error) => Ok(Err(error.to_string())),
+            rows => rows.map(Ok),
+        }
+    }
+
+    fn execute_and_check(
+        &self,
+        connection: &Connection,
+        statement: &Statement,
+        writes: bool,
+    ) -> Result<Vec<Vec<Value>>, Error> {
+        let change = SchemaChange::begin(connection, &statement.0)?;
         // A snapshot needs one column more.
         let columns = connection.set_limit(Limit::SQLITE_LIMIT_COLUMN, COLUMNS_MAX)?;
         self.0.is_tenant.store(true, Relaxed);
-        let rows =
-            statements.iter().try_fold(Vec::new(), |_, it| self.execute(connection, it, writes));
+        let rows = self.execute(connection, statement, writes);
         self.0.is_tenant.store(false, Relaxed);
         connection.set_limit(Limit::SQLITE_LIMIT_COLUMN, columns)?;
-        let Err(error) = rows else { return rows.map(Ok) };
-        match error.sqlite_error_code() {
-            None
-            | Some(
-                Unknown
-                | ConstraintViolation
-                | ApiMisuse
-                | TooBig
-                | TypeMismatch
-                | AuthorizationForStatementDenied,
-            ) => Ok(Err(error.to_string())),
-            Some(_) => Err(error),
+        if let (Ok(_), Some(change)) = (&rows, change) {
+            change.check(connection)?;
         }
+        rows
     }
 
     fn execute(
@@ -166,7 +166,38 @@ impl Guard {
     }
 }
 
-fn refusal(text: &str) -> Error {
+/// Replaces functions by ones that fail, and that SQLite regards as non-deterministic.
+pub(crate) fn disable_functions<'a>(
+    connection: &Connection,
+    names: impl Iterator<Item = &'a str>,
+) -> Result<(), Error> {
+    for name in names {
+        let text = format!("{name}() is not replicated; use a parameter or RETURNING");
+        connection.create_scalar_function(name, -1, FunctionFlags::SQLITE_UTF8, move |_| {
+            Err::<i64, _>(refusal(&text))
+        })?;
+    }
+    Ok(())
+}
+
+/// Whether the statement caused the error, so that every member gets the same one.
+pub(crate) fn is_deterministic(error: &Error) -> bool {
+    use ErrorCode::*;
+    matches!(
+        error.sqlite_error_code(),
+        None | Some(
+            Unknown
+                | ConstraintViolation
+                | ApiMisuse
+                | TooBig
+                | TypeMismatch
+                | AuthorizationForStatementDenied
+        )
+    )
+}
+
+/// The text is a replicated response, so members of all releases must produce the same one.
+pub(crate) fn refusal(text: &str) -> Error {
     Error::UserFunctionError(text.into())
 }
 

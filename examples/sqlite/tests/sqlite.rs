@@ -2,6 +2,7 @@
 
 mod nodes;
 mod released;
+mod snapshots;
 
 use nodes::{Nodes, sql, tenant};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
