@@ -1,7 +1,7 @@
 //! A guest book that survives restarts: a node inside this program, with a state machine of its
 //! own.
 //!
-//! `cargo run --example embed -- FOLDER NAME` adds a name and prints the book. Run it again: the
+//! `cargo run --example embed -- DIR NAME` adds a name and prints the book. Run it again: the
 //! book has grown.
 
 use bytes::Bytes;
@@ -53,12 +53,12 @@ impl StateMachine for GuestBook {
     }
 }
 
-/// Starts a node, writes a name, reads the address book and stops the node.
-async fn visit(folder: &Path, name: &str) -> Result<String, Box<dyn Error>> {
+/// Starts a node, writes a name, reads the guest book and stops the node.
+async fn visit(dir: &Path, name: &str) -> Result<String, Box<dyn Error>> {
     let listen = "127.0.0.1:0".parse()?; // any free port; the nodes of a cluster need fixed ones
-    let node = Launcher::bind(listen, NodeOptions::new(NodeId(1), listen, folder)).await?;
+    let node = Launcher::bind(listen, NodeOptions::new(NodeId(1), listen, dir)).await?;
     let options = GroupOptions::raft(GroupId::DEFAULT, "guest-book", &[NodeId(1)]);
-    let group = node.add_group(options, GuestBook::default()).await?;
+    let group = node.open_group(options, GuestBook::default).await?.into_group()?;
     group.write(name.to_owned()).await.answer()?;
     let book = group.query("").await.answer()?;
     node.shutdown(Duration::from_secs(1)).await?;
@@ -68,8 +68,8 @@ async fn visit(folder: &Path, name: &str) -> Result<String, Box<dyn Error>> {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, folder, name] = &arguments[..] else { return Err("usage: embed FOLDER NAME".into()) };
-    print!("{}", visit(Path::new(folder), name).await?);
+    let [_, dir, name] = &arguments[..] else { return Err("usage: embed DIR NAME".into()) };
+    print!("{}", visit(Path::new(dir), name).await?);
     Ok(())
 }
 

@@ -58,7 +58,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let options = GroupOptions::raft(id, "jobs", &[NodeId(1), NodeId(2), NodeId(3)]);
     let mut members = Vec::new();
     for node in &nodes {
-        members.push(node.add_group(options.clone(), Typed(Jobs)).await?);
+        members.push(node.open_group(options.clone(), || Typed(Jobs)).await?.into_group()?);
     }
     members.iter().for_each(|it| drop(tokio::spawn(run(it.clone(), other_system.clone()))));
 

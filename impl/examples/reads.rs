@@ -39,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         GroupOptions::raft(GroupId::DEFAULT, "register", &[NodeId(1), NodeId(2), NodeId(3)]);
     let mut members = Vec::new();
     for node in &nodes {
-        members.push(node.add_group(options.clone(), Register).await?);
+        members.push(node.open_group(options.clone(), || Register).await?.into_group()?);
     }
 
     members[0].write("new").await.answer()?;

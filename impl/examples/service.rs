@@ -52,17 +52,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
     let node = start(folder.path()).await?;
     let group = node
-        .add_group_of_service(GroupOptions::raft(GroupId::DEFAULT, "sequence", &[NodeId(1)]))
-        .await?;
+        .open_group_of_service(GroupOptions::raft(GroupId::DEFAULT, "sequence", &[NodeId(1)]))
+        .await?.into_group()?;
     assert_eq!(group.write("").await.answer()?, "1");
     assert_eq!(group.write("").await.answer()?, "2");
     node.shutdown(Duration::from_secs(1)).await?;
 
-    // The data folder knows the group, and the node its service.
+    // The node reopens the groups of registered services by itself.
     let node = start(folder.path()).await?;
     let group = node.group(GroupId::DEFAULT).await.ok_or("the group is there after a restart")?;
     assert_eq!(group.write("").await.answer()?, "3");
-    println!("three numbers in two lives of the node");
+    println!("three numbers in two runs of the node");
     Ok(())
 }
 

@@ -47,8 +47,8 @@ async fn start(folder: &Path) -> Result<(Launcher, Group), Box<dyn Error>> {
         NodeOptions { limits, ..NodeOptions::new(NodeId(1), listen, folder) },
     )
     .await?;
-    let group =
-        node.add_group(GroupOptions::raft(GroupId::DEFAULT, "sum", &[NodeId(1)]), Sum).await?;
+    let options = GroupOptions::raft(GroupId::DEFAULT, "sum", &[NodeId(1)]);
+    let group = node.open_group(options, || Sum).await?.into_group()?;
     Ok((node, group))
 }
 

@@ -344,3 +344,24 @@ fn the_test_kit_finds_data_that_is_stored_apart_from_its_records() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_database_joins_and_reopens_without_a_registered_service() {
+    let mut cluster = Cluster::start(2, &[]).await;
+    let open = async |cluster: &Cluster, node: NodeId| {
+        let options = GroupOptions::raft(GroupId::new(1).unwrap(), "sum", &[NodeId(1)]);
+        let dir = cluster.data(node).with_extension("sums");
+        let make = move || DatabaseMachine::new(Sum::new(&dir));
+        let opened = cluster.node(node).open_group(options, make).await.unwrap();
+        opened.into_group().unwrap().with_timeout(DEADLINE)
+    };
+    let (first, second) = (open(&cluster, NodeId(1)).await, open(&cluster, NodeId(2)).await);
+    assert_eq!(answer(first.write("5").await), "5");
+    first.change_members(first.members().await.unwrap().with_voter(NodeId(2))).await.unwrap();
+    second.joined().await.unwrap();
+    cluster.stop_node(NodeId(2)).await;
+    cluster.start_node(NodeId(2)).await;
+    let second = open(&cluster, NodeId(2)).await;
+    assert_eq!(until("a read", || async { second.query("").await.answer().ok() }).await, "5");
+    cluster.shutdown().await;
+}

@@ -12,6 +12,7 @@ mod memory;
 mod nuraft_frames;
 mod nuraft_learner;
 mod once;
+mod open_group;
 mod sizes;
 mod support;
 

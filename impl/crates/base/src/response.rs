@@ -8,42 +8,44 @@ use roadstead_spec::{
 };
 use std::collections::BTreeMap;
 
-/// How a request ended.
+/// The outcome of a request. [`Response::answer`] converts it into a `Result`, for use with `?`:
+/// `group.write(command).await.answer()?`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use = "the request may have failed; match on the response, or call `answer()?`"]
 pub enum Response {
-    /// A write is durable on a quorum and applied here.
+    /// The write is durable on a quorum and has been applied on this node.
     Committed {
-        /// Its entry's index.
+        /// The index of the write's log entry.
         index: Index,
-        /// Its entry's term.
+        /// The term of the write's log entry.
         term: Term,
-        /// The state machine's answer.
+        /// The state machine's response.
         answer: Bytes,
     },
-    /// A query's answer.
+    /// The query succeeded.
     Answered {
-        /// The state that answered had applied this far.
+        /// The applied index of the state that was read.
         applied: Index,
-        /// Term of the entry there. Of a linearizable query it is the leader's: it confirms reads
-        /// once an entry of its own is committed.
+        /// The term of that entry. For a linearizable query, this is the leader's term, because a
+        /// leader confirms reads only after committing an entry of its own.
         term: Term,
-        /// The state machine's answer.
+        /// The state machine's response.
         answer: Bytes,
     },
-    /// Nothing has happened and nothing will: the request may be sent again.
+    /// The request had no effect and never will, so it is safe to retry.
     Rejected(Rejection),
-    /// A write may have happened, or may still happen.
+    /// The write may have been applied, or may still be applied.
     Unknown {
-        /// Why it is not known.
+        /// Why the outcome is unknown.
         why: String,
     },
 }
 
 impl Response {
-    /// The state machine's answer to a write or a query.
+    /// Returns the state machine's response to a write or query, as a `Result`.
     ///
     /// # Errors
-    /// See [`NoAnswer`]; the difference matters to whoever wants to send a write again.
+    /// [`NoAnswer`] distinguishes a rejection, which is safe to retry, from an unknown outcome.
     pub fn answer(self) -> Result<Bytes, NoAnswer> {
         match self {
             Self::Committed { answer, .. } | Self::Answered { answer, .. } => Ok(answer),
@@ -53,31 +55,32 @@ impl Response {
     }
 }
 
-/// Why a request has no answer.
+/// The error of a request that was rejected, or whose outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoAnswer {
-    /// It may be sent again.
-    #[error("nothing has happened: {0}")]
+    /// The request had no effect, so it is safe to retry.
+    #[error("request rejected: {0}")]
     Rejected(#[from] Rejection),
-    /// A write may have happened, or may still happen.
-    #[error("a write may have happened: {0}; read the state before you send it again")]
+    /// The write may have been applied, or may still be applied.
+    #[error("outcome unknown: {0}; the write may have been applied, so check before you retry")]
     Unknown(String),
 }
 
-/// Why nothing has happened.
+/// Why a request was rejected. A rejected request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
     /// Another node leads the group.
     #[error(
-        "this node does not lead the group; {}",
-        leader.map_or("no leader is known, try again".into(), |id| format!("ask node {id}"))
+        "this node is not the group's leader; {}",
+        leader.map_or("no leader is known, try again".into(), |id| format!("send the request to node {id}"))
     )]
     NotLeader {
-        /// Which, if this node knows.
+        /// The leader, if this node knows it.
         leader: Option<NodeId>,
     },
     /// The group is not on this node.
-    #[error("the group is not on this node; `roadstead group list` shows what is")]
+    #[error("the group is not on this node; list the node's groups with `roadstead group list` or \
+         `Launcher::groups`")]
     NoSuchGroup,
     /// A queue is full.
     #[error("busy: {0}; try again")]
@@ -85,45 +88,48 @@ pub enum Rejection {
     /// The command is larger than allowed.
     #[error("the command is larger than limits.max_entry_bytes ({limit})")]
     TooLarge {
-        /// The most bytes that are allowed.
+        /// The limit in bytes.
         limit: u32,
     },
     /// The group has stopped on this node.
     #[error("the group has stopped on this node: {0}")]
     GroupFailed(String),
-    /// The node is about to end.
-    #[error("the node is shutting down; ask another one")]
+    /// The node is shutting down.
+    #[error("the node is shutting down; use another node")]
     ShuttingDown,
     /// The request is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// The time was over before anything was done.
+    /// The request timed out before it was executed.
     #[error(
-        "the deadline has passed; the group may have no leader, or its quorum may be out of reach"
+        "the request timed out; the group may have no leader, or its quorum may be unreachable"
     )]
     DeadlineExceeded,
-    /// Too little of a disk is free to take writes in. Reads go on.
+    /// A disk has too little free space to accept writes. Reads still work.
     #[error(
-        "no space: node {node} keeps the rest of its disk as reserve; free room there, then try \
-         again (reads go on)"
+        "no space: the disk of node {node} is almost full; free up space there, then try again \
+         (reads still work)"
     )]
     NoSpace {
-        /// The node whose disk it is.
+        /// The node that is low on space.
         node: NodeId,
     },
-    /// The answer to a query is larger than a frame carries.
+    /// The query's response exceeds the response size limit.
     #[error(
-        "the answer has {size} bytes, and at most {ENTRY_BYTES_MAX} travel at once; ask for less"
+        "the response of {size} bytes exceeds the size limit of {ENTRY_BYTES_MAX} bytes; \
+         narrow the range of the query"
     )]
     AnswerTooLarge {
-        /// Its bytes.
+        /// The size of the response in bytes.
         size: u64,
     },
-    /// A quorum is out of reach because peers speak the legacy header, which carries group 0 only.
+    /// No quorum is reachable, because peers use the legacy (NuRaft) header, which supports only
+    /// group 0.
     #[error("{0}")]
     PeerIsLegacy(String),
-    /// A member does not know numbered commands.
-    #[error("a member runs a release without numbered commands; send the command without a number")]
+    /// A member's release does not support exactly-once writes.
+    #[error("a member runs a release that does not support exactly-once writes; upgrade that member, \
+         or use a plain write")]
     Unnumbered,
 }
 
@@ -138,7 +144,8 @@ impl Response {
             }
             Self::Committed { answer, .. } if let Some(size) = omitted_size(answer) => {
                 let why = format!(
-                    "the write is committed, but there was no memory for its answer of {size} bytes"
+                    "the write is committed, but there was not enough memory for its response of \
+                     {size} bytes"
                 );
                 Self::Unknown { why }
             }
@@ -158,8 +165,8 @@ impl Response {
             (_, Ok(())) => self,
             (Self::Committed { .. }, Err(_)) => Self::Unknown {
                 why: format!(
-                    "the write is committed, but its answer has {size} bytes, and at most \
-                     {ENTRY_BYTES_MAX} travel at once"
+                    "the write is committed, but its response of {size} bytes exceeds the size \
+                     limit of {ENTRY_BYTES_MAX} bytes"
                 ),
             },
             (_, Err(_)) => Self::Rejected(Rejection::AnswerTooLarge { size: size as u64 }),
@@ -204,7 +211,7 @@ impl Response {
                 Self::Committed { index, term, answer: body.slice_ref(bytes) }
             }
             body::ClientResponse::QueryResult { .. } => {
-                Self::Unknown { why: "the leader answered a write as if it were a query".into() }
+                Self::Unknown { why: "protocol error: the leader sent a query response to a write".into() }
             }
             body::ClientResponse::Rejected(rejection) => {
                 Self::Rejected(Rejection::from_wire(rejection))
@@ -264,7 +271,7 @@ impl Rejection {
             body::Rejection::NoLeader => Self::NotLeader { leader: None },
             body::Rejection::Unnumbered => Self::Unnumbered,
             body::Rejection::NoSuchGroup => Self::NoSuchGroup,
-            body::Rejection::Busy => Self::Busy("another node has no room"),
+            body::Rejection::Busy => Self::Busy("the peer that handles the request is overloaded or not ready"),
             body::Rejection::TooLarge { limit } => Self::TooLarge { limit },
             body::Rejection::GroupFailed(reason) => Self::GroupFailed(reason.into()),
             body::Rejection::ShuttingDown => Self::ShuttingDown,

@@ -1,17 +1,28 @@
 //! Holds the lock on the data directory, and monitors its disk.
 
-use super::{alarms::FlushWatch, set_aside};
+use super::{Data, NodeOptions, StartError, alarms::FlushWatch, event_loop::EventLoop, set_aside};
 use roadstead_base::api_types::{Alarm, AlarmKind};
 use roadstead_rt::time::Instant;
 use roadstead_store::{
-    Reclaimer,
+    Expected, Reclaimer, Store,
     format::FolderLock,
     space::{Room, SpaceWatch},
 };
 use tokio::sync::oneshot;
 
+/// Implements `LauncherBuilder::replaces`.
+pub fn replace_store(options: &NodeOptions, store: u128) -> Result<(), StartError> {
+    let Data::Folder(dir) = &options.data else {
+        let why = "`LauncherBuilder::replaces` requires a data directory; use `NodeOptions::new`";
+        return Err(StartError::Stopped(why.to_owned()));
+    };
+    Store::replace(dir, Expected { cluster: options.cluster, node: options.node }, store)
+        .map_err(|source| StartError::Store { folder: options.data.to_string(), source })
+}
+
 /// A node in memory has neither the lock nor the threads.
 pub(crate) struct DataDir {
+    pub(crate) store_id: u128,
     pub(crate) lock: Option<FolderLock>,
     pub(crate) space: Option<SpaceWatch>,
     pub(crate) reclaimer: Option<Reclaimer>,
@@ -21,13 +32,20 @@ pub(crate) struct DataDir {
     pub(crate) short_since: Option<Instant>,
 }
 
+impl EventLoop {
+    /// Identifies the data directory.
+    pub fn store_id(&self) -> u128 {
+        self.data_dir.store_id
+    }
+}
+
 impl DataDir {
     /// The log tells once; status and metrics tell as long as it lasts.
     pub(super) fn set_room(&mut self, room: Room) {
         self.reclaimer.iter().for_each(|reclaimer| reclaimer.set_room(room));
         if room == Room::Enough {
             self.short_since = None;
-            return tracing::info!("there is room on the disk again; writes are accepted");
+            return tracing::info!("the disk has enough free space again; writes are accepted");
         }
         if self.short_since.is_none() {
             self.short_since = Some(Instant::now());

@@ -50,8 +50,9 @@ impl FenceHandler<'_> {
         {
             tracing::error!(
                 %peer,
-                "the peer remembers another data folder of this node; bring that back, or if it is \
-                 lost stop this node, move its folder away, and start it with `--replaces {id}`"
+                "the peer knows this node by a different data directory; restore that directory, \
+                 or if it is lost, stop this node, move the current directory away, and start \
+                 with `--replaces {id}` (in a program, `LauncherBuilder::replaces(0x{id})`)"
             );
         }
         let fence = if is_refusal {
@@ -63,17 +64,19 @@ impl FenceHandler<'_> {
         let Some(fence) = fence else { return };
         let what = match (fence, loss) {
             (Fence::Twin, _) => {
-                "another process runs with a copy of this node's data folder; stop one of the two"
+                "another process is running with a copy of this node's data directory; stop one \
+                 of the two"
             }
             (_, Loss::OlderCopy { .. }) => {
-                "this data folder is an older copy of the one that the peer knows: votes and \
-                 acknowledged entries may be missing"
+                "this data directory is an older copy of the one that the peer last saw: votes \
+                 and acknowledged entries may be missing"
             }
-            (_, Loss::OtherFolder { .. }) => "this data folder is not the one that the peer knows",
+            (_, Loss::OtherFolder { .. }) => "this node's data directory was wiped or replaced since the peer last saw it",
         };
         tracing::error!(
             %peer, boot,
-            "{what}; each raft group takes part again when it has recovered from its other members"
+            "{what}; this node's Raft replicas do not vote or serve until they have recovered \
+             from the other members"
         );
         self.fence(peer, fence);
     }
@@ -82,9 +85,9 @@ impl FenceHandler<'_> {
     pub(super) fn lost(&mut self, group: GroupId, leader: NodeId) {
         tracing::error!(
             %group, %leader,
-            "this data folder is an older copy, made while the node ran: it lacks entries that it \
-             has acknowledged; each raft group takes part again when it has recovered from its \
-             other members"
+            "this data directory is an older copy, made while the node was running, and lacks \
+             acknowledged entries; this node's Raft replicas do not vote or serve until they have \
+             recovered from the other members"
         );
         if let Some(fence) = self.told.witnesses.accused() {
             self.fence(leader, fence);

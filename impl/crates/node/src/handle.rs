@@ -47,6 +47,10 @@ pub(crate) enum Command {
         machine: Option<Box<dyn StateMachine>>,
         reply: oneshot::Sender<Result<Incarnation, GroupError>>,
     },
+    Open {
+        attempt: Box<super::open_group::Attempt>,
+        reply: oneshot::Sender<Result<super::open_group::Step, GroupError>>,
+    },
     Remove {
         group: GroupId,
         reply: oneshot::Sender<Result<Incarnation, GroupError>>,
@@ -184,23 +188,23 @@ pub(crate) enum Command {
     },
 }
 
-/// Everything that metrics are made of.
+/// The raw data behind a node's metrics.
 pub struct Observation {
-    /// The node.
+    /// The node's status.
     pub status: NodeStatus,
-    /// Its groups.
+    /// The status of its groups.
     pub groups: Vec<GroupStatus>,
-    /// Its shard.
+    /// Its consensus and request counters.
     pub counters: Counters,
     /// How long its requests took.
     pub latencies: Arc<Latencies>,
-    /// Its port.
+    /// Its network statistics.
     pub port: PortStatus,
-    /// Its storage thread.
+    /// Its storage statistics.
     pub storage: Arc<StorageStats>,
 }
 
-/// A way to a running node. Cheap to clone; works from any thread and any runtime.
+/// A handle to a running node. It is cheap to clone, and works from any thread or runtime.
 #[derive(Clone, Debug)]
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
@@ -242,8 +246,8 @@ impl Handle {
         answer.await.ok()
     }
 
-    /// Hands a request to a group of this node. A write on a node that does not lead the group is
-    /// passed on to the leader, and so is a read on a Raft member that lags.
+    /// Submits a request to a group on this node. Followers forward writes to the leader, and
+    /// lagging Raft members also forward reads.
     pub async fn request(
         &self,
         group: GroupId,
@@ -286,10 +290,10 @@ impl Handle {
         self.ask(|reply| Command::LedGroups { service, reply }).await.unwrap_or_default()
     }
 
-    /// Adds a group, durably, and opens it. Without a `machine` its service makes one.
+    /// Durably adds a group and opens it. If `machine` is `None`, the group's service creates one.
     ///
     /// # Errors
-    /// See [`GroupError`]; nothing has changed then.
+    /// See [`GroupError`].
     pub async fn add_group(
         &self,
         options: GroupOptions,
@@ -300,36 +304,36 @@ impl Handle {
             .unwrap_or(Err(GroupError::ShuttingDown))
     }
 
-    /// Removes a group forever: its tombstone is durable when this returns, and no message reaches
-    /// it any more.
+    /// Permanently deletes a group from this node. When this returns, the deletion is durable and
+    /// the replica receives no more messages.
     ///
     /// # Errors
-    /// When it is not here.
+    /// Fails if the group does not exist on this node.
     pub async fn remove_group(&self, group: GroupId) -> Result<Incarnation, GroupError> {
         self.ask(|reply| Command::Remove { group, reply })
             .await
             .unwrap_or(Err(GroupError::ShuttingDown))
     }
 
-    /// One group, or `None` if it is not here.
+    /// Returns a group's status, or `None` if it is not open on this node.
     pub async fn group(&self, group: GroupId) -> Option<GroupStatus> {
         self.ask(|reply| Command::Group { group, reply }).await.flatten()
     }
 
-    /// Every group, ascending.
+    /// Returns the status of every group on this node, ordered by id.
     pub async fn groups(&self) -> Vec<GroupStatus> {
         self.ask(|reply| Command::Groups { reply }).await.unwrap_or_default()
     }
 
-    /// The node; `None` once it has ended.
+    /// Returns the node's status, or `None` if it has stopped.
     pub async fn status(&self) -> Option<NodeStatus> {
         self.ask(|reply| Command::Status { reply }).await
     }
 
-    /// Entries `from..=to` of a group's log, as far as they are there.
+    /// Returns the available entries of a group's log in `from..=to`.
     ///
     /// # Errors
-    /// When the group is not here, or its log cannot be read.
+    /// Fails if the group is not on this node, or its log cannot be read.
     pub async fn log(&self, group: GroupId, from: Index, to: Index) -> Result<LogPage, GroupError> {
         self.ask(|reply| Command::Log { group, from, to, reply })
             .await
@@ -339,7 +343,7 @@ impl Handle {
     /// The digest of a group's state on this member. It reads all of that state.
     ///
     /// # Errors
-    /// When the group is not here, or its state cannot be read.
+    /// Fails if the group is not on this node, or its state cannot be read.
     pub async fn digest(&self, group: GroupId) -> Result<StateDigest, GroupError> {
         let export = self.export(group).await?.map(Box::new);
         self.ask(|reply| Command::Digest { group, export, reply })
@@ -347,27 +351,26 @@ impl Handle {
             .unwrap_or(Err(GroupError::Busy))
     }
 
-    /// Bytes of the data folder's files; 0 for a node in memory, `None` if too much else waits for
-    /// its disk.
+    /// Returns the size of the data directory in bytes: 0 for an in-memory node, or `None` if too
+    /// many disk operations are queued.
     pub async fn data_bytes(&self) -> Option<u64> {
         self.ask(|reply| Command::DataBytes { reply }).await
     }
 
-    /// Gives back disk space that deleted data still takes. The node does so itself while its disk
-    /// runs full; this is for those who do not want to wait for that. Takes long.
+    /// Reclaims the disk space of deleted data, which can take a long time. The node also does this
+    /// automatically when space is low.
     ///
     /// # Errors
-    /// The text of the disk's error, or that the node ends.
+    /// Fails on a disk error, or if the node is overloaded or shutting down.
     pub async fn reclaim(&self) -> Result<(), String> {
-        let ended = || Err("the node has too much to do, or ends".to_owned());
+        let ended = || Err("the node is overloaded or shutting down".to_owned());
         self.ask(|reply| Command::Reclaim { reply }).await.unwrap_or_else(ended)
     }
 
-    /// Makes the group's state durable now and compacts its log behind it. Returns the last index
-    /// that the snapshot covers.
+    /// Takes a snapshot and compacts the log. Returns the last index that the snapshot covers.
     ///
     /// # Errors
-    /// When the group is not here or has stopped.
+    /// Fails if the group is not on this node or has stopped.
     pub async fn snapshot(&self, group: GroupId) -> Result<Index, GroupError> {
         // A group's own database is synced by that. Other errors are those of the snapshot, too.
         let _ = self.export(group).await;
@@ -376,11 +379,11 @@ impl Handle {
             .unwrap_or(Err(GroupError::ShuttingDown))
     }
 
-    /// Has another member lead a group that this node leads, and returns when it does. Clients wait
-    /// for some milliseconds meanwhile.
+    /// Transfers leadership from this node to `to`, and waits for the transfer to complete. Client
+    /// requests pause for a few milliseconds.
     ///
     /// # Errors
-    /// When this node does not lead the group, or the other one does not take over.
+    /// Fails if this node is not the leader, or the target does not take over.
     pub async fn lead(&self, group: GroupId, to: NodeId) -> Result<(), GroupError> {
         let time_limit = self.begin_transfer(group, to).await?;
         let mut retry = Retry::within(time_limit);
@@ -408,13 +411,13 @@ impl Handle {
         }
     }
 
-    /// The last entry that this member of a group has applied, from now on. It ends when the group
-    /// stops or is removed; `None` once the node has ended.
+    /// Subscribes to the replica's applied index. The channel closes when the group stops or is
+    /// removed. Returns `None` if the node has stopped.
     pub async fn follow(&self, group: GroupId) -> Option<watch::Receiver<Index>> {
         self.ask(|reply| Command::Follow { group, reply }).await
     }
 
-    /// Everything that metrics are made of; `None` once the node has ended.
+    /// Returns the raw data behind the metrics, or `None` if the node has stopped.
     pub async fn observe(&self) -> Option<Observation> {
         self.ask(|reply| Command::Observe { groups: None, reply }).await
     }
@@ -432,8 +435,8 @@ impl Handle {
         let _ = self.commands.try_send(Command::Shutdown { deadline, reply });
     }
 
-    /// Ends the node: takes nothing in any more, lets what has begun finish until `deadline`, and
-    /// makes everything durable.
+    /// Shuts down gracefully: rejects new requests, gives pending ones up to `deadline` to finish,
+    /// and syncs all data.
     pub async fn shutdown(&self, deadline: Duration) {
         let _ = self.ask(|reply| Command::Shutdown { deadline, reply }).await;
     }

@@ -45,6 +45,7 @@ pub mod nuraft;
 #[doc(hidden)]
 pub mod offline;
 mod open;
+mod open_group;
 mod options;
 mod outputs;
 mod peers;
@@ -77,6 +78,8 @@ pub use backup::{Chunks, Restoring, Saving, keep_schedule, reserve_group};
 #[doc(hidden)]
 pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
+#[doc(hidden)]
+pub use data_dir::replace_store;
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
 #[doc(hidden)]
@@ -87,6 +90,7 @@ pub use handle::{Handle, Observation};
 pub use members::Remembered;
 #[doc(hidden)]
 pub use open::{Resources, open, open_probed};
+pub use open_group::Opened;
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 #[doc(hidden)]
 pub use roadstead_applier::lower_priority;

@@ -40,14 +40,15 @@ pub(crate) struct GroupHandler<'a> {
 impl GroupHandler<'_> {
     /// Opens a group that the data folder holds.
     pub(crate) fn open_recovered(&mut self, group: OpenedGroup) {
-        if self.options.services.has(&group.record.service) {
+        if self.options.services.has(group.record.group, &group.record.service) {
             self.open_group(group, None);
         } else {
             let (id, service) = (group.record.group, &group.record.service);
             tracing::info!(
                 group = %id,
                 %service,
-                "the group waits for its state machine; add_group brings it"
+                "the group stays closed until the program supplies its state machine with \
+                 `Launcher::open_group`"
             );
             self.unclaimed.insert(id, group);
         }
@@ -72,7 +73,7 @@ impl GroupHandler<'_> {
             tracing::error!(
                 group = %id,
                 %error,
-                "the group could not be registered; this is a defect of Roadstead, please report it"
+                "failed to register the group; this is a bug in Roadstead, please report it"
             );
             self.waiting.opening.remove(&id);
         }
@@ -90,7 +91,7 @@ impl GroupHandler<'_> {
             return drop(reply.send(Err(error)));
         }
         options.is_new &= options.protocol == Protocol::Pbft || self.can_know_that_a_group_is_new();
-        let machine = machine.or_else(|| self.options.services.make(&options.service));
+        let machine = machine.or_else(|| self.options.services.make_for(options.group, &options.service));
         let Some(mut machine) = machine else {
             let known = self.options.services.names();
             let _ = reply.send(Err(GroupError::Service {
@@ -175,7 +176,7 @@ impl GroupHandler<'_> {
     /// written behind it.
     pub(super) fn remove(&mut self, group: GroupId, reply: Added) {
         if self.waiting.opening.contains(&group) || self.waiting.added.contains_key(&group) {
-            let reason = "it is being opened; try again".to_owned();
+            let reason = "the group is still being opened; try again".to_owned();
             return drop(reply.send(Err(GroupError::Failed { group, reason })));
         }
         match self.registry.plan_remove(group) {

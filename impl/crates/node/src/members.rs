@@ -51,7 +51,7 @@ impl GroupHandler<'_> {
                 return Err(GroupError::NotPassedOn { group, why: NotPassedOn::TakeTurns });
             }
         }
-        tracing::info!(group = group.map(GroupId::get), priority, "the priority is set");
+        tracing::info!(group = group.map(GroupId::get), priority, "leader priority changed");
         self.shard.set_priority(group, priority);
         Ok(())
     }
@@ -73,7 +73,7 @@ impl GroupHandler<'_> {
                 warn_if_in_the_way(here, incarnation, invitation.generation);
             }
         } else if let Err(error) = self.join(group, incarnation, invitation) {
-            tracing::warn!(%error, "this node is invited, and cannot join");
+            tracing::warn!(%error, "this node was added to a group, but cannot join it");
         }
     }
 
@@ -85,7 +85,7 @@ impl GroupHandler<'_> {
             && !registry.has_census()
             && registry.group(group).is_none()
             && !registry.is_removed(group, incarnation)
-            && self.options.services.has(&it.service)
+            && self.options.services.has(group, &it.service)
     }
 
     fn join(
@@ -103,7 +103,7 @@ impl GroupHandler<'_> {
         let planned = self.registry.plan_join(new, floor, &stores);
         let (record, hard, changes) =
             planned.map_err(|reason| GroupError::Registry { group, reason })?;
-        tracing::info!(%group, "this node joins the group");
+        tracing::info!(%group, "joining the group");
         self.waiting.opening.insert(group);
         stores.iter().for_each(|(node, _)| use_store(self.registry, self.port, self.shard, *node));
         // Changes of the registry are small, so they keep their order: the group is the last.
@@ -126,12 +126,12 @@ impl GroupHandler<'_> {
         });
         match planned {
             Ok((change, opened)) => {
-                tracing::info!(%group, "this node joins the group");
+                tracing::info!(%group, "joining the group");
                 self.waiting.opening.insert(group);
                 let ticket = self.workers.submit_change(change);
                 self.waiting.changes.insert(ticket, Change::Open(Box::new(opened)));
             }
-            Err(error) => tracing::warn!(%error, "this node is invited, and cannot join"),
+            Err(error) => tracing::warn!(%error, "this node was added to a group, but cannot join it"),
         }
     }
 
@@ -184,7 +184,7 @@ impl GroupHandler<'_> {
         let planned = self.registry.plan_incarnation(group, incarnation);
         self.workers
             .submit_change(planned.map_err(|reason| GroupError::Registry { group, reason })?);
-        tracing::warn!(%group, "the group is recovered from this member alone");
+        tracing::warn!(%group, "forcing recovery of the group with this node as its only member");
         self.shard.remove(now, group);
         self.shard.supersede(group, opened.record.incarnation);
         self.callers.unfollow(group);
@@ -195,11 +195,11 @@ impl GroupHandler<'_> {
         Ok(incarnation)
     }
 
-    fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
+    pub(super) fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
         let services = &self.options.services;
         let unknown =
             || GroupError::Service { group, service: service.to_owned(), known: services.names() };
-        services.has(service).then_some(()).ok_or_else(unknown)
+        services.has(group, service).then_some(()).ok_or_else(unknown)
     }
 }
 
@@ -208,8 +208,9 @@ fn warn_if_in_the_way(here: &GroupRecord, invited: Incarnation, generation: u64)
     if here.incarnation != invited && here.generation <= generation {
         tracing::warn!(
             group = %here.group,
-            "this node is invited, and has another group with this id; if `roadstead status` shows \
-             that this is the old one, `roadstead group remove ID --only-on NODE` deletes it"
+            "cannot join the group, because this node has another group with this id; if \
+             `roadstead status` shows that the local one is obsolete, delete it with `roadstead \
+             group remove ID --only-on NODE` or `Launcher::remove_group`"
         );
     }
 }

@@ -48,6 +48,7 @@ use roadstead_spec::{
 use roadstead_store as store;
 use roadstead_store::{
     Boots, Expected, GroupRecord, LogSize, OpenedGroup, Reclaimer, Recovered, Registry, Store,
+    registry::FIRST_EPOCH,
     space::{Disk, Reserve, SpaceWatch},
 };
 use std::{collections::BTreeSet, num::NonZero, path::PathBuf, sync::Arc, time::Duration};
@@ -138,7 +139,7 @@ pub async fn open_probed(
         })
     });
     let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
-        what: "the thread that gives disk space back",
+        what: "the thread that reclaims disk space",
         source,
     })?;
 
@@ -210,6 +211,7 @@ pub async fn open_probed(
     store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
     shard.set_met_before_format_3(store.registry.met_without(wire::body::FEATURE_FORMAT_3));
     shard.set_restored_cluster(roadstead_base::settings::ClusterId(options.cluster).is_restored());
+    let (store_id, short_since) = (store.identity.store, None);
     let Store { registry, state, reader, lock, .. } = store;
     let mut node = EventLoop {
         started: Instant::now(),
@@ -219,7 +221,7 @@ pub async fn open_probed(
         readers: Readers { background, digests, internal: internal_sender, state, reader },
         port,
         options,
-        data_dir: DataDir { lock, space, reclaimer, flushes, set_aside, short_since: None },
+        data_dir: DataDir { store_id, lock, space, reclaimer, flushes, set_aside, short_since },
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
         router: crate::router::Server::new(handle.clone()),
@@ -272,7 +274,7 @@ fn forget_nuraft(node: &mut EventLoop, OpenedGroup { record, log, .. }: &mut Ope
         && log.has_met_nuraft(record.protocol)
         && node.options.header == HeaderPolicy::Extended
     {
-        tracing::warn!(group = %record.group, "the group goes on without its NuRaft members");
+        tracing::warn!(group = %record.group, "resuming the group without its NuRaft members");
         log.kept.record = None;
         let write = store::Write::Keep { record: bytes::Bytes::new(), since: Index(0) };
         node.workers.submit(record.local, record.incarnation, write);
@@ -293,7 +295,7 @@ fn port_channels() -> (Outlets, PortInboxes) {
 fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
     let Data::Folder(folder) = &options.data else { return Ok(None) };
     let disk = Disk::of(folder).map_err(|source| StartError::System {
-        what: "to measure the disk of the data folder",
+        what: "to report the data directory's free space",
         source,
     })?;
     let short = |source| StartError::Space { folder: options.data.to_string(), source };
@@ -340,7 +342,7 @@ fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError>
         StartError::Store { folder: options.data.to_string(), source: error.into() }
     })?;
     if swept > 0 {
-        tracing::info!(keys = swept, "deleted what removed groups had left behind");
+        tracing::info!(keys = swept, "deleted leftover data of removed groups");
     }
     Ok(())
 }
@@ -352,7 +354,7 @@ pub(crate) fn opening(
     machine: Option<Box<dyn StateMachine>>,
 ) -> OpenGroup {
     let OpenedGroup { record, state_epoch, log, size } = group;
-    let machine = machine.or_else(|| options.services.make(&record.service)).ok_or_else(|| {
+    let machine = machine.or_else(|| options.services.make_for(record.group, &record.service)).ok_or_else(|| {
         let error = GroupError::Service {
             group: record.group,
             service: record.service.clone(),
@@ -376,9 +378,6 @@ pub(crate) fn opening(
 pub(super) fn first_incarnation(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
     founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
 }
-
-/// Where the state of a new group lies.
-const FIRST_EPOCH: u64 = 1;
 
 /// What a group that was just created is opened with. `forgot`: the folder may have held it before.
 pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {

@@ -19,16 +19,20 @@ use roadstead_spec::{GroupId, Incarnation, NodeId, cluster::CATALOG, tenant::TEN
 use roadstead_store::{OpenError, RegistryError, open::Engines, space::SpaceError};
 use std::{collections::BTreeMap, fmt, net::SocketAddr, path::PathBuf, sync::Arc};
 
-/// Makes a state machine of a service, once per group and start.
+/// Creates a state machine whenever the node needs one for a group.
 pub type Factory = Box<dyn Fn() -> Box<dyn StateMachine> + Send>;
 
 /// The services that a node can host, by name.
-pub struct Services(BTreeMap<String, Factory>);
+pub struct Services {
+    by_name: BTreeMap<String, Factory>,
+    /// From `open_group`, with the name of the group's service. These take precedence.
+    by_group: BTreeMap<GroupId, (String, Factory)>,
+}
 
 impl Services {
-    /// No service at all: every group brings its state machine along.
+    /// Returns an empty set. The program then supplies each group's state machine.
     pub fn none() -> Self {
-        Self(BTreeMap::new())
+        Self { by_name: BTreeMap::new(), by_group: BTreeMap::new() }
     }
 
     /// Adds a service, or replaces the one of this name.
@@ -38,7 +42,7 @@ impl Services {
         name: &str,
         factory: impl Fn() -> Box<dyn StateMachine> + Send + 'static,
     ) -> Self {
-        self.0.insert(name.to_owned(), Box::new(factory));
+        self.by_name.insert(name.to_owned(), Box::new(factory));
         self
     }
 
@@ -47,18 +51,35 @@ impl Services {
         match name {
             CATALOG => Some(Box::new(crate::cluster::Machine)),
             TENANT => Some(Box::<roadstead_kv::tenant::Tenant>::default()),
-            _ => self.0.get(name).map(|factory| factory()),
+            _ => self.by_name.get(name).map(|factory| factory()),
         }
     }
 
-    /// Whether there is a service of this name.
-    pub(crate) fn has(&self, name: &str) -> bool {
-        matches!(name, CATALOG | TENANT) || self.0.contains_key(name)
+    pub(crate) fn set_for(&mut self, group: GroupId, name: &str, factory: Factory) {
+        self.by_group.insert(group, (name.to_owned(), factory));
+    }
+
+    pub(crate) fn unset_for(&mut self, group: GroupId) {
+        self.by_group.remove(&group);
+    }
+
+    fn factory_of(&self, group: GroupId, name: &str) -> Option<&Factory> {
+        self.by_group.get(&group).filter(|it| it.0 == name).map(|it| &it.1)
+    }
+
+    /// A new state machine for a replica of this group.
+    pub(crate) fn make_for(&self, group: GroupId, name: &str) -> Option<Box<dyn StateMachine>> {
+        self.factory_of(group, name).map(|factory| factory()).or_else(|| self.make(name))
+    }
+
+    /// Whether [`Self::make_for`] would succeed.
+    pub(crate) fn has(&self, group: GroupId, name: &str) -> bool {
+        matches!(name, CATALOG | TENANT) || self.factory_of(group, name).is_some() || self.by_name.contains_key(name)
     }
 
     /// The names, for error messages.
     pub(crate) fn names(&self) -> String {
-        self.0.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+        self.by_name.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
             + service::lacking(service::SERVICES)
     }
 }
@@ -74,29 +95,29 @@ impl Default for Services {
 
 impl fmt::Debug for Services {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.0.keys()).finish()
+        f.debug_set().entries(self.by_name.keys()).finish()
     }
 }
 
-/// A group that a node is to host.
+/// The options that a group is created with. They must be the same on all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupOptions {
-    /// Number on the wire.
+    /// The group id.
     pub group: GroupId,
-    /// Raised on all members to make a new group under an old number.
+    /// Increase this on all members to reuse the id of a deleted group.
     pub generation: u64,
-    /// Name of its service.
+    /// The name of the group's service.
     pub service: String,
-    /// How it is replicated.
+    /// The consensus protocol.
     pub protocol: Protocol,
-    /// The first members, this node among them. It stays the same when members change.
+    /// The initial members. Keep this list unchanged when the membership changes.
     pub members: Vec<NodeId>,
-    /// See [`StateMachine::genesis`]; empty for most services. Members with different ones never
-    /// talk.
+    /// See [`StateMachine::genesis`]; empty for most services. Members with different values ignore
+    /// each other.
     pub genesis: String,
-    /// No member has the group, under any generation. Otherwise a folder that has forgotten
-    /// something may have held it, and then the member takes part only when all others have said
-    /// how far it was.
+    /// Declares that no member has the group, under any generation. Otherwise, a node that has lost
+    /// data assumes that it held the group, and first recovers it from the other members.
+    /// `Launcher::open_group` ignores this field.
     pub is_new: bool,
 }
 
@@ -144,7 +165,7 @@ impl GroupOptions {
         machine: &mut dyn StateMachine,
     ) -> Result<(), GroupError> {
         let checked = if self.genesis.len() > GENESIS_BYTES_MAX {
-            Err(format!("it has at most {GENESIS_BYTES_MAX} bytes"))
+            Err(format!("the text must be at most {GENESIS_BYTES_MAX} bytes long"))
         } else {
             machine
                 .genesis(&Genesis { incarnation: self.incarnation(cluster), text: &self.genesis })
@@ -156,12 +177,10 @@ impl GroupOptions {
 /// Where a node keeps its groups: logs, terms, votes and states.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Data {
-    /// In a folder, which is made if it is not there. What is acknowledged is synced to disk on a
-    /// quorum.
+    /// In a directory, which is created if necessary. Acknowledged writes are fsynced on a quorum.
     Folder(PathBuf),
-    /// In memory, for tests, measurements and data that may go: what is acknowledged is in the
-    /// memory of a quorum. A node that ends has forgotten its votes; its peers know it by its store
-    /// id and refuse its successor.
+    /// In memory, for tests, benchmarks and disposable data. Acknowledged writes are in the memory
+    /// of a quorum. A restarted node has lost its votes, so its peers reject it.
     Memory,
 }
 
@@ -174,57 +193,56 @@ impl fmt::Display for Data {
     }
 }
 
-/// A node's options at its start.
+/// The options that a node starts with.
 #[derive(Debug)]
 pub struct NodeOptions {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// The cluster that it belongs to.
+    /// The cluster id, which must be the same on all nodes.
     pub cluster: u128,
-    /// The one port; number 0 lets the system choose.
+    /// The listen address; port 0 selects a free port.
     pub listen: SocketAddr,
-    /// Where it keeps what it must not forget.
+    /// Where the node stores its data.
     pub data: Data,
-    /// Where the other nodes are reached.
+    /// The addresses of the other nodes.
     pub peers: BTreeMap<NodeId, String>,
-    /// Which header to speak with them.
+    /// Which message header to use with peers: legacy (NuRaft) or extended.
     pub header: HeaderPolicy,
-    /// When things happen.
+    /// Timeouts and intervals.
     pub timers: Timers,
-    /// How much there may be.
+    /// Size and resource limits.
     pub limits: Limits,
-    /// Bytes of the data folder's disk that stay free; `None`: what suits the disk, see
-    /// [`Reserve::choose`](roadstead_store::space::Reserve::choose).
+    /// Disk space to keep free, in bytes. `None` derives it from the size of the disk.
     pub reserve_bytes: Option<u64>,
-    /// TLS on the port; `None`: all is plain text.
+    /// TLS settings; `None` means plaintext.
     pub tls: Option<TlsOptions>,
-    /// Lets other machines change something over HTTP.
+    /// The token that authorizes changes through the admin API from other hosts.
     pub admin_token: Option<roadstead_base::settings::Token>,
-    /// This node's key and those of all nodes, for groups whose members need not trust each other.
+    /// This node's signing key and all nodes' public keys, for PBFT groups.
     pub keys: Option<Arc<Keyring>>,
-    /// Groups to host from the start, besides those that the data folder knows.
+    /// Groups to create at startup, in addition to those in the data directory.
     pub groups: Vec<GroupOptions>,
     /// Which group serves clients of etcd's API.
     pub etcd: EtcdConfig,
     /// Services that groups may name.
     pub services: Services,
-    /// What stands between the node and the databases of its data folder.
+    /// Wrappers around the storage engines, for example to inject faults.
     pub engines: Engines,
-    /// Folder for the record of this run, one file per boot, to be checked later: see
-    /// [`roadstead_shard::trace`]. It may be the same for all nodes.
+    /// The directory for traces, which can be checked against the specification later. Each start
+    /// writes one file. Nodes can share the directory.
     pub trace: Option<PathBuf>,
-    /// Folder for the last records of a node without a trace on which something is wrong; `None`:
-    /// `dumps` in the data folder, and nowhere in memory. See [`roadstead_shard::trace::Dumps`].
+    /// Where a node without a trace dumps its latest trace records after a fault. `None` means
+    /// `dumps` in the data directory, or no dumps for an in-memory node.
     pub dumps: Option<PathBuf>,
 }
 
 impl NodeOptions {
-    /// A node with nothing but a name, an address and a folder: defaults for everything else.
+    /// Returns default options for a node with this id, address and data directory.
     pub fn new(node: NodeId, listen: SocketAddr, data: impl Into<PathBuf>) -> Self {
         Self { data: Data::Folder(data.into()), ..Self::in_memory(node, listen) }
     }
 
-    /// A node without a disk, see [`Data::Memory`]: defaults for everything else.
+    /// Returns default options for an in-memory node; see [`Data::Memory`].
     pub fn in_memory(node: NodeId, listen: SocketAddr) -> Self {
         Self {
             node,
@@ -292,62 +310,62 @@ impl From<NodeConfig> for NodeOptions {
     }
 }
 
-/// Why a node does not start. Nothing was accepted on the port.
+/// Why a node failed to start. It has accepted no connections.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The data folder.
-    #[error("data folder {folder}: {source}")]
+    /// The data directory could not be opened.
+    #[error("data directory {folder}: {source}")]
     Store {
-        /// Which folder.
+        /// The directory.
         folder: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: OpenError,
     },
-    /// The disk has too little room, or the reserve does not fit it.
-    #[error("data folder {folder}: {source}")]
+    /// The disk has too little free space, or the reserve does not fit on it.
+    #[error("data directory {folder}: {source}")]
     Space {
-        /// Which folder.
+        /// The directory.
         folder: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: SpaceError,
     },
-    /// The limit of open files.
+    /// The open file limit is too low.
     #[error(transparent)]
     Files(#[from] TooFewFiles),
-    /// The trace cannot be begun.
+    /// The trace file could not be created.
     #[error(
-        "the trace folder {folder}: {source}; records of another run are never overwritten: name \
-         an empty folder for a new one"
+        "failed to create a trace in {folder}: {source}; existing traces are never overwritten, \
+         so use an empty directory"
     )]
     Trace {
-        /// Which folder.
+        /// The directory.
         folder: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The certificates.
+    /// The TLS settings are invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The port.
+    /// The listen address could not be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// A group.
+    /// A group could not be opened.
     #[error(transparent)]
     Group(#[from] GroupError),
-    /// The system refuses a thread or a runtime.
-    #[error("the system refuses {what}: {source}")]
+    /// An operating system call failed, such as spawning a thread.
+    #[error("the operating system refused {what}: {source}")]
     System {
-        /// What.
+        /// What the node requested.
         what: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The databases failed while the groups were opened.
-    #[error("the node stopped while it opened its groups: {0}")]
+    /// Startup was aborted, for example by a storage failure or conflicting settings.
+    #[error("the node failed to start: {0}")]
     Stopped(String),
 }
 
@@ -369,55 +387,56 @@ impl StartError {
     }
 }
 
-/// Why a group is refused.
+/// Why an operation on a group failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// The registry says no.
+    /// The operation conflicts with the node's record of existing and removed groups.
     #[error("group {group}: {reason}")]
     Registry {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// Why.
+        /// The cause.
         reason: RegistryError,
     },
-    /// The data folder knows the group otherwise.
+    /// An option differs from the value that the group was created with.
     #[error(
-        "group {group}: {key} is {found} here, but the data folder records {recorded}; write {key} \
-         = {recorded}. To make a new group under this id, first remove this one with its data from \
-         all members (`roadstead group remove`), then raise `generation` in all files"
+        "group {group}: {key} is {found}, but the data directory records {recorded}; set {key} = \
+         {recorded}. To reuse the id for a new group, delete this group and its data on all \
+         members (`roadstead group remove` or `Launcher::remove_group`), then increase \
+         `generation`"
     )]
     Differs {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// Which key.
+        /// The name of the option.
         key: &'static str,
-        /// What was given.
+        /// The value that was passed.
         found: String,
-        /// What the data folder says.
+        /// The value recorded in the data directory.
         recorded: String,
     },
     /// No such service.
     #[error("group {group}: there is no service {service:?}; known services: {known}")]
     Service {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// What was given.
+        /// The value that was passed.
         service: String,
-        /// What is there.
+        /// The registered services.
         known: String,
     },
-    /// The service does not take this genesis.
+    /// The service rejects the genesis (the group's initial settings).
     #[error("group {group}: genesis: {why}")]
     Genesis {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// What is wrong, and what to write.
+        /// What is wrong, and how to fix it.
         why: String,
     },
-    /// The members make no group.
+    /// The membership is invalid, or does not include this node.
     #[error("group {group}: {reason}")]
     Members {
-        /// Which group.
+        /// The group id.
         group: GroupId,
         /// What is wrong, and what is allowed.
         reason: String,
@@ -425,9 +444,9 @@ pub enum GroupError {
     /// A new incarnation of group 0 while the legacy header is spoken, which cannot tell one
     /// incarnation from another.
     #[error(
-        "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, since the \
-         legacy one cannot tell the group's lives apart; {who} first (docs/operate/deploy.md, \
-         Switching headers)"
+        "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, because the \
+         legacy (NuRaft) header cannot distinguish generations; {who} first \
+         (docs/operate/deploy.md, Switching headers)"
     )]
     PeerIsLegacy {
         /// Group 0.
@@ -435,48 +454,49 @@ pub enum GroupError {
         /// What to switch.
         who: String,
     },
-    /// There are as many groups as the node may host.
+    /// The node has reached its group limit.
     #[error(
         "group {group}: this node hosts limits.max_groups ({limit}) groups already; raise the \
          limit or use another node"
     )]
     TooMany {
-        /// Which group.
+        /// The group id.
         group: GroupId,
         /// The limit.
         limit: usize,
     },
-    /// The group is not here.
-    #[error("group {0} is not on this node; `roadstead group list` shows what is")]
+    /// The group does not exist on this node.
+    #[error("group {0} is not on this node; list the node's groups with `roadstead group list` or \
+         `Launcher::groups`")]
     NoSuchGroup(GroupId),
-    /// The group stopped while it was opened.
+    /// The group's replica on this node has failed.
     #[error("group {group} has stopped: {reason}")]
     Failed {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The group's lead is not passed on.
+    /// The leadership transfer failed.
     #[error("group {group}: {why}")]
     NotPassedOn {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// Why.
+        /// The cause.
         why: NotPassedOn,
     },
-    /// The group's members stay as they are.
+    /// The membership change failed, or its outcome is unknown.
     #[error("group {group}: {why}")]
     NotChanged {
-        /// Which group.
+        /// The group id.
         group: GroupId,
-        /// Why.
+        /// The cause.
         why: NotChanged,
     },
-    /// Too many ask the node's disk for something at the same time, or the node ends.
-    #[error("busy: too much waits for the node's disk, or the node is shutting down; try again")]
+    /// Too many disk operations are queued, or the node is shutting down.
+    #[error("busy: too many disk operations are queued, or the node is shutting down; try again")]
     Busy,
-    /// The node ends.
+    /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
 }

@@ -2,7 +2,7 @@
 
 use super::options::{GroupError, GroupOptions, NodeOptions, StartError};
 use roadstead_config::{HeaderPolicy, Protocol, genesis_sha256};
-use roadstead_spec::{GroupId, NodeId, pbft};
+use roadstead_spec::{GroupId, NodeId, pbft, raft};
 use roadstead_store as store;
 use roadstead_store::{Change, GroupRecord, NewGroup, Registry};
 
@@ -27,7 +27,8 @@ pub(super) fn plan_groups(
         if registry.has_left(group.group, group.incarnation(options.cluster)) {
             tracing::info!(
                 group = %group.group,
-                "this node is no member of the group any more; its [[group]] can be deleted"
+                "this node is no longer a member of the group; you can delete the group's \
+                 [[group]] section from this node's configuration"
             );
             continue;
         }
@@ -73,7 +74,7 @@ pub(crate) fn plan_group(
         });
     }
     if let Err(error) = group.check_new_genesis() {
-        tracing::warn!(%error, "only one balance of this account counts");
+        tracing::warn!(%error, "the genesis lists an account more than once; only one balance is used");
     }
     let limit = options.limits.max_groups;
     if registry.groups().len() >= limit {
@@ -112,19 +113,21 @@ fn sorted(members: &[NodeId]) -> Vec<NodeId> {
     members
 }
 
-fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
+pub(crate) fn check_member_list(group: &GroupOptions) -> Result<(), GroupError> {
+    let checked = raft::Params::new(&group.members, raft::Limits::default()).map(drop);
+    checked.map_err(|bad| GroupError::Members { group: group.group, reason: bad.to_string() })
+}
+
+pub(crate) fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), GroupError> {
     let refuse = |reason: String| Err(GroupError::Members { group: group.group, reason });
-    if let Err(bad) =
-        roadstead_spec::raft::Params::new(&group.members, roadstead_spec::raft::Limits::default())
-    {
-        return refuse(bad.to_string());
-    }
+    check_member_list(group)?;
     if group.protocol == Protocol::Pbft {
         check_signers(options, group)?;
     }
     if !group.members.contains(&options.node) {
         return refuse(format!(
-            "this node ({}) is not among the members; leave the group out here, or add the node",
+            "this node ({}) is not among the members; create the group only on its initial \
+             members (in a program, `Launcher::open_group` also works on nodes that join later)",
             options.node
         ));
     }
@@ -134,7 +137,8 @@ fn check_members(options: &NodeOptions, group: &GroupOptions) -> Result<(), Grou
         .find(|member| **member != options.node && !options.peers.contains_key(member))
     {
         Some(member) => {
-            refuse(format!("member {member} has no address; add a [[peer]] with id = {member}"))
+            refuse(format!("member {member} has no address; add a [[peer]] with id = {member}, or an entry \
+                 in `NodeOptions::peers`"))
         }
         None => Ok(()),
     }
@@ -148,7 +152,8 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
     }
     if options.header == HeaderPolicy::Legacy {
         return refuse(
-            "the legacy header does not carry pbft; set `header = \"auto\"` on this node".into(),
+            "the legacy header does not support PBFT; set `header = \"auto\"` \
+             (`NodeOptions::header`) on this node".into(),
         );
     }
     let has_key = |member: &&NodeId| {
@@ -156,8 +161,8 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
     };
     match group.members.iter().find(|member| !has_key(member)) {
         Some(member) => refuse(format!(
-            "member {member} has no key here, and members of a pbft group sign what they say; \
-             `roadstead keys --help` says how to give it one"
+            "member {member} has no key configured on this node, but PBFT members must sign their \
+             messages; see `roadstead keys --help`, or set `NodeOptions::keys`"
         )),
         None => Ok(()),
     }

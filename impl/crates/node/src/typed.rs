@@ -13,15 +13,16 @@ use roadstead_spec::EntryId;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{fmt, marker::PhantomData};
 
-/// A [`StateMachine`] with types in the place of bytes, and under the same rules. [`Typed`] runs it.
+/// A [`StateMachine`] that uses Rust types instead of bytes. The same rules apply. Wrap it in
+/// [`Typed`] to run it.
 pub trait TypedMachine: Send + 'static {
-    /// What changes the data.
+    /// A request that changes the data.
     type Command: Serialize + DeserializeOwned;
-    /// What a command is answered with.
+    /// The response to a command.
     type Answer: Serialize + DeserializeOwned;
-    /// What reads the data.
+    /// A request that reads the data.
     type Query: Serialize + DeserializeOwned;
-    /// What a query is answered with.
+    /// The response to a query.
     type Reply: Serialize + DeserializeOwned;
 
     /// See [`StateMachine::open`].
@@ -46,8 +47,8 @@ pub trait TypedMachine: Send + 'static {
     ) -> Result<Self::Reply, StateMachineError>;
 }
 
-/// The state machine that runs a [`TypedMachine`]. Bytes of another type change nothing, and their
-/// sender gets an error.
+/// Adapts a [`TypedMachine`] to [`StateMachine`]. A request that cannot be decoded changes nothing,
+/// and its sender gets an error.
 #[derive(Clone, Debug, Default)]
 pub struct Typed<M>(pub M);
 
@@ -85,7 +86,7 @@ pub struct TypedGroup<M> {
 }
 
 impl Group {
-    /// The same group, whose state machine is a [`Typed<M>`].
+    /// Returns a typed handle to this group, whose state machine must be a [`Typed<M>`].
     pub fn typed<M: TypedMachine>(&self) -> TypedGroup<M> {
         TypedGroup { group: self.clone(), machine: PhantomData }
     }
@@ -122,7 +123,7 @@ impl<M> fmt::Debug for TypedGroup<M> {
 
 fn encode(value: &impl Serialize) -> Result<Bytes, String> {
     let encoded = postcard::to_allocvec(value);
-    encoded.map(Bytes::from).map_err(|error| format!("postcard cannot encode a value: {error}"))
+    encoded.map(Bytes::from).map_err(|error| format!("failed to serialize a value with postcard: {error}"))
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
@@ -136,8 +137,10 @@ fn answer<T: DeserializeOwned>(response: Response) -> Result<T, NoAnswer> {
     match decode::<Option<T>>(&response.answer()?) {
         Some(Some(answer)) => Ok(answer),
         Some(None) => {
-            Err(Rejection::Malformed("the state machine takes another type".into()).into())
+            Err(Rejection::Malformed("the state machine failed to decode the request; check the type passed to \
+                 `Group::typed`".into()).into())
         }
-        None => Err(NoAnswer::Unknown("the state machine answers with another type".into())),
+        None => Err(NoAnswer::Unknown("failed to decode the state machine's response; check the type passed to \
+             `Group::typed`".into())),
     }
 }

@@ -15,15 +15,15 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// This node's part in a group.
+/// This node's role in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Role {
-    /// It leads, as far as it knows; see [`Group::leadership`](super::Group::leadership).
+    /// The leader, as far as this node knows; see [`Group::leadership`](super::Group::leadership).
     Leader,
-    /// It votes, and does not lead.
+    /// A voter that is not the leader.
     Follower,
-    /// It gets the log, and has no vote.
+    /// A member that replicates the log but does not vote.
     Learner,
     /// The group has failed here, or was removed from this node. Its status says which.
     Stopped,
@@ -35,17 +35,17 @@ pub enum Role {
 pub struct MemberState {
     /// The group.
     pub group: GroupId,
-    /// This node's part.
+    /// This node's role.
     pub role: Role,
-    /// Who leads, if that is known.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
     /// Raft's term, PBFT's view.
     pub term: Term,
-    /// Who votes, ascending; during a change the old and the new voters.
+    /// The voters, ordered by id. During a change, this includes the old and the new voters.
     pub voters: Vec<NodeId>,
-    /// Who only gets the log, ascending.
+    /// The learners, ordered by id.
     pub learners: Vec<NodeId>,
-    /// The last entry that the state machine has.
+    /// The index of the last applied entry.
     pub applied: Index,
 }
 
@@ -74,7 +74,7 @@ impl MemberState {
     }
 }
 
-/// The state of one member. States that follow each other quickly may be skipped.
+/// Watches the state of one replica. Intermediate states may be skipped.
 #[derive(Clone, Debug)]
 pub struct Watch(watch::Receiver<MemberState>);
 
@@ -84,14 +84,14 @@ impl Watch {
         self.0.borrow().clone()
     }
 
-    /// The newest state once there is one that this has not returned; `None` behind
-    /// [`Role::Stopped`], which the end of the node brings, too.
+    /// Waits for a change and returns the latest state. Returns `None` after [`Role::Stopped`],
+    /// which is also reported when the node stops.
     pub async fn changed(&mut self) -> Option<MemberState> {
         self.0.changed().await.ok()?;
         Some(self.0.borrow_and_update().clone())
     }
 
-    /// The first state from now on for which `holds`; `None` if the member stops without one.
+    /// Waits for a state that satisfies `holds`. Returns `None` if the replica stops first.
     pub async fn wait_for(&mut self, holds: impl Fn(&MemberState) -> bool) -> Option<MemberState> {
         // `holds` is the program's code, so it runs without the lock that the event loop takes.
         let mut state = self.0.borrow_and_update().clone();
@@ -102,8 +102,8 @@ impl Watch {
     }
 }
 
-/// The changes of all members of a node, but for those of the applied index alone. It begins with
-/// the state of each.
+/// A stream of state changes of all replicas on a node, starting with the current state of each.
+/// Changes of only the applied index are omitted.
 #[derive(Debug)]
 pub struct Events {
     unread: Arc<Mutex<Unread>>,
@@ -148,7 +148,8 @@ fn lock(unread: &Mutex<Unread>) -> MutexGuard<'_, Unread> {
 }
 
 impl Events {
-    /// The newest state of a member that has changed; `None` once the node has ended.
+    /// Waits for a replica to change and returns its latest state, or `None` if the node has
+    /// stopped.
     pub async fn next(&mut self) -> Option<MemberState> {
         loop {
             let state = lock(&self.unread).pop();
@@ -230,7 +231,7 @@ impl Drop for Listeners {
 }
 
 impl Handle {
-    /// Follows all members of this node; `None` once it has ended.
+    /// Watches all replicas on this node. Returns `None` if the node has stopped.
     pub async fn events(&self) -> Option<Events> {
         self.ask(|reply| Command::Events { reply }).await
     }

@@ -12,7 +12,7 @@ use roadstead_base::{
 use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{
-    GroupError, GroupOptions, Handle, NodeOptions, StartError, nuraft::NuRaft, probe::Probe,
+    Factory, GroupError, GroupOptions, Handle, NodeOptions, Opened, StartError, nuraft::NuRaft, probe::Probe,
 };
 use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation, NodeId, tenant::Domain};
@@ -29,12 +29,14 @@ const OWN_CORES: usize = 2;
 const THREADS_DEFAULT_MAX: usize = 16;
 const COPY_BYTES_PER_SECOND: NonZero<u64> = NonZero::new(16 << 20).unwrap();
 
-/// A running node. Dropping it ends the node as [`Launcher::shutdown`] does, but waits at most
+/// A running node. Dropping it shuts the node down like [`Launcher::shutdown`], with a deadline of
 /// [`DROP_DEADLINE`].
 #[derive(Debug)]
+#[must_use = "dropping the launcher shuts the node down"]
 pub struct Launcher {
     handle: Handle,
     local_addr: SocketAddr,
+    store_id: u128,
     request_timeout: Duration,
     ended: Option<oneshot::Receiver<Result<(), Fatal>>>,
     thread: Option<Worker>,
@@ -44,36 +46,82 @@ pub struct Launcher {
 pub const DROP_DEADLINE: Duration = Duration::from_secs(2);
 
 impl Launcher {
-    /// Opens the data folder and all groups that it holds or `options` names, then listens on
-    /// `addr`.
+    /// Opens the data directory, its groups and the groups in `options`, then listens on `addr`.
     ///
     /// # Errors
-    /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
+    /// See [`StartError`]. After an error, no connection was accepted and no thread is left
+    /// running.
     pub async fn bind(addr: SocketAddr, options: NodeOptions) -> Result<Self, StartError> {
         Self::builder(options).bind(addr).await
     }
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options, extras: Extras::default(), nuraft: None, probe: None }
+        LauncherBuilder { options, extras: Extras::default(), nuraft: None, probe: None, replaces: None }
     }
 
-    /// Where the node listens.
+    /// Returns the address that the node listens on.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// A way to the node that can be cloned and kept.
+    /// Returns the random id of the node's data directory. Record it elsewhere, to pass it to
+    /// [`LauncherBuilder::replaces`] if the disk is lost.
+    pub fn store_id(&self) -> u128 {
+        self.store_id
+    }
+
+    /// Returns a cloneable handle to the node.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// Adds a group with the state machine that it replicates, and opens it. A group that the data
-    /// folder holds already is opened with what it holds, if `options` say the same as at its
-    /// birth.
+    /// Opens a group. Call this at every start, with the same `options` on every node. It is
+    /// idempotent, and safe to cancel. [`GroupOptions::members`] always lists the *initial* members,
+    /// and [`GroupOptions::is_new`] is ignored.
+    ///
+    /// | this node | result |
+    /// |---|---|
+    /// | is an initial member, at its first start | creates its replica: [`Opened::Member`] |
+    /// | has a replica | reopens it: [`Opened::Member`] |
+    /// | has not been added yet | [`Opened::Joining`] |
+    /// | was removed from the group | [`Opened::Removed`] |
+    /// | has deleted the group | [`Opened::Deleted`] |
+    ///
+    /// The node calls `machine` on its own thread whenever it needs a new state machine for this
+    /// group, for example when it joins. The function must be cheap and must not block.
+    ///
+    /// Only its peers can tell a first start from a lost disk. So before a node creates its first
+    /// replica, **this waits until all its peers have responded**, without a timeout. For further
+    /// groups, it waits only for peers that the node has never met. Peers must run release 0.4 or
+    /// later, with the extended header. After a lost disk, use [`LauncherBuilder::replaces`].
     ///
     /// # Errors
-    /// See [`GroupError`]; nothing has changed then.
+    /// Fails if `options` are invalid or differ from the recorded ones, if a peer runs a different
+    /// group with this id, or if the replica has failed.
+    pub async fn open_group<M: StateMachine>(
+        &self,
+        options: GroupOptions,
+        machine: impl Fn() -> M + Send + 'static,
+    ) -> Result<Opened, GroupError> {
+        let factory: Factory = Box::new(move || Box::new(machine()));
+        self.handle.open_group(options, Some(factory), self.request_timeout).await
+    }
+
+    /// Like [`Launcher::open_group`], for a service in [`NodeOptions::services`].
+    ///
+    /// # Errors
+    /// Also fails if the service is not registered.
+    pub async fn open_group_of_service(&self, options: GroupOptions) -> Result<Opened, GroupError> {
+        self.handle.open_group(options, None, self.request_timeout).await
+    }
+
+    /// Creates a replica of a group with this state machine, or reopens a stored one if `options`
+    /// match those it was created with. Most programs should use [`Launcher::open_group`], which is
+    /// idempotent, handles membership changes, and checks with the peers first.
+    ///
+    /// # Errors
+    /// See [`GroupError`].
     pub async fn add_group(
         &self,
         options: GroupOptions,
@@ -84,35 +132,35 @@ impl Launcher {
         Ok(self.bound(id))
     }
 
-    /// Adds a group of a service that the node knows by name.
+    /// Like [`Launcher::add_group`], for a service in [`NodeOptions::services`].
     ///
     /// # Errors
-    /// See [`GroupError`]; nothing has changed then.
+    /// See [`GroupError`].
     pub async fn add_group_of_service(&self, options: GroupOptions) -> Result<Group, GroupError> {
         let id = options.group;
         self.handle.add_group(options, None).await?;
         Ok(self.bound(id))
     }
 
-    /// Removes a group forever; see [`Handle::remove_group`].
+    /// Permanently deletes a group from this node; see [`Handle::remove_group`].
     ///
     /// # Errors
-    /// When it is not here.
+    /// Fails if the group does not exist on this node.
     pub async fn remove_group(&self, group: GroupId) -> Result<Incarnation, GroupError> {
         self.handle.remove_group(group).await
     }
 
-    /// A group of this node, or `None` if it is not here.
+    /// Returns a group, or `None` if it is not open on this node.
     pub async fn group(&self, group: GroupId) -> Option<Group> {
         self.handle.group(group).await.map(|_| self.bound(group))
     }
 
-    /// Every group of this node, ascending.
+    /// Returns the status of every group on this node, ordered by id.
     pub async fn groups(&self) -> Vec<GroupStatus> {
         self.handle.groups().await
     }
 
-    /// The node; `None` once it has ended.
+    /// Returns the node's status, or `None` if it has stopped.
     pub async fn status(&self) -> Option<NodeStatus> {
         self.handle.status().await
     }
@@ -121,10 +169,10 @@ impl Launcher {
         Group::of(self.handle.clone(), id, self.request_timeout)
     }
 
-    /// Waits until the node ends by itself, which it does only when it must.
+    /// Waits until the node stops, because of a fatal error or [`Handle::shutdown`].
     ///
     /// # Errors
-    /// Why it had to.
+    /// Returns the fatal error, such as a disk failure.
     pub async fn ended(&mut self) -> Result<(), Fatal> {
         match &mut self.ended {
             Some(ended) => {
@@ -138,11 +186,11 @@ impl Launcher {
         }
     }
 
-    /// Ends the node: takes nothing in any more, lets what has begun finish until `deadline`, makes
-    /// everything durable.
+    /// Shuts down gracefully: rejects new requests, gives pending ones up to `deadline` to finish,
+    /// and syncs all data.
     ///
     /// # Errors
-    /// When the node had failed before.
+    /// Returns the fatal error if the node has failed.
     pub async fn shutdown(mut self, deadline: Duration) -> Result<(), Fatal> {
         self.handle.shutdown(deadline).await;
         let result = self.ended().await;
@@ -166,7 +214,7 @@ impl Drop for Launcher {
     }
 }
 
-/// A node that has not started yet; made by [`Launcher::builder`].
+/// Configures a node before it starts. Created by [`Launcher::builder`].
 ///
 /// Programs build [`NodeOptions`], [`Timers`](roadstead_base::settings::Timers) and
 /// [`Limits`](roadstead_base::settings::Limits) with struct literals, which a further field would break. So a
@@ -193,40 +241,52 @@ pub struct LauncherBuilder {
     extras: Extras,
     nuraft: Option<NuRaft>,
     probe: Option<Arc<dyn Probe>>,
+    replaces: Option<u128>,
 }
 
 impl LauncherBuilder {
-    /// Lets a change of routes take effect although `group` still holds keys with this prefix.
-    /// They stay there, and only requests that name the group find them.
+    /// Declares that an empty data directory replaces a lost one, which had this store id. The
+    /// node's replicas then do not vote until they have recovered from the other members. The id
+    /// is what [`Launcher::store_id`] returned before the loss. A node also logs it when a peer
+    /// rejects its new directory.
+    ///
+    /// It is safe to keep this setting for later starts: a directory with this id is used as it
+    /// is. [`bind`](Self::bind) fails if the directory has another id, or the node is in memory.
+    pub fn replaces(self, store: u128) -> Self {
+        Self { replaces: Some(store), ..self }
+    }
+
+    /// Allows a routing change although `group` still holds keys with this prefix. The keys remain,
+    /// but only requests that name the group explicitly can reach them.
     pub fn abandon_keys(mut self, group: GroupId, prefix: impl Into<String>) -> Self {
         self.extras.etcd.abandon_keys.push((group, prefix.into()));
         self
     }
 
-    /// Serves web pages of these origins, and lets them read the answers. Requests of other pages
-    /// are refused on every path, unless the page is the node's own.
+    /// Allows cross-origin (CORS) requests from these origins. Browser requests from any other
+    /// origin, except the node's own, are rejected on every path.
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
         self.extras.browsers.origins.extend(origins);
         self
     }
 
-    /// Takes these names as the node's own in the header `Host`, beside IP addresses and
-    /// `localhost`. Without TLS, a request for another name gets no rights from coming over loopback,
-    /// and a page under that name is not served.
+    /// Accepts these names in the `Host` header, in addition to IP addresses and `localhost`.
+    /// Without TLS, requests for other names get no loopback privileges, and pages under those
+    /// names are not served.
     pub fn allow_hosts(mut self, hosts: impl IntoIterator<Item = HostName>) -> Self {
         self.extras.browsers.hosts.extend(hosts);
         self
     }
 
-    /// Names this address as the node's own in etcd's member list, and not the one that it listens
-    /// on. An address that is set at run time counts before both.
+    /// Advertises this address in etcd's member list instead of the listen address. An address set
+    /// at run time overrides both.
     pub fn advertise(mut self, address: HostPort) -> Self {
         self.extras.advertised = Some(address);
         self
     }
 
-    /// Names the failure domain of the node, such as a rack. The commands that place groups put
-    /// their members into different ones.
+    /// Sets the node's failure domain, such as a rack. Placement spreads a group's replicas across
+    /// zones.
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
         self.extras.zone = Some(zone.into());
         self
@@ -239,8 +299,8 @@ impl LauncherBuilder {
         self
     }
 
-    /// With a catalog, rebuilds the replicas of a node that has been down for so long. The default is
-    /// ten minutes.
+    /// Sets how long a node may be down before the catalog rebuilds its replicas elsewhere. The
+    /// default is ten minutes.
     pub fn replace_after(mut self, time: Duration) -> Self {
         self.extras.catalog.replace_after = time;
         self
@@ -253,40 +313,39 @@ impl LauncherBuilder {
         self
     }
 
-    /// Sets the node's priority in its Raft groups; the default is 1. A group goes to its voter of
-    /// the highest priority, and one of priority 0 leads only while no other can.
-    /// [`Handle::set_priority`] changes it later, also for one group.
+    /// Sets the node's leader priority in its Raft groups; the default is 1. Leadership moves to
+    /// the voter with the highest priority, and a voter with priority 0 leads only if no other can.
+    /// [`Handle::set_priority`] changes it at run time, also per group.
     pub fn priority(mut self, priority: u8) -> Self {
         self.extras.priorities.node = priority;
         self
     }
 
-    /// Serves HTTP and gRPC connections on at most so many threads; with 0, on the node's own. State
-    /// machines and PBFT's signatures each get as many, up to four. The default is the number of
-    /// cores less two, and at most 16.
+    /// Sets the maximum number of threads for HTTP and gRPC connections; 0 uses the node's main
+    /// thread. State machines and PBFT signatures each get the same number, up to four. The default
+    /// is the number of cores minus two, and at most 16.
     pub fn threads(mut self, threads: usize) -> Self {
         self.extras.threads = Some(threads);
         self
     }
 
-    /// Fits the queues of replication, and the databases' memtables and caches, into so many bytes.
-    /// If even their least sizes need more, the node takes those, and warns.
+    /// Sets the memory budget for replication queues, memtables and caches. If their minimum sizes
+    /// exceed it, the node uses those and logs a warning.
     ///
-    /// Without it, the node shrinks to half of its cgroup's memory limit, if its defaults need more.
-    /// It does not know about other nodes in the process, so give each of several its own budget.
+    /// By default, the budget is at most half of the cgroup's memory limit. If a process runs
+    /// several nodes, give each its own budget.
     pub fn memory_bytes(mut self, bytes: u64) -> Self {
         self.extras.memory_bytes = Some(bytes);
         self
     }
 
-    /// Copies groups to new members at this rate at most, over all groups that the node leads. The
-    /// default is 16 MiB.
+    /// Limits the total rate at which this node sends data to new members. The default is 16 MiB/s.
     pub fn copy_bytes_per_second(mut self, bytes: NonZero<u64>) -> Self {
         self.extras.copy_bytes_per_second = Some(bytes);
         self
     }
 
-    /// Saves all groups of the node into a folder, again and again.
+    /// Schedules periodic backups of all groups on this node.
     pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
         self.extras.backup = Some(schedule);
         self
@@ -310,11 +369,12 @@ impl LauncherBuilder {
         Self { extras, ..self }
     }
 
-    /// Opens the data folder and all groups that it holds or the options name, then listens on
-    /// `addr`, which replaces [`NodeOptions::listen`].
+    /// Opens the data directory, its groups and the groups in the options, then listens on `addr`,
+    /// which overrides [`NodeOptions::listen`].
     ///
     /// # Errors
-    /// See [`StartError`]; nothing was accepted then, and no thread is left behind.
+    /// See [`StartError`]. After an error, no connection was accepted and no thread is left
+    /// running.
     pub async fn bind(self, addr: SocketAddr) -> Result<Launcher, StartError> {
         let options = NodeOptions { listen: addr, ..self.options };
         let request_timeout = options.timers.request_timeout;
@@ -324,34 +384,37 @@ impl LauncherBuilder {
         let spawned = span.in_scope(|| Executor::new("node").with_sockets().spawn(main));
         let (thread, ended) =
             spawned.map_err(|source| StartError::System { what: "the node's thread", source })?;
-        let stopped = || StartError::Stopped("the node's thread ended".into());
-        let (handle, local_addr) = opening.await.map_err(|_| stopped())??;
+        let stopped = || StartError::Stopped("the node's thread exited unexpectedly".into());
+        let (handle, local_addr, store_id) = opening.await.map_err(|_| stopped())??;
         let (ended, thread) = (Some(ended), Some(thread));
-        Ok(Launcher { handle, local_addr, request_timeout, ended, thread })
+        Ok(Launcher { handle, local_addr, store_id, request_timeout, ended, thread })
     }
 }
 
-type Opened = Result<(Handle, SocketAddr), StartError>;
+type Started = Result<(Handle, SocketAddr, u128), StartError>;
 
 /// The node's thread.
-async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Opened>) -> Result<(), Fatal> {
+async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Started>) -> Result<(), Fatal> {
     match open(builder).await {
         Err(error) => {
             let _ = opened.send(Err(error));
             Ok(())
         }
-        Ok((handle, address, running)) => {
-            let _ = opened.send(Ok((handle, address)));
+        Ok((handle, address, store_id, running)) => {
+            let _ = opened.send(Ok((handle, address, store_id)));
             running.await
         }
     }
 }
 
-/// Returns the node's handle and address, and what runs it.
+/// Returns the node's handle, address and store id, and what runs it.
 async fn open(
-    LauncherBuilder { mut options, mut extras, nuraft, probe }: LauncherBuilder,
-) -> Result<(Handle, SocketAddr, impl Future<Output = Result<(), Fatal>>), StartError> {
+    LauncherBuilder { mut options, mut extras, nuraft, probe, replaces }: LauncherBuilder,
+) -> Result<(Handle, SocketAddr, u128, impl Future<Output = Result<(), Fatal>>), StartError> {
     node::offline::use_restored_cluster_id(&mut options);
+    if let Some(store) = replaces {
+        node::replace_store(&options, store)?;
+    }
     crate::memory::apply_budget(&mut options, &extras);
     let schedule = match extras.backup.take() {
         Some(plan) => Some(node::keep_schedule(plan, &options)?),
@@ -375,5 +438,5 @@ async fn open(
         node::open_probed(probe, options, &listeners, resources, nuraft, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
     started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
-    Ok((handle, node.local_addr(), node.run()))
+    Ok((handle, node.local_addr(), node.store_id(), node.run()))
 }

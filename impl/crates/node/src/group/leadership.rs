@@ -9,7 +9,8 @@ use roadstead_base::{
 use roadstead_rt::time::{Instant, timeout_at};
 use roadstead_spec::{Index, NodeId, Term};
 
-/// This member has led in one term, with a quorum's confirmation. It may lead no more.
+/// Proof that a quorum confirmed this member as the leader of one term. The member may have lost
+/// leadership since.
 #[derive(Clone, Debug)]
 pub struct Leadership {
     term: Term,
@@ -24,7 +25,8 @@ impl Leadership {
         self.term.0
     }
 
-    /// Returns when this member has noticed that it leads no more. Another one may lead before.
+    /// Waits until this member notices that it has lost leadership. Another member may become
+    /// leader before that.
     pub async fn lost(&mut self) {
         let term = self.term;
         self.watch.wait_for(|state| !leads_in(state, term)).await;
@@ -36,10 +38,10 @@ fn leads_in(state: &MemberState, term: Term) -> bool {
 }
 
 impl Group {
-    /// Follows this node's member.
+    /// Watches the state of this node's replica.
     ///
     /// # Errors
-    /// When the group is not here.
+    /// Fails if the group is not on this node.
     pub async fn watch(&self) -> Result<Watch, GroupError> {
         let watch = self.handle.ask(|reply| Command::Watch { group: self.id, reply }).await;
         watch.unwrap_or(Err(GroupError::ShuttingDown))
@@ -49,7 +51,7 @@ impl Group {
     /// of the program's own data after that is linearizable. Returns the index that was waited for.
     ///
     /// # Errors
-    /// As a query: the group has no quorum, or this member does not catch up within the timeout.
+    /// Fails if the group has no quorum, or this member does not catch up within the timeout.
     pub async fn barrier(&self) -> Result<Index, NoAnswer> {
         let deadline = Instant::now().checked_add(self.timeout);
         let index = self.read_index().await?;
@@ -77,11 +79,11 @@ impl Group {
         }
     }
 
-    /// Waits, however long, until this member leads, a quorum has confirmed that, and it has applied
-    /// all that earlier leaders have acknowledged.
+    /// Waits, without a timeout, until a quorum has confirmed this member as leader and it has
+    /// applied all writes that earlier leaders acknowledged.
     ///
     /// # Errors
-    /// When the group is not here, or stops.
+    /// Fails if the group is not on this node, or stops.
     pub async fn leadership(&self) -> Result<Leadership, GroupError> {
         let mut watch = self.watch().await?;
         let mut retry = Retry::within(std::time::Duration::MAX);
@@ -103,15 +105,16 @@ impl Group {
     /// and 0 leads only while nobody else can. The default is 1.
     ///
     /// # Errors
-    /// When the group is not here, or is one of PBFT.
+    /// Fails if the group is not on this node, or uses PBFT.
     pub async fn set_priority(&self, priority: u8) -> Result<(), GroupError> {
         self.handle.set_priority(Some(self.id), priority).await
     }
 
-    /// Has another voter lead, and returns when it does. Call it on the leader.
+    /// Transfers leadership to another voter, and waits for the transfer to complete. Call this on
+    /// the leader.
     ///
     /// # Errors
-    /// When this member does not lead, or the other one does not take over.
+    /// Fails if this member is not the leader, or the target does not take over.
     pub async fn transfer_leadership(&self, to: NodeId) -> Result<(), GroupError> {
         self.handle.lead(self.id, to).await
     }

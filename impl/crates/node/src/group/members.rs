@@ -1,41 +1,41 @@
 //! A Raft group's members, as a program reads and changes them.
 
 use super::Group;
-use crate::{GroupError, router::Retry};
-use roadstead_base::api_types::MembersChange;
+use crate::{GroupError, handle::Command, router::Retry};
+use roadstead_base::api_types::{GroupState, MembersChange};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
 use std::time::Duration;
 
-/// Who is a member, or will be when a change that is under way is over. Edit it, and give it to
+/// A group's membership, or its target membership during a change. Edit it, and pass it to
 /// [`Group::change_members`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members(MembersChange);
 
 impl Members {
-    /// Who votes.
+    /// Returns the voting members.
     pub fn voters(&self) -> Vec<NodeId> {
         self.0.voters.iter().copied().map(NodeId).collect()
     }
 
-    /// Who only gets the log.
+    /// Returns the learners, which replicate the log but do not vote.
     pub fn learners(&self) -> Vec<NodeId> {
         self.0.learners.iter().copied().map(NodeId).collect()
     }
 
-    /// The node is to vote. A new one gets the data first.
+    /// Adds a voter, or promotes a learner. A new member catches up before it votes.
     #[must_use]
     pub fn with_voter(self, node: NodeId) -> Self {
         Self(self.0.with_voter(node.0))
     }
 
-    /// The node is to get the log, and have no vote.
+    /// Adds a learner, or demotes a voter.
     #[must_use]
     pub fn with_learner(self, node: NodeId) -> Self {
         Self(self.0.with_learner(node.0))
     }
 
-    /// The node is to be no member.
+    /// Removes a member.
     #[must_use]
     pub fn without(self, node: NodeId) -> Self {
         Self(self.0.without(node.0))
@@ -43,22 +43,41 @@ impl Members {
 }
 
 impl Group {
-    /// The members, as this one knows them.
+    /// Waits, without a timeout, until this node has a running replica of the group. The replica
+    /// may still be a learner that is catching up.
     ///
     /// # Errors
-    /// When the group does not run here.
+    /// Fails if the replica has failed, or the node shuts down.
+    pub async fn joined(&self) -> Result<(), GroupError> {
+        let (group, mut retry) = (self.id, Retry::within(Duration::MAX));
+        loop {
+            let status = self.handle.ask(|reply| Command::Group { group, reply }).await;
+            match status.ok_or(GroupError::ShuttingDown)?.map(|it| it.state) {
+                Some(GroupState::Running) => return Ok(()),
+                Some(GroupState::Failed { reason }) => {
+                    return Err(GroupError::Failed { group, reason });
+                }
+                _ => _ = retry.pause().await,
+            }
+        }
+    }
+
+    /// Returns the membership as this node knows it.
+    ///
+    /// # Errors
+    /// Fails if the group is not running on this node.
     pub async fn members(&self) -> Result<Members, GroupError> {
         let status = self.status().await.ok_or(GroupError::NoSuchGroup(self.id))?;
         let members = status.configuration.map(|it| Members(it.unchanged()));
         members.ok_or(GroupError::NotChanged { group: self.id, why: NotChanged::NotHere })
     }
 
-    /// Changes the members, and waits, however long, until the change is over or this node is no
-    /// member any more. Once it has begun, it goes on even if the future is dropped.
+    /// Changes the membership, and waits without a timeout until the change is complete or this
+    /// node has been removed. Dropping the future does not cancel a change that has started.
     ///
     /// # Errors
-    /// [`GroupError::NotChanged`], also if somebody else has changed them since they were read.
-    /// The members of a PBFT group each call [`crate::Handle::approve_members`] instead.
+    /// Returns [`GroupError::NotChanged`], for example if the membership has changed since it was
+    /// read. For PBFT, call [`crate::Handle::approve_members`] on each member instead.
     pub async fn change_members(&self, members: Members) -> Result<(), GroupError> {
         let goal = members.0.goal();
         self.handle.change_members(self.id, Index(members.0.on), &goal).await?;

@@ -15,7 +15,7 @@ use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, Index, wire::body::Consistency};
 use std::{sync::Arc, time::Duration};
 
-/// A group of this process's node. Cheap to clone; works from any thread.
+/// A handle to a group on the embedded node. It is cheap to clone, and works from any thread.
 #[derive(Clone, Debug)]
 pub struct Group {
     id: GroupId,
@@ -31,32 +31,32 @@ impl Group {
         Self { id, handle, timeout, sessions: Arc::default() }
     }
 
-    /// The group's number.
+    /// Returns the group id.
     pub fn id(&self) -> GroupId {
         self.id
     }
 
-    /// Requests wait this long for their outcome.
+    /// Sets the request timeout.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Replicates a command. [`Response::Committed`] means: durable on a quorum, and seen by all
-    /// later queries here.
-    /// While the group has no leader it waits for one.
+    /// Replicates a command, waiting for a leader if necessary. [`Response::Committed`] means that
+    /// it is durable on a quorum and visible to all later queries on this node. To propagate
+    /// failures, use `group.write(command).await.answer()?`.
     pub async fn write(&self, command: impl Into<Bytes>) -> Response {
         self.request(Operation::Write(command.into())).await
     }
 
-    /// Asks the state machine; linearizable: sees every write that was acknowledged before.
+    /// Runs a linearizable query, which sees every previously acknowledged write.
     pub async fn query(&self, query: impl Into<Bytes>) -> Response {
         self.ask(query.into(), Consistency::Linearizable).await
     }
 
-    /// Asks the state machine of this node, with or without a leader. It sees every write that was
-    /// acknowledged through this node since its start. A Raft member that lags asks the leader.
+    /// Queries the local replica, even without a leader. The query sees every write acknowledged
+    /// through this node since it started. A lagging Raft member forwards it to the leader.
     pub async fn query_stale(&self, query: impl Into<Bytes>) -> Response {
         self.ask(query.into(), Consistency::Stale).await
     }
@@ -72,15 +72,15 @@ impl Group {
         self.handle.send(Target::new(self.id, self.timeout), operation).await.into()
     }
 
-    /// How the group stands on this node; `None` once it was removed.
+    /// Returns the replica's status, or `None` if this node has no replica.
     pub async fn status(&self) -> Option<GroupStatus> {
         self.handle.group(self.id).await
     }
 
-    /// Makes the state durable now and compacts the log behind it; returns the last index covered.
+    /// Takes a snapshot and compacts the log. Returns the last index that the snapshot covers.
     ///
     /// # Errors
-    /// When the group is not here any more or has stopped.
+    /// Fails if the group is not on this node any more or has stopped.
     pub async fn snapshot(&self) -> Result<Index, GroupError> {
         self.handle.snapshot(self.id).await
     }

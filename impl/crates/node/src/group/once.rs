@@ -10,8 +10,10 @@ use roadstead_base::{
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Receipt};
 
-/// A command with its number: however often it is [sent](Group::send), it happens at most once.
+/// A command with a sequence number. It is applied at most once, however often it is
+/// [sent](Group::send).
 #[derive(Debug)]
+#[must_use = "the command is not written until the ticket is passed to `Group::send`"]
 pub struct Ticket {
     /// `None` once it was executed.
     slot: Option<Slot>,
@@ -20,8 +22,8 @@ pub struct Ticket {
 }
 
 impl Group {
-    /// As [`Group::write`], but the command is sent again while its outcome is unknown, as after a
-    /// change of leader, and is applied once. Not for group 0.
+    /// Like [`Group::write`], but retries while the outcome is unknown, for example after a leader
+    /// change. The command is applied at most once. Group 0 does not support this.
     pub async fn write_once(&self, command: impl AsRef<[u8]>) -> Response {
         match self.ticket(command).await {
             Ok(mut ticket) => self.send(&mut ticket).await,
@@ -30,15 +32,15 @@ impl Group {
         }
     }
 
-    /// Numbers a command without sending it, for callers that must learn its outcome even if the
-    /// group is away for longer than a request waits. A ticket does not outlast the process.
+    /// Assigns a sequence number to a command without sending it, so that you can retry it safely
+    /// beyond the request timeout. A ticket is valid only in this process.
     ///
     /// # Errors
-    /// When the group has no quorum, or is group 0.
+    /// Fails if the group has no quorum, or is group 0.
     pub async fn ticket(&self, command: impl AsRef<[u8]>) -> Result<Ticket, NoAnswer> {
         if self.id == GroupId::DEFAULT {
-            let why = "group 0 takes no exactly-once writes, since NuRaft's header cannot carry \
-                       them; give the group another id";
+            let why = "group 0 does not support exactly-once writes, because it is compatible with \
+                 NuRaft; use another group id, or `Group::write`";
             return Err(Rejection::Malformed(why.to_owned()).into());
         }
         let floor = match self.sessions.floor() {
@@ -49,9 +51,9 @@ impl Group {
         Ok(Ticket { slot: Some(slot), numbered: numbered.into(), may_have_happened: false })
     }
 
-    /// Writes the command of a ticket of this group. After [`Response::Unknown`], or a future that was
-    /// dropped, send it again: the answer is that of its one execution. Once the group has forgotten
-    /// the ticket, the outcome stays unknown.
+    /// Writes the command of a ticket from this group. After [`Response::Unknown`] or cancellation,
+    /// send the ticket again to get the result of its single execution. Once the ticket has
+    /// expired, the outcome stays unknown.
     pub async fn send(&self, ticket: &mut Ticket) -> Response {
         let mut retry = Retry::within(self.timeout);
         loop {
@@ -69,7 +71,7 @@ impl Group {
                 }
                 Response::Rejected(why) => why.to_string(),
                 Response::Unknown { why } => why,
-                Response::Answered { .. } => "a write was answered as a query".to_owned(),
+                Response::Answered { .. } => "protocol error: got a query response to a write".to_owned(),
             };
             if !retry.pause().await {
                 return Response::Unknown { why };
@@ -86,12 +88,13 @@ impl Group {
                 return Response::Committed { index: at.index, term: at.term, answer };
             }
             Ok(Receipt::Expired) if is_first => {
-                return Response::Rejected(Rejection::Busy("the ticket has expired; take another"));
+                return Response::Rejected(Rejection::Busy("the ticket has expired; call `Group::ticket` for a new one"));
             }
-            Ok(Receipt::Expired) => "the group has forgotten this ticket".to_owned(),
+            Ok(Receipt::Expired) => "the group no longer stores this write's result".to_owned(),
             Ok(Receipt::Digest(at, _)) => {
                 format!(
-                    "it was applied as entry {}, and its answer was too long to be kept",
+                    "the write was applied as entry {}, but its response was too large to keep \
+                     for retries",
                     at.index
                 )
             }

@@ -22,7 +22,7 @@ fn an_invalid_group_is_refused_with_advice() {
         (options(&[raft(1, "text", &[2])]), "not among the members"),
         (NodeOptions { peers: [].into(), ..options(&[pbft(1)]) }, "member 2 has no address"),
         (NodeOptions { keys: None, ..options(&[pbft(1)]) }, "member 1 has no key"),
-        (legacy(pbft(1)), "does not carry pbft"),
+        (legacy(pbft(1)), "does not support PBFT"),
         (legacy(second(0)), "needs the extended header"),
         (options(&[genesis("bad".into())]), "bad genesis"),
         (options(&[genesis("a".repeat(GENESIS_BYTES_MAX + 1))]), "at most"),

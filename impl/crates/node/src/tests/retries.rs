@@ -57,7 +57,7 @@ fn an_exactly_once_write_is_rejected_only_if_it_cannot_have_happened() {
         let group = responding(vec![unknown(), expired]).with_timeout(Duration::ZERO);
         let mut ticket = group.ticket("").await.unwrap();
         assert_eq!(group.send(&mut ticket).await, unknown());
-        assert_says(group.send(&mut ticket).await.answer().unwrap_err(), "has forgotten");
+        assert_says(group.send(&mut ticket).await.answer().unwrap_err(), "no longer stores");
     });
 }
 

@@ -1,0 +1,191 @@
+//! One call opens a group at every start, whatever has happened to the node or the membership.
+
+use crate::{
+    answer, on_both_protocols,
+    support::{Counter, DEADLINE, until},
+};
+use roadstead::{
+    Group, GroupOptions, Launcher, NodeId, NodeOptions, Opened,
+    api::types::Approval,
+    client::{Client, ClientOptions, WriteFailure},
+    config::Protocol,
+    node::{GroupError, Role, StartError},
+};
+use roadstead_harness::{embedded::Nodes, protocols};
+use std::{collections::BTreeMap, fs, time::Duration};
+use tokio::time::timeout;
+
+/// Ample time for a sole voter to open its group and commit a write.
+const BRIEFLY: Duration = Duration::from_millis(400);
+
+async fn open(nodes: &Nodes, id: NodeId, options: &GroupOptions) -> Result<Opened, GroupError> {
+    timeout(DEADLINE, nodes.node(id).open_group(options.clone(), || Counter)).await.unwrap()
+}
+
+async fn member(nodes: &Nodes, id: NodeId, options: &GroupOptions) -> Group {
+    match open(nodes, id, options).await {
+        Ok(Opened::Member(group)) => group.with_timeout(DEADLINE),
+        other => panic!("node {id}: {other:?}"),
+    }
+}
+
+async fn start(nodes: &mut Nodes, id: NodeId) {
+    nodes.launch(nodes.options(id)).await;
+}
+
+/// Stops a node, deletes its data, and returns its store id.
+async fn wipe(nodes: &mut Nodes, id: NodeId) -> u128 {
+    let store = nodes.node(id).store_id();
+    nodes.stop_node(id).await;
+    fs::remove_dir_all(nodes.data(id)).unwrap();
+    store
+}
+
+async fn reads(group: &Group, sum: &str) {
+    let read = until("a read", || async { group.query("get").await.answer().ok() }).await;
+    assert_eq!(read, sum);
+}
+
+/// Nodes 2 to 4 approve nodes 2 to 5 as the members, with the current key of node 5.
+async fn approve(nodes: &Nodes, group: &Group) {
+    let handle = |id| nodes.node(NodeId(id)).handle();
+    let keys = BTreeMap::from([(5, handle(5).approvals(group.id()).await.unwrap().key)]);
+    let on = handle(2).approvals(group.id()).await.unwrap().index;
+    for id in 2..=4 {
+        until("an approval", || async {
+            let approval = Approval::new(on, vec![2, 3, 4, 5], keys.clone());
+            handle(id).approve_members(group.id(), approval).await.ok()
+        })
+        .await;
+    }
+    for id in 2..=5 {
+        until("the next epoch", || async {
+            handle(id).approvals(group.id()).await.ok().filter(|it| it.index > on && it.stored)
+        })
+        .await;
+    }
+}
+
+async fn one_call_opens_a_group_at_every_start(protocol: Protocol) {
+    let founders = protocols::nodes(protocol);
+    let options = protocols::group(protocol, 1, "counter", &founders);
+    let mut nodes = Nodes::new(founders.len() + 1);
+    let (old, new) = (NodeId(1), nodes.ids()[founders.len()]);
+    for id in nodes.ids() {
+        start(&mut nodes, id).await;
+    }
+    for &id in &founders {
+        tokio::join!(member(&nodes, id, &options), member(&nodes, id, &options));
+    }
+    let group = member(&nodes, NodeId(2), &options).await;
+    assert_eq!(answer(group.write_once("add 5").await), "5");
+
+    let mistaken = GroupOptions { members: nodes.ids(), ..options.clone() };
+    assert!(matches!(open(&nodes, old, &mistaken).await, Err(GroupError::Differs { .. })));
+    let error = open(&nodes, new, &mistaken).await.unwrap_err().to_string();
+    assert!(error.contains("already has a group with this id"), "{error}");
+    let Ok(Opened::Joining(joining)) = open(&nodes, new, &options).await else { panic!() };
+    assert!(nodes.node(new).groups().await.is_empty());
+    if protocol == Protocol::Raft {
+        let members = group.members().await.unwrap().without(old).with_voter(new);
+        timeout(DEADLINE, group.change_members(members)).await.unwrap().unwrap();
+    } else {
+        approve(&nodes, &group).await;
+    }
+    timeout(DEADLINE, joining.joined()).await.unwrap().unwrap();
+    reads(&joining, "5").await;
+
+    until("the removal", || async { nodes.node(old).groups().await.is_empty().then_some(()) }).await;
+    for id in [old, new] {
+        nodes.stop_node(id).await;
+        start(&mut nodes, id).await;
+    }
+    reads(&member(&nodes, new, &options).await, "5").await;
+    let removed = until("the removed node to say so", || async {
+        open(&nodes, old, &options).await.ok().filter(|it| matches!(it, Opened::Removed(_)))
+    });
+    assert!(removed.await.into_group().is_err());
+
+    let store = wipe(&mut nodes, new).await;
+    nodes.launch_with(nodes.options(new), |it| it.replaces(store)).await;
+    let replaced = open(&nodes, new, &options).await.unwrap().into_group().unwrap();
+    if protocol == Protocol::Pbft {
+        approve(&nodes, &group).await;
+    }
+    timeout(DEADLINE, replaced.joined()).await.unwrap().unwrap();
+    reads(&replaced, "5").await;
+    nodes.shutdown().await;
+}
+
+on_both_protocols!(one_call_opens_a_group_at_every_start);
+
+#[tokio::test]
+async fn a_wiped_sole_founder_does_not_found_its_group_again() {
+    let (mut nodes, founder, others) = (Nodes::new(3), NodeId(1), [NodeId(2), NodeId(3)]);
+    let options = protocols::group(Protocol::Raft, 1, "counter", &[founder]);
+    let options = GroupOptions { is_new: true, ..options };
+    for id in others {
+        start(&mut nodes, id).await;
+        assert!(matches!(open(&nodes, id, &options).await, Ok(Opened::Joining(_))));
+    }
+    start(&mut nodes, founder).await;
+    let group = member(&nodes, founder, &options).await;
+    assert_eq!(answer(group.write_once("add 5").await), "5");
+    let members = group.members().await.unwrap().with_voter(others[0]).with_voter(others[1]);
+    timeout(DEADLINE, group.change_members(members)).await.unwrap().unwrap();
+    for id in others {
+        let mut watch = member(&nodes, id, &options).await.watch().await.unwrap();
+        timeout(DEADLINE, watch.wait_for(|it| it.role != Role::Learner)).await.unwrap().unwrap();
+        reads(&nodes.group(id, 1).await, "5").await;
+    }
+    let store = wipe(&mut nodes, founder).await;
+    for id in others {
+        nodes.stop_node(id).await;
+    }
+
+    // Undeclared, and no peer is there to notice.
+    start(&mut nodes, founder).await;
+    assert!(timeout(BRIEFLY, open(&nodes, founder, &options)).await.is_err());
+    assert!(nodes.node(founder).groups().await.is_empty());
+    nodes.stop_node(founder).await;
+    let builder = Launcher::builder(nodes.options(founder)).replaces(store);
+    assert!(matches!(builder.bind(nodes.address(founder)).await, Err(StartError::Store { .. })));
+    fs::remove_dir_all(nodes.data(founder)).unwrap();
+
+    nodes.launch_with(nodes.options(founder), |it| it.replaces(store)).await;
+    let group = member(&nodes, founder, &options).await;
+    assert!(group.clone().with_timeout(BRIEFLY).write("add 1").await.answer().is_err());
+    for id in others {
+        start(&mut nodes, id).await;
+        member(&nodes, id, &options).await;
+    }
+    reads(&group, "5").await;
+
+    // The declaration stays on, and the data stays too.
+    let applied = || async { group.status().await.filter(|it| it.applied > 0) };
+    until("the replica to catch up", applied).await;
+    for id in nodes.ids() {
+        nodes.stop_node(id).await;
+    }
+    nodes.launch_with(nodes.options(founder), |it| it.replaces(store)).await;
+    assert!(member(&nodes, founder, &options).await.status().await.unwrap().last > 0);
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_deleted_group_stays_deleted_and_bad_options_are_errors() {
+    let (id, listen) = (NodeId(1), "127.0.0.1:0".parse().unwrap());
+    let builder = || Launcher::builder(NodeOptions::in_memory(id, listen));
+    assert!(builder().replaces(7).bind(listen).await.is_err());
+    let node = builder().bind(listen).await.unwrap();
+    let open = async |service: &str, members: &[NodeId]| {
+        node.open_group_of_service(protocols::group(Protocol::Raft, 1, service, members)).await
+    };
+    assert!(matches!(open("unknown", &[NodeId(2)]).await, Err(GroupError::Service { .. })));
+    assert!(matches!(open("kv", &[]).await, Err(GroupError::Members { .. })));
+    let group = open("kv", &[id]).await.unwrap().into_group().unwrap();
+    node.remove_group(group.id()).await.unwrap();
+    assert!(matches!(open("kv", &[id]).await, Ok(Opened::Deleted(_))));
+    let client = Client::new(ClientOptions::of([node.local_addr().to_string()]));
+    assert!(matches!(client.group(group.id()).write("").await.answer(), Err(WriteFailure::Rejected(_))));
+}
