@@ -241,7 +241,8 @@ fn a_group_is_added_on_all_members_through_one_endpoint() {
     assert!(output.status.success(), "{output:?}");
     assert_eq!(
         stdout(&output),
-        "group 9, node 3: added\ngroup 9, node 1: added\ngroup 9, node 2: added\n"
+        "group 9, node 3: added\ngroup 9, node 1: added\ngroup 9, node 2: added\n\
+         consensus protocol: raft\n"
     );
     for node in &nodes {
         assert!(node.groups.lock().unwrap().contains_key(&9));
@@ -266,7 +267,7 @@ fn adding_again_leaves_the_same_group_and_refuses_another() {
     assert_eq!(
         stdout(&again),
         "group 9, node 3: was there already\ngroup 9, node 1: was there already\ngroup 9, node 2: \
-         added\n"
+         added\nconsensus protocol: raft\n"
     );
 
     let other = roadstead(&nodes[0], &[ADD, &["--generation", "2", "--json"]].concat());
@@ -323,7 +324,7 @@ fn a_group_is_removed_only_with_yes() {
     assert_eq!(gone.status.code(), Some(1));
     assert!(
         String::from_utf8_lossy(&gone.stderr)
-            .contains("node 1 has no group 9, nor on another one that answers\nhint: the hint"),
+            .contains("node 1 has no group 9 (no other reachable node has the group either)\nhint: the hint"),
         "{gone:?}"
     );
 }

@@ -14,3 +14,4 @@ mod silent;
 mod store;
 mod trace;
 mod usage;
+mod watch;

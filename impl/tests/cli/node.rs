@@ -139,8 +139,8 @@ fn ranges_are_read_over_routes_and_keys_left_in_group_1_are_named() {
     check("range a d --count-only", "3", "");
     check("range a d --descending --limit 2", "c 1 b/new 3", "");
     check("range a d --sort-by value --keys-only", "c a b/new", "");
-    check("range a d --rev 2", "a 2", "goes to group 1 alone");
-    check("range --keys-only", "a b/new c", "a part of the range is left out");
+    check("range a d --rev 2", "a 2", "only group 1 is read");
+    check("range --keys-only", "a b/new c", "part of the key range is missing");
 
     check("put b/old 4 --group 1", "OK", "");
     check("get b/new", "b/new 3", "");

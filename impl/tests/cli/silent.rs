@@ -49,7 +49,7 @@ fn a_node_without_groups_does_not_speak_for_the_silent_ones() {
     let status = ask_all(&nodes, &["status"]);
     check(&status, 1, "");
     assert!(stdout(&status).contains("! no node that answers has a group"), "{status:?}");
-    let silent = format!("node 3 has no group 9; no answer from {}", nodes[0].addresses[0]);
+    let silent = format!("node 3 has no group 9; no response from {}", nodes[0].addresses[0]);
     check(&ask_all(&nodes, &["log", "show", "--group", "9"]), 1, &silent);
 }
 
@@ -59,13 +59,13 @@ fn a_stopped_copy_is_not_removed_while_silent_ones_may_be_healthy() {
     roadstead(&nodes[0], ADD);
     *nodes[0].state.lock().unwrap() = GroupState::Failed { reason: "damaged".to_owned() };
     silence(&nodes, &[2, 3]);
-    check(&roadstead(&nodes[0], REMOVE), 2, "node 2, 3 may have a healthy copy");
+    check(&roadstead(&nodes[0], REMOVE), 2, "node 2, 3 is unreachable and may have a healthy replica");
     assert_eq!(holders(&nodes), [1, 2, 3]);
 
     check(
         &roadstead(&nodes[0], &[REMOVE, &["--even-healthy"]].concat()),
         1,
-        "not done on node 2, 3",
+        "failed on node 2, 3",
     );
     assert_eq!(holders(&nodes), [2, 3]);
 }
@@ -76,8 +76,8 @@ fn a_removal_is_repeated_through_a_node_that_has_done_it() {
     let nodes = cluster();
     roadstead(&nodes[0], ADD);
     silence(&nodes, &[3]);
-    check(&roadstead(&nodes[0], REMOVE), 1, "not done on node 3");
-    check(&roadstead(&nodes[0], REMOVE), 1, "no node that answers has group 9; node 3 may");
+    check(&roadstead(&nodes[0], REMOVE), 1, "failed on node 3");
+    check(&roadstead(&nodes[0], REMOVE), 1, "no reachable node hosts group 9, but unreachable node 3 might");
     silence(&nodes, &[]);
     check(&roadstead(&nodes[0], REMOVE), 0, "");
     assert_eq!(holders(&nodes), [0; 0]);
@@ -94,7 +94,7 @@ fn commands_that_go_on_name_the_silent_nodes() {
         (&["node", "replace", "4", "1"], 1),
     ] {
         silence(&nodes, &[3]);
-        check(&roadstead(&nodes[0], command), code, "warning: no answer from node 3; ");
+        check(&roadstead(&nodes[0], command), code, "warning: no response from node 3; ");
         silence(&nodes, &[]);
         let output = roadstead(&nodes[0], command);
         assert!(!String::from_utf8_lossy(&output.stderr).contains("warning"), "{output:?}");

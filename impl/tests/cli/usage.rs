@@ -46,6 +46,11 @@ fn wrong_usage_ends_with_2() {
     );
     check(&["log", "show", "--from", "9", "--to", "3"], 2, &["--from 9 lies behind --to 3"]);
     check(&["log", "show", "--group", "-4"], 2, &["-4"]);
+    check(
+        &["--user", "ada", "status", "--endpoints", &free_endpoint()],
+        2,
+        &["not running in a terminal", "ROADSTEAD_PASSWORD"],
+    );
     check(&["dev", "--nodes", "8"], 2, &["8 is not in 1..=7"]);
 }
 
@@ -59,7 +64,7 @@ fn nobody_answering_ends_with_1_and_says_what_to_do() {
         check(
             &args,
             1,
-            &["error: no endpoint answers: ", "Connection refused", "hint: start a node"],
+            &["error: failed to reach any endpoint: ", "Connection refused", "hint: start a node"],
         );
     }
 }
@@ -73,7 +78,7 @@ fn errors_are_json_when_asked_for() {
         (&serde_json::json!("unavailable"), Some(1))
     );
     assert!(
-        error["error"].as_str().unwrap().starts_with("no endpoint answers")
+        error["error"].as_str().unwrap().starts_with("failed to reach any endpoint")
             && error["hint"].is_string(),
         "{error}"
     );

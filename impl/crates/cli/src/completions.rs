@@ -1,10 +1,10 @@
 //! What is generated from the definition of the commands: scripts that let a shell complete them,
 //! and manual pages.
 
-use clap::{Args as ClapArgs, CommandFactory};
+use clap::Args as ClapArgs;
 use clap_complete::Shell;
 
-use super::Cli;
+use super::command;
 use roadstead_command::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
@@ -22,19 +22,19 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "roadstead", &mut script);
+    clap_complete::generate(args.shell, &mut command(), "roadstead", &mut script);
     output.line(String::from_utf8_lossy(&script).trim_end())
 }
 
 /// Write the manual pages of all commands, for a package
 #[derive(ClapArgs, Debug)]
 pub(super) struct Man {
-    /// The folder for them
+    /// Output directory
     dir: std::path::PathBuf,
 }
 
 pub(super) fn man(Man { dir }: &Man) -> Result<(), Failure> {
     let written =
-        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
+        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command(), dir));
     written.map_err(|error| Failure::of_file(dir, &error))
 }

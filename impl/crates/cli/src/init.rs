@@ -27,12 +27,13 @@ use std::{
 };
 
 const AFTER_HELP: &str = "\
-Writes DIR/n1, DIR/n2 and so on. Each has all that its node needs: node.toml, its signing key, \
+Writes DIR/n1, DIR/n2 and so on. Each directory contains everything that its node needs: \
+node.toml, its signing key, \
 its data directory, and its certificate or the admin token. Group 1 has all nodes as members, \
 and serves etcd's clients. Use each data directory once: after a lost disk, start the node with \
 an empty one, and it recovers from its peers.
-With --tls, DIR/tls has the authority and a client's certificate; it stays with you. Nothing is \
-overwritten.
+With --tls, DIR/tls contains the CA and a client certificate; do not copy it to the nodes. \
+Nothing is overwritten.
 
 Examples:
   roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls
@@ -49,35 +50,35 @@ const TOKEN: &str = "admin.token";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Write one ready folder for each node
+    /// Generate a ready-to-run directory for each node
     #[command(after_help = AFTER_HELP)]
     Init(Init),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Init {
-    /// Where nodes and clients reach each node [default port: 7400, and the next for a host that comes again]
+    /// Advertised address of each node [default port: 7400, incremented for a repeated host]
     #[arg(long, value_name = "HOST[:PORT],…", required = true)]
     nodes: Vec<List<String>>,
-    /// How group 1 is replicated
+    /// Consensus protocol of group 1: raft or pbft
     #[arg(long, default_value = "raft", value_parser = crate::dev::protocol)]
     protocol: Protocol,
-    /// Make an authority and certificates, and accept nothing in plain text
+    /// Generate a CA and certificates, and reject plaintext connections
     #[arg(long)]
     tls: bool,
     /// The host name NAME.DOMAIN selects a tenant; node certificates also cover *.DOMAIN
     #[arg(long, value_name = "DOMAIN")]
     tenant_domain: Option<Domain>,
-    /// Days that the certificates are valid
+    /// Validity of the certificates, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     days: i32,
-    /// The folder that is made
+    /// Output directory
     #[arg(long, default_value = "cluster")]
     dir: PathBuf,
-    /// The data folder on each node; a relative one lies beside node.toml
+    /// Data directory on each node, absolute or relative to node.toml
     #[arg(long, value_name = "DIR", default_value = "data")]
     data: String,
-    /// With --data outside the node's folder: create nID/data all the same, for you to move there
+    /// Create nID/data even if --data is outside the node's directory; you then move it there
     #[arg(long)]
     create_data: bool,
 }
@@ -102,7 +103,8 @@ pub(crate) fn run(Command::Init(init): &Command, output: Output) -> Result<(), F
     let fewest = if init.protocol == Protocol::Pbft { PBFT_MEMBERS_MIN } else { 1 };
     if !(fewest..=NODES_MAX).contains(&nodes.len()) {
         return Err(Failure::Usage(format!(
-            "--nodes: a {} group has {fewest} to {NODES_MAX} members; more nodes can join later",
+            "--nodes: a {} group must have {fewest} to {NODES_MAX} members; more nodes can join \
+             later",
             init.protocol
         )));
     }
@@ -116,7 +118,8 @@ pub(crate) fn run(Command::Init(init): &Command, output: Output) -> Result<(), F
         written.inspect_err(|_| drop(fs::remove_dir_all(&part)))?;
     } else if !is_same(init, &nodes) {
         return Err(Failure::refused(format!(
-            "{} holds something else, and nothing was written; name another folder with --dir",
+            "{} is not empty and does not match these options, so nothing was written; choose \
+             another directory with --dir",
             dir.display()
         )));
     }
@@ -139,7 +142,8 @@ fn addresses(named: &[String]) -> Result<Vec<HostPort>, Failure> {
         let node = node.map_err(|why| Failure::Usage(format!("--nodes: {text:?}: {why}")))?;
         if nodes.contains(&node) || node.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
             return Err(Failure::Usage(format!(
-                "--nodes: {node} does not tell one node from the others"
+                "--nodes: {node} is a duplicate or wildcard address; each node needs its own \
+                 reachable address"
             )));
         }
         nodes.push(node);
@@ -253,7 +257,7 @@ fn random(bytes: usize) -> Result<String, Failure> {
     let mut drawn = vec![0; bytes];
     SysRng
         .try_fill_bytes(&mut drawn)
-        .map_err(|error| Failure::failed(format!("no randomness: {error}")))?;
+        .map_err(|error| Failure::failed(format!("failed to generate random bytes: {error}")))?;
     Ok(hex::encode(&drawn))
 }
 
@@ -278,8 +282,9 @@ fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
             address.host
         );
     }
+    let _ = writeln!(text, "Consensus protocol of group 1: {}", init.protocol);
     if init.created_data().is_none() {
-        text += "These nodes take an empty data directory for a first start, even after a lost \
+        text += "These nodes treat an empty data directory as a first start, even after a lost \
                  disk; --create-data prevents that\n";
     } else if !init.is_data_inside() {
         let _ = writeln!(text, "Before a node's first start, move its nID/data to {}", init.data);

@@ -18,6 +18,7 @@ mod dev;
 mod digest;
 #[cfg(feature = "etcd")]
 mod etcd;
+mod flags;
 mod group;
 mod init;
 mod intent;
@@ -40,14 +41,14 @@ mod time;
 mod top;
 mod trace;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use output::Output;
 use roadstead_bench as bench;
 use roadstead_command::{
     admin, block_on, endpoints, failure, nodes, output, service, signals, wallet,
 };
 use roadstead_store::format::FORMAT;
-use std::{process::ExitCode, sync::LazyLock};
+use std::{ffi::OsString, process::ExitCode, sync::LazyLock};
 
 static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} (data format {FORMAT})", env!("CARGO_PKG_VERSION")));
@@ -58,14 +59,17 @@ Examples:
   roadstead tenant create acme --out acme/     then: . acme/env && etcdctl put hello world
   roadstead kv put hello world
   roadstead kv get hello
-  roadstead status                             is there a leader, is a quorum alive, who is behind
+  roadstead status                             leaders, quorums and lagging replicas
   roadstead top                                which groups are busy or slow
   roadstead node --config node.toml            one node of a real cluster
   roadstead group list --endpoints 10.0.0.1:7400
   roadstead backup save all.backup
   roadstead trace check run-1                  check a run that was recorded with --trace run-1
 
-Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
+Connection and login options (--endpoints, --timeout, --cacert, --cert, --key, --user, --password, \
+--token) may come before or after the subcommand.
+
+Exit codes: 0 success, 1 rejected or failed, 2 invalid usage or configuration.";
 
 /// Many Raft and PBFT groups behind one TCP port.
 #[derive(Debug, Parser)]
@@ -76,7 +80,7 @@ Exit codes: 0 done, 1 refused or failed, 2 wrong usage or configuration.";
     propagate_version = true
 )]
 struct Cli {
-    /// Print JSON: one value, or one per line where a command goes on
+    /// Print JSON (JSON Lines for streaming commands)
     #[arg(long, global = true)]
     json: bool,
     #[command(subcommand)]
@@ -135,6 +139,19 @@ enum Command {
     Man(completions::Man),
 }
 
+/// The definition of all commands.
+fn command() -> clap::Command {
+    flags::with_aliases(Cli::command())
+}
+
+/// Exits on a usage error, and after printing help.
+fn parse(arguments: Vec<OsString>) -> Cli {
+    let definition = command();
+    let arguments = flags::reorder(&definition, arguments);
+    Cli::from_arg_matches_mut(&mut definition.get_matches_from(arguments))
+        .unwrap_or_else(|error| error.format(&mut command()).exit())
+}
+
 /// Runs the command of this process's arguments. `serve` is given from outside, so that the commands
 /// and the servers of a node are built apart.
 pub fn main(serve: node::Serve) -> ExitCode {
@@ -148,7 +165,7 @@ pub fn main(serve: node::Serve) -> ExitCode {
         }
         arguments.insert(1, "etcd".into());
     }
-    let Cli { json, command } = Cli::parse_from(arguments);
+    let Cli { json, command } = parse(arguments);
     let output = Output { json };
     let done = match command {
         Command::Dev(args) => dev::run(&args, output),

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// it.
 pub fn deployment(compiled: &str, arguments: &[String]) -> Result<Data, Failure> {
     let wrong = |why: String| {
-        Failure::Usage(format!("{why}; name a JSON file with \"abi\" and \"bytecode\""))
+        Failure::Usage(format!("{why}; expected a JSON file with \"abi\" and \"bytecode\""))
     };
     let ContractObject { abi, bytecode, .. } =
         serde_json::from_str(compiled).map_err(|error| wrong(error.to_string()))?;
@@ -26,7 +26,7 @@ pub fn invocation(function: &Function, arguments: &[String]) -> Result<Data, Fai
 
 pub fn function(text: &str) -> Result<Function, String> {
     Function::parse(text)
-        .map_err(|_| "write NAME(TYPE,…), and (TYPE,…) behind it for results".into())
+        .map_err(|_| "expected a function signature NAME(TYPE,…), optionally followed by the return types (TYPE,…)".into())
 }
 
 /// What a function has returned; its bytes, if it names no results.
@@ -36,7 +36,8 @@ pub fn results(function: &Function, data: &Data) -> Result<Vec<Value>, Failure> 
     }
     let values = function.abi_decode_output(data).map_err(|_| {
         Failure::refused(format!(
-            "the call has returned {data}, which has not these types; is the address right?"
+            "the call returned {data}, which does not match the return types; check the contract \
+             address and the signature"
         ))
     })?;
     Ok(values.iter().map(shown).collect())
@@ -46,14 +47,14 @@ fn encode(head: &[u8], inputs: &[Param], arguments: &[String]) -> Result<Data, F
     if inputs.len() != arguments.len() {
         let types: Vec<_> = inputs.iter().map(Param::selector_type).collect();
         return Err(Failure::Usage(format!(
-            "give {} arguments: ({})",
+            "expected {} arguments: ({})",
             types.len(),
             types.join(", ")
         )));
     }
     let values = inputs.iter().zip(arguments).map(|(input, text)| {
         let value = input.resolve().and_then(|kind| kind.coerce_str(text));
-        value.map_err(|_| Failure::Usage(format!("{text:?} is no {}", input.selector_type())))
+        value.map_err(|_| Failure::Usage(format!("{text:?} is not a valid {}", input.selector_type())))
     });
     let values = DynSolValue::Tuple(values.collect::<Result<_, _>>()?);
     Ok([head, &values.abi_encode_params()].concat().into())

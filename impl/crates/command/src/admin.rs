@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use http_body_util::{BodyExt, Full, Limited};
@@ -25,6 +24,7 @@ use super::{
     connector::Connector,
     endpoints::{Endpoints, Writer},
     failure::Failure,
+    tls,
 };
 
 /// Bytes of an answer at most; a status of a hundred thousand groups stays well below. A longer one
@@ -42,7 +42,7 @@ const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What to do about a node that lacks what a command needs.
-pub const UPGRADE: &str = "upgrade the node, and repeat the command";
+pub const UPGRADE: &str = "upgrade the node, and run the command again";
 
 /// Asks nodes; cheap to clone, connections are shared.
 #[derive(Clone, Debug)]
@@ -50,6 +50,8 @@ pub struct Admin {
     client: Client<Connector, Full<Bytes>>,
     scheme: &'static str,
     authorization: Option<HeaderValue>,
+    /// Whether errors may advise `--cacert` and the like, which `roadstead etcd` lacks.
+    has_tls_flags: bool,
     timeout: Duration,
 }
 
@@ -95,7 +97,7 @@ impl From<AdminError> for Failure {
         match error {
             AdminError::Unreachable { .. } => Self::unavailable(
                 text,
-                "name other nodes with --endpoints, or wait longer with --timeout",
+                "check --endpoints and the TLS options, or increase --timeout",
             ),
             AdminError::Refused { body, .. } => Self::Failed(ErrorBody { error: text, ..body }),
         }
@@ -110,10 +112,7 @@ impl Admin {
 
     /// A client with all credentials. A cluster with tenants requires them even for its status.
     pub fn writer(options: &Writer) -> Result<Self, Failure> {
-        let basic = options.user.credentials()?.map(|it| {
-            format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
-        });
-        let authorization = options.token.read()?.map(|token| format!("Bearer {token}")).or(basic);
+        let authorization = options.authorization()?;
         Self::with(options.endpoints.timeout, authorization.as_deref(), options.endpoints.tls()?)
     }
 
@@ -123,7 +122,8 @@ impl Admin {
         authorization: Option<&str>,
         tls: Option<ClientTls>,
     ) -> Result<Self, Failure> {
-        Self::with_connector(timeout, authorization, Connector::new(timeout, tls))
+        let admin = Self::with_connector(timeout, authorization, Connector::new(timeout, tls))?;
+        Ok(Self { has_tls_flags: true, ..admin })
     }
 
     /// The same, with control over how connections are opened.
@@ -137,12 +137,12 @@ impl Admin {
             Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE_MAX).build(connector);
         let authorization = authorization.map(HeaderValue::from_str).transpose();
         let mut authorization = authorization.map_err(|_| {
-            Failure::Usage("--token: only visible ASCII characters can be in a token".to_owned())
+            Failure::Usage("--token: a token may contain only visible ASCII characters".to_owned())
         })?;
         if let Some(value) = &mut authorization {
             value.set_sensitive(true);
         }
-        Ok(Self { client, scheme, authorization, timeout })
+        Ok(Self { client, scheme, authorization, has_tls_flags: false, timeout })
     }
 
     /// The same client, with a timeout that lets a node report a catalog without a quorum.
@@ -179,7 +179,7 @@ impl Admin {
         body: &impl Serialize,
     ) -> Result<T, AdminError> {
         let body = serde_json::to_vec(body).map_err(|error| {
-            unreachable(endpoint, format!("the request makes no JSON: {error}"))
+            unreachable(endpoint, format!("failed to encode the request as JSON: {error}"))
         })?;
         self.send(method, endpoint, path, body.into()).await
     }
@@ -215,7 +215,7 @@ impl Admin {
             let mut answers: FuturesUnordered<_> =
                 further.map(async |node| (node, self.get(node, path).await)).collect();
             if let (AdminError::Refused { body, .. }, false) = (&mut refusal, answers.is_empty()) {
-                body.error += ", nor on another one that answers";
+                body.error += " (no other reachable node has the group either)";
             }
             while let Some((node, answer)) = answers.next().await {
                 match answer {
@@ -229,7 +229,7 @@ impl Admin {
         if let AdminError::Refused { body, .. } = &mut refusal
             && !reasons.is_empty()
         {
-            body.error = format!("{}; no answer from {}", body.error, reasons.join("; "));
+            body.error = format!("{}; no response from {}", body.error, reasons.join("; "));
         }
         Err(refusal.into())
     }
@@ -238,10 +238,10 @@ impl Admin {
     pub async fn get_text(&self, endpoint: &HostPort, path: &str) -> Result<String, AdminError> {
         let (status, bytes) = self.answer(Method::GET, endpoint, path, Bytes::new()).await?;
         if !status.is_success() {
-            return Err(unreachable(endpoint, format!("HTTP status {status} to {path}")));
+            return Err(unreachable(endpoint, format!("{path} returned HTTP status {status}")));
         }
         String::from_utf8(bytes.into())
-            .map_err(|_| unreachable(endpoint, format!("the answer to {path} is no text")))
+            .map_err(|_| unreachable(endpoint, format!("the response to {path} is not valid UTF-8")))
     }
 
     /// `GET path` of one node, whose answer is read as it comes.
@@ -252,7 +252,7 @@ impl Admin {
                 return Ok(Download { body: response.into_body(), timeout: self.timeout });
             }
             let (status, bytes) = whole(endpoint, response).await?;
-            Err(refusal(endpoint, path, status, &bytes))
+            Err(self.diagnosed(refusal(endpoint, path, status, &bytes)))
         };
         self.in_time(endpoint, opening).await
     }
@@ -263,7 +263,7 @@ impl Admin {
         work: impl Future<Output = Result<T, AdminError>>,
     ) -> Result<T, AdminError> {
         let answer = tokio::time::timeout(self.timeout, work).await;
-        answer.map_err(|_| unreachable(endpoint, format!("no answer within {:?}", self.timeout)))?
+        answer.map_err(|_| unreachable(endpoint, format!("no response within {:?}", self.timeout)))?
     }
 
     async fn answer(
@@ -292,12 +292,13 @@ impl Admin {
                 unreachable(
                     endpoint,
                     format!(
-                        "the answer to {path} is not understood ({error}); use the same version"
+                        "failed to parse the response to {path} ({error}); use the same roadstead \
+                         version as the node"
                     ),
                 )
             });
         }
-        Err(refusal(endpoint, path, status, &bytes))
+        Err(self.diagnosed(refusal(endpoint, path, status, &bytes)))
     }
 
     async fn request(
@@ -318,7 +319,20 @@ impl Admin {
         let request = request
             .body(Full::new(body))
             .map_err(|error| unreachable(endpoint, error.to_string()))?;
-        self.client.request(request).await.map_err(|error| unreachable(endpoint, innermost(&error)))
+        self.client.request(request).await.map_err(|error| {
+            let why = if self.has_tls_flags { tls::describe(&error) } else { innermost(&error) };
+            unreachable(endpoint, why)
+        })
+    }
+
+    /// A node that requires TLS has not looked at the request, so it counts as unreachable.
+    fn diagnosed(&self, error: AdminError) -> AdminError {
+        match &error {
+            AdminError::Refused { endpoint, body } if self.has_tls_flags && body.error == TLS_ONLY => {
+                unreachable(endpoint, tls::REQUIRED.to_owned())
+            }
+            _ => error,
+        }
     }
 }
 
@@ -345,13 +359,13 @@ async fn whole(
     let status = response.status();
     let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
     let body =
-        body.map_err(|error| unreachable(endpoint, format!("the answer broke off: {error}")))?;
+        body.map_err(|error| unreachable(endpoint, format!("failed to read the response: {error}")))?;
     Ok((status, body.to_bytes()))
 }
 
 fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> AdminError {
     let body = serde_json::from_slice(body).unwrap_or_else(|_| ErrorBody {
-        error: format!("HTTP status {status} to {path}, and no reason"),
+        error: format!("{path} returned HTTP status {status} without an error message"),
         code: ErrorCode::Internal,
         hint: Some(
             "make sure that this is the port of a roadstead node of the same version".to_owned(),
@@ -377,6 +391,9 @@ fn explained(body: ErrorBody, path: &str) -> ErrorBody {
     let error = format!("the node runs an earlier release ({lacks})");
     ErrorBody { error, code: body.code, hint: Some(UPGRADE.to_owned()) }
 }
+
+/// How nodes reject plaintext HTTP. The response has no error code of its own.
+const TLS_ONLY: &str = "this port accepts TLS connections only";
 
 /// How every release begins to name a field of a request that it does not know.
 const UNKNOWN_FIELD: &str = "unknown field `";

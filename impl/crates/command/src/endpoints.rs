@@ -3,9 +3,11 @@
 use std::{
     path::{Path, PathBuf},
     str::FromStr,
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::Args;
 
 use roadstead_base::{
@@ -19,7 +21,7 @@ use roadstead_net::{
 };
 use roadstead_spec::GroupId;
 
-use super::{dev, failure::Failure};
+use super::{dev, failure::Failure, password::prompt, tls};
 
 /// The ports of `roadstead dev`: a fresh clone needs no option, and one dead node hides nothing.
 pub const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402";
@@ -27,7 +29,7 @@ pub const DEFAULT_ENDPOINTS: &str = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:740
 /// Options of every command that talks to a cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Endpoints {
-    /// Nodes to ask; one that answers is enough. https:// before an address asks for TLS
+    /// Nodes to connect to; one reachable node is enough. An https:// prefix requires TLS
     #[arg(
         long,
         value_name = "HOST:PORT,…",
@@ -35,17 +37,17 @@ pub struct Endpoints {
         default_value = DEFAULT_ENDPOINTS
     )]
     endpoints: Vec<List<Endpoint>>,
-    /// How long to wait for answers, in seconds or with a unit: 500ms, 2m
+    /// How long to wait for a response, in seconds or with a unit: 500ms, 2m
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = positive_seconds)]
     pub timeout: Duration,
-    /// Speak TLS, with nodes whose certificates come from an authority in this PEM file. Not needed
+    /// Use TLS, and verify the nodes against the CAs in this PEM file. Not needed
     /// for a `roadstead dev --tls` that runs in the current directory
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_CACERT", help_heading = "TLS")]
     cacert: Option<PathBuf>,
-    /// The certificate to show to the nodes
+    /// Client certificate, for mTLS
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_CERT", help_heading = "TLS")]
     cert: Option<PathBuf>,
-    /// Its private key
+    /// Private key of the client certificate
     #[arg(
         id = "tls-key",
         long = "key",
@@ -91,7 +93,7 @@ impl FromStr for Endpoint {
     }
 }
 
-/// Options of commands that take an operator.
+/// The connection and login options of every command that contacts a node.
 #[derive(Args, Clone, Debug)]
 pub struct Writer {
     #[command(flatten)]
@@ -102,13 +104,25 @@ pub struct Writer {
     pub user: User,
 }
 
+impl Writer {
+    /// The `Authorization` header for the admin API.
+    pub fn authorization(&self) -> Result<Option<String>, Failure> {
+        if let Some(token) = self.token.read()? {
+            return Ok(Some(format!("Bearer {token}")));
+        }
+        Ok(self.user.credentials()?.map(|it| {
+            format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))
+        }))
+    }
+}
+
 /// What makes an operator where the nodes have `[admin] token`.
 #[derive(Args, Clone)]
 pub struct AdminToken {
-    /// The admin token of the nodes' configuration; it goes before --user
+    /// Token for the admin API, from the nodes' configuration; overrides --user there
     #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// A file with that token
+    /// Read the admin token from this file
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_TOKEN_FILE")]
     token_file: Option<PathBuf>,
 }
@@ -131,20 +145,21 @@ impl AdminToken {
 fn secret(given: Option<&String>, file: Option<&Path>) -> Result<Option<String>, Failure> {
     let (None, Some(file)) = (given, file) else { return Ok(given.cloned()) };
     let text = input::read_text(file)
-        .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
+        .map_err(|error| Failure::Usage(format!("failed to read {}: {error}", file.display())))?;
     Ok(Some(text.trim_end_matches('\n').to_owned()))
 }
 
 /// Who asks, where users are on.
 #[derive(Args, Clone)]
 pub struct User {
-    /// Where users are on: who asks [default: the user that --cert names]
+    /// User to authenticate as; prompts if no password is given [default: the common name of
+    /// --cert]
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ROADSTEAD_USER", hide_env_values = true)]
     user: Option<String>,
-    /// The user's password; other users of this machine see arguments, but not the variable
+    /// The user's password; prefer the variable, because other local users can see arguments
     #[arg(long, env = "ROADSTEAD_PASSWORD", hide_env_values = true)]
     password: Option<String>,
-    /// A file with that password
+    /// Read the password from this file
     #[arg(long, value_name = "FILE", env = "ROADSTEAD_PASSWORD_FILE")]
     password_file: Option<PathBuf>,
 }
@@ -166,9 +181,7 @@ impl User {
             (Some(user), password) => match (user.split_once(':'), password) {
                 (Some(both), _) => both,
                 (None, Some(password)) => (user.as_str(), password.as_str()),
-                (None, None) => {
-                    return usage("--user needs a password: NAME:PASSWORD, or ROADSTEAD_PASSWORD");
-                }
+                (None, None) => (user.as_str(), prompt(user)?),
             },
         };
         Ok(Some(Credentials { user: user.to_owned(), password: password.to_owned() }))
@@ -178,7 +191,7 @@ impl User {
 fn positive_seconds(text: &str) -> Result<Duration, String> {
     input::duration(text, Duration::from_secs(1))
         .filter(|time| !time.is_zero() && *time <= Duration::from_secs(86_400))
-        .ok_or_else(|| "write a number of seconds above 0, at most 86400".to_owned())
+        .ok_or_else(|| "expected a number of seconds above 0, at most 86400".to_owned())
 }
 
 impl Endpoints {
@@ -219,16 +232,16 @@ impl Endpoints {
         let identity = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => Some((cert.as_path(), key.as_path())),
             (None, None) => None,
-            _ => return usage("--cert and --key belong together; name both files"),
+            _ => return usage("--cert and --key must be used together"),
         };
         match &self.cacert {
             None if says(true) || identity.is_some() => usage(
-                "TLS needs to know whom to trust; name the file with the authority that signed the \
-                 nodes' certificates: --cacert FILE",
+                "TLS requires the CA certificate that signed the nodes' certificates; pass \
+                 --cacert FILE",
             ),
             None => Ok(None),
             Some(_) if says(false) => {
-                usage("--cacert asks for TLS and http:// for plain text; write https://")
+                usage("--cacert enables TLS, but an endpoint begins with http://; use https://")
             }
             Some(authority) => ClientTls::load(authority, identity)
                 .map(Some)
@@ -236,12 +249,22 @@ impl Endpoints {
         }
     }
 
+    /// Runs [`tls::check`], unless it has already passed in this process.
+    pub fn check_tls(&self) -> Result<(), Failure> {
+        static HAS_PASSED: AtomicBool = AtomicBool::new(false);
+        if !HAS_PASSED.load(Ordering::Relaxed) {
+            tls::check(&self.nodes(), self.tls()?.as_ref())?;
+            HAS_PASSED.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
     /// Nobody answered.
     pub fn nobody(&self, reasons: &[String]) -> Failure {
         Failure::unavailable(
-            format!("no endpoint answers: {}", reasons.join("; ")),
-            "start a node (roadstead dev, roadstead node --config FILE) or name others with \
-             --endpoints HOST:PORT,…",
+            format!("failed to reach any endpoint: {}", reasons.join("; ")),
+            "start a node (roadstead dev, roadstead node --config FILE) if none is running, or \
+             check --endpoints and the TLS options",
         )
     }
 }

@@ -80,7 +80,7 @@ impl Failure {
             Self::Told => return ExitCode::FAILURE,
             Self::Output(error) => (
                 ErrorBody {
-                    error: format!("stdout: {error}"),
+                    error: format!("failed to write to stdout: {error}"),
                     code: ErrorCode::Internal,
                     hint: None,
                 },

@@ -24,7 +24,7 @@ impl Ids {
     pub fn valid(text: &str) -> Result<Self, String> {
         let ids: Self = text.parse()?;
         let is_valid = ids.first >= 0 && ids.last <= Self::ALL.last;
-        is_valid.then_some(ids).ok_or_else(|| format!("ids are in 0..={}", i32::MAX))
+        is_valid.then_some(ids).ok_or_else(|| format!("group ids are in 0..={}", i32::MAX))
     }
 
     /// The id, unless this is a range.
@@ -51,7 +51,7 @@ impl FromStr for Ids {
         let (first, last) = ends.unwrap_or((text, text));
         let (Ok(first), Ok(last)) = (first.trim().parse::<i64>(), last.trim().parse::<i64>())
         else {
-            return Err("write a whole number, or a range such as 1..1000".to_owned());
+            return Err("expected a whole number, or a range such as 1..1000".to_owned());
         };
         match last.checked_sub(first) {
             _ if last < first => Err(format!("write the lower id first: {last}..{first}")),

@@ -13,9 +13,11 @@ pub mod failure;
 pub mod ids;
 pub mod nodes;
 pub mod output;
+mod password;
 pub mod service;
 pub mod signals;
 pub mod terminal;
+pub mod tls;
 pub mod wallet;
 
 use self::failure::Failure;
@@ -23,7 +25,7 @@ use self::failure::Failure;
 /// A runtime on this thread.
 pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::failed(format!("the runtime cannot start: {error}")))
+    runtime.map_err(|error| Failure::failed(format!("failed to start the async runtime: {error}")))
 }
 
 /// Runs a command's requests to their end on this thread.

@@ -23,7 +23,7 @@ impl Output {
     ) -> Result<(), Failure> {
         if self.json {
             let line = serde_json::to_string(value)
-                .map_err(|error| Failure::failed(format!("the answer makes no JSON: {error}")))?;
+                .map_err(|error| Failure::failed(format!("failed to encode the output as JSON: {error}")))?;
             self.line(&line)
         } else {
             self.line(text(value).trim_end())
@@ -57,12 +57,17 @@ impl Output {
         if nodes.is_empty() {
             return;
         }
-        let warning = format!("no answer from node {}; {consequence}", list(nodes));
+        let warning = format!("no response from node {}; {consequence}", list(nodes));
         if self.json {
             eprintln!("{}", serde_json::json!({ "warning": warning, "silent": nodes }));
         } else {
             self.warn(&warning);
         }
+    }
+
+    /// Prints a line, unless the output is JSON.
+    pub fn note(self, text: &str) -> Result<(), Failure> {
+        if self.json { Ok(()) } else { self.line(text) }
     }
 
     /// Prints a line.

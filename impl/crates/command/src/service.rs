@@ -1,7 +1,7 @@
 //! What the commands of all services share: target group options, client setup and error mapping.
 
 use super::{
-    endpoints::{Endpoints, members},
+    endpoints::{Endpoints, Writer, members},
     failure::Failure,
 };
 use roadstead_base::api_types::{ErrorBody, ErrorCode};
@@ -18,31 +18,31 @@ use std::{
 /// A group of a cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Target {
-    /// The group
+    /// Group id
     #[arg(long, default_value = "1", value_parser = group)]
     group: GroupId,
-    /// Trust no single member of a pbft group: ask those that this configuration of a node lists,
-    /// and believe what enough of them have signed
+    /// Accept only responses signed by enough members of a PBFT group, whose addresses and keys are
+    /// read from this node configuration
     #[arg(long, value_name = "FILE")]
     verify: Option<PathBuf>,
     #[command(flatten)]
-    endpoints: Endpoints,
+    connection: Writer,
 }
 
 impl Target {
     pub fn client(&self) -> Result<ServiceClient, Failure> {
-        client(&self.endpoints, self.group, self.verify.as_deref())
+        client(&self.connection.endpoints, self.group, self.verify.as_deref())
     }
 }
 
 /// Reads the name of a service.
 pub fn name(word: &str) -> Result<&'static str, String> {
     roadstead_services::known(word)
-        .ok_or_else(|| format!("write {}", roadstead_services::allowed()))
+        .ok_or_else(|| format!("expected {}", roadstead_services::allowed()))
 }
 
 fn group(text: &str) -> Result<GroupId, &'static str> {
-    text.parse().ok().and_then(GroupId::new).ok_or("a group id is 0 to 2147483647")
+    text.parse().ok().and_then(GroupId::new).ok_or("a group id must be in the range 0 to 2147483647")
 }
 
 pub fn client(
@@ -59,7 +59,10 @@ pub fn client(
         Some(file) => {
             ServiceClient::Verified(VerifyingClient::new(group, members(file, group)?, &options))
         }
-        None => ServiceClient::OneNode(Client::new(options).group(group)),
+        None => {
+            endpoints.check_tls()?;
+            ServiceClient::OneNode(Client::new(options).group(group))
+        }
     })
 }
 
@@ -90,8 +93,8 @@ impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
                     == Some(&KvError::Auth(AuthError::NoUserName)) =>
             {
                 Some(
-                    "users are on; add --user NAME:PASSWORD, or a user's certificate (--cert, \
-                     --key)",
+                    "authentication is enabled; add --user NAME:PASSWORD, or a user's certificate \
+                     (--cert, --key)",
                 )
             }
             CallFailure::Rejected(Rejected::NoSuchGroup { group })

@@ -17,7 +17,7 @@ impl Stop {
     pub fn listen() -> Result<Self, Failure> {
         let listen = |kind| {
             signal(kind)
-                .map_err(|error| Failure::failed(format!("signals cannot be received: {error}")))
+                .map_err(|error| Failure::failed(format!("failed to install signal handlers: {error}")))
         };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,

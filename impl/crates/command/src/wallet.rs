@@ -19,7 +19,7 @@ pub async fn pay(
 ) -> Result<(u64, Id), Failure> {
     let About { group, coin, .. } = client.call(calls::about()).await?;
     let asset =
-        asset.or(coin).ok_or_else(|| Failure::Usage("name the asset: --asset ID".into()))?;
+        asset.or(coin).ok_or_else(|| Failure::Usage("no asset specified; pass --asset ID".into()))?;
     let mut owned = Vec::new();
     for (owner, key) in
         keys.iter().map(|key| (key.public().into(), key)).collect::<BTreeMap<Owner, _>>()
@@ -49,8 +49,8 @@ pub async fn pay(
         }
     }
     Err(Failure::refused(format!(
-        "insufficient funds: {wanted} are needed, and one transaction can spend {taken} of the \
-         senders"
+        "insufficient funds: {wanted} required, but the senders can spend only {taken} in one \
+         transaction"
     )))
 }
 

@@ -205,6 +205,19 @@ fn keys_and_values(session: &mut Session) {
     ] {
         session.run(&format!("kv {command}"), arguments);
     }
+    watch(session);
+}
+
+fn watch(session: &mut Session) -> Option<()> {
+    session.run("kv put", "w 1");
+    let put = session.run("kv put", "w 2")?;
+    for key in ["w", "77 --hex"] {
+        let words = format!("--timeout 30 kv watch {key} --prev-kv --rev {}", put["revision"]);
+        let mut watch = Supervisor(session.command(&words).stdout(Stdio::piped()).spawn().unwrap());
+        let line = BufReader::new(watch.0.stdout.take()?).lines().next()?.unwrap();
+        add_fields(&mut session.lines, "kv watch", &serde_json::from_str(&line).unwrap());
+    }
+    Some(())
 }
 
 fn folder(session: &mut Session, data: &Path) {
@@ -253,7 +266,7 @@ fn services() -> Lines {
     unpack("0.3.0-snapshot", session.folder.path(), &["./etcd.db"]);
     session.run("etcd import", "etcd.db --data-dir imported");
     session.run("backup show", "etcd.db");
-    session.run("group add", "10..11 --replicas 1 --consensus-protocol raft");
+    session.run("group add", "10..11 --replicas 1 --protocol raft");
     session.run("group remove", "10..11 --yes");
     session.run("keys new", "node.key");
     session.run("keys show", "node.key");

@@ -23,7 +23,7 @@ use roadstead_config::{GroupDraft, Protocol, read_genesis};
 
 pub(super) const HELP: &str = "\
 With --replicas, the members of each group are put into different zones, and on the nodes that have \
-the fewest.
+the fewest replicas.
 With a catalog, interrupting the command cancels nothing. Without one, run it again.
 
 Examples:
@@ -36,25 +36,26 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("placement").required(true).args(["members", "replicas"]))]
 pub(super) struct Args {
-    /// The group's id, 0 to 2147483647; or a range with both ends, such as 1..1000
+    /// Group id, 0 to 2147483647, or an inclusive range such as 1..1000
     #[arg(allow_negative_numbers = true)]
     pub(super) id: Ids,
-    /// Its members, by node id
+    /// Node ids of the members
     #[arg(long, value_name = "NODE,…")]
     members: Vec<endpoints::List<u32>>,
-    /// Choose so many members for each group
+    /// Number of replicas per group, placed automatically
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..))]
     pub(super) replicas: Option<u8>,
-    /// "raft"; absent means "pbft", as in the configuration, but "raft" with --replicas 1 to 3
+    /// Consensus protocol: raft or pbft. If omitted, pbft as in the configuration file, but raft
+    /// with --replicas 1 to 3
     #[arg(long, value_name = "PROTOCOL")]
     consensus_protocol: Option<String>,
-    /// What it replicates
+    /// Service (state machine) that the group runs
     #[arg(long, default_value = "kv")]
     service: String,
-    /// The file that a contract or utxo group begins with
+    /// Genesis file with the initial state of a contract or utxo group
     #[arg(long, value_name = "FILE", value_parser = |file: &str| read_genesis(file.as_ref()))]
     genesis: Option<String>,
-    /// A higher one makes a new group under the id of one that was removed
+    /// Generation of the group; increase it to reuse the id of a removed group
     #[arg(long, default_value_t = 1)]
     generation: u64,
     /// Stay open to all clients when authentication is enabled, as groups do without a catalog
@@ -98,7 +99,14 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
     let is_new = (is_nowhere || !is_raft(&spec)) && is_new(&nodes.admin, &members, spec.id).await;
     let outcomes = add(&nodes.admin, &members, &GroupSpec { is_new, ..spec.clone() }).await;
-    finish(output, &format!("group {}", spec.id), outcomes)
+    report(output, &spec, outcomes)
+}
+
+/// Prints each member's outcome, and then the protocol.
+pub(super) fn report(output: Output, spec: &GroupSpec, outcomes: Vec<Outcome>) -> Result<(), Failure> {
+    finish(output, &format!("group {}", spec.id), outcomes)?;
+    let protocol = if is_raft(spec) { Protocol::Raft } else { Protocol::Pbft };
+    output.note(&format!("consensus protocol: {protocol}"))
 }
 
 pub(super) fn is_raft(spec: &GroupSpec) -> bool {
@@ -121,8 +129,8 @@ pub(crate) async fn add(
             }
             Err(error) if has_left(admin, endpoint, spec.id, &error).await => {
                 Outcome::failed(node, &error).saying(format!(
-                    "node {node} keeps the copy of a group {id} that it has left; `roadstead group \
-                     remove {id} --only-on {node} --yes` deletes that",
+                    "node {node} has left group {id} but still stores its old replica; `roadstead \
+                     group remove {id} --only-on {node} --yes` deletes the replica",
                     id = spec.id
                 ))
             }
@@ -132,8 +140,7 @@ pub(crate) async fn add(
     outcomes
 }
 
-const WAITS: &str = "added; this node has lost data once and may have had the group, so it asks \
-                     the other members first; `roadstead status` says for whom it waits";
+const WAITS: &str = "added; this node lost data earlier and may have hosted the group, so it first recovers from the other members; `roadstead status` shows which members it is waiting for";
 
 /// Whether a member that was just added takes no part yet.
 async fn waits(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
@@ -171,7 +178,7 @@ async fn refuse_if_elsewhere(
     nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
     let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
     let Some(node) = copies.said.keys().next() else {
-        output.warn_of_silent(&copies.silent, &format!("another group {id} there is not noticed"));
+        output.warn_of_silent(&copies.silent, &format!("cannot check whether group {id} already exists there"));
         return Ok(copies.silent.is_empty());
     };
     Err(Failure::refused(format!("group {id} exists on node {node}; choose another id")))
@@ -194,7 +201,7 @@ pub(crate) fn refuse(invalid: Invalid) -> Failure {
         Problem::Protocol { asked, because } => {
             format!(
                 "consensus_protocol: {asked}, but {because}; for Raft (it tolerates crashed \
-                 members, not lying ones) add --consensus-protocol raft"
+                 members, not Byzantine ones) add --consensus-protocol raft"
             )
         }
         _ => invalid.to_string(),

@@ -30,8 +30,8 @@ pub(crate) async fn check_keys(
         if !lacking.is_empty() {
             return Err(Failure::refused(format!(
                 "group {}: the key of node {member} is missing or different on node {}, so nothing \
-                 was added; name other --members, or give node {member} a [[peer]] there with \
-                 key = \"{}\" and restart them one by one",
+                 was added; choose other --members, or configure a [[peer]] for node {member} on \
+                 those nodes with key = \"{}\" and restart them one by one",
                 spec.id,
                 list(&lacking),
                 own.map_or("ed25519:…", String::as_str),

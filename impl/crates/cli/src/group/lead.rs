@@ -14,10 +14,10 @@ use tokio::time::{Duration, Instant};
 const ELECTION_MAX: Duration = Duration::from_secs(10);
 
 pub(super) const HELP: &str = "\
-The leader stops taking writes, brings the other member's log up to date, and lets it campaign at \
-once: clients wait for some milliseconds. The command
-ends with 0 when the node leads, also if it did before, and with 1 when it cannot or does not take \
-over; then the old leader goes on.
+The leader stops accepting writes, brings the other member's log up to date, and lets it campaign \
+at once: clients wait for some milliseconds. The command
+exits with 0 if the node becomes or already is the leader, and with 1 if the transfer fails; the \
+old leader then continues.
 
 Examples:
   roadstead group lead 7 --to 2
@@ -28,7 +28,7 @@ pub(super) struct Args {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// The node that is to lead
+    /// Id of the node to transfer leadership to
     #[arg(long, value_name = "NODE")]
     to: u32,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
 pub(crate) async fn transfer(nodes: &Nodes, seen: &Seen, to: u32) -> Result<Led, Failure> {
     let (id, mut term, mut first_failure) = (seen.status.id, seen.status.epoch, None);
     let mut from = seen.status.leader.ok_or_else(|| {
-        let hint = "`roadstead status` says why; try again when it has one";
+        let hint = "`roadstead status` shows why; try again when the group has a leader";
         Failure::unavailable(format!("group {id} has no leader"), hint)
     })?;
     let path = format!("/v1/groups/{id}/lead");

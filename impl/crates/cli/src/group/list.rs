@@ -36,7 +36,7 @@ struct Listed {
 pub(super) async fn groups(writer: &Writer, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(writer).await?;
     let (_, here): (_, GroupList) = nodes.admin.get_any(&writer.endpoints, "/v1/groups").await?;
-    output.warn_of_silent(&nodes.silent, "groups that no other node has are not in the table");
+    output.warn_of_silent(&nodes.silent, "groups hosted only there are not listed");
     let lacks = |all: &[GroupStatus], id| all.binary_search_by_key(&id, |it| it.id).is_err();
     let mut elsewhere = Vec::from_iter(nodes.all().map(|it| it.status));
     let catalog = nodes.catalog(Ids::ALL).await;
@@ -77,7 +77,7 @@ fn text(Listed { here, elsewhere, missing, tenants }: &Listed) -> String {
     format!("{} groups on node {}{further}\n{rows}", here.groups.len(), here.node)
 }
 
-/// Show what groups are, and what the catalog says they should be
+/// Show the current state of groups, and their desired state in the catalog
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead group show 7")]
 pub(super) struct Show {
@@ -125,7 +125,7 @@ pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
                 Ok(mut progress) => {
                     (task, controller) = (progress.tasks.remove(&id), Some(catalog))
                 }
-                Err(_) => output.warn("the catalog's controller does not answer"),
+                Err(_) => output.warn("the catalog's controller is not responding"),
             }
         }
         text.extend(

@@ -37,7 +37,7 @@ enum Command {
     /// Remove a group, with its data, from all its members
     #[command(after_help = remove::HELP)]
     Remove(remove::Args),
-    /// Have another member lead a group
+    /// Transfer a group's leadership to another member
     #[command(after_help = lead::HELP)]
     Lead(lead::Args),
     Balance(members::moves::Balance),

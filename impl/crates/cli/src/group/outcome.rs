@@ -64,7 +64,6 @@ pub(super) fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Resu
     if missing.is_empty() {
         return Ok(());
     }
-    let hint = "fix what the nodes report and repeat the command; nodes that have done it are left \
-                as they are";
-    Err(Failure::unavailable(format!("{what}: not done on node {}", list(&missing)), hint))
+    let hint = "fix the reported errors and run the command again; nodes where it succeeded are not changed";
+    Err(Failure::unavailable(format!("{what}: the change failed on node {}", list(&missing)), hint))
 }

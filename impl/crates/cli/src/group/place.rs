@@ -2,7 +2,7 @@
 
 use super::{
     add, check_keys,
-    outcome::{Outcome, finish},
+    outcome::Outcome,
 };
 use crate::{
     copies::ask_each,
@@ -36,7 +36,7 @@ pub(super) async fn run(
     let active = job.intent.nodes().keys().filter(|it| !job.intent.is_leaving(**it));
     let unheard =
         Vec::from_iter(active.map(|it| it.0).filter(|it| !nodes.addresses.contains_key(it)));
-    output.warn_of_silent(&unheard, "no members go there, and groups there are not noticed");
+    output.warn_of_silent(&unheard, "no replicas are placed there, and existing groups there cannot be detected");
 
     let (mut plan, mut checked) = (BTreeMap::new(), BTreeSet::new());
     for (&id, group) in job.intent.groups().range(new.first..=new.last) {
@@ -50,8 +50,8 @@ pub(super) async fn run(
         // An earlier run of this very command may have put all members of the group there.
         let may_exist = args.replicas.is_some() && unheard.len() >= new.replicas;
         if catalog.is_none() && may_exist && lacking == members {
-            let error = format!("no answer from node {}, where group {id} may be", list(&unheard));
-            let hint = "nothing was added; start it, or name --members if the id is surely free";
+            let error = format!("no response from node {}, which may already host group {id}", list(&unheard));
+            let hint = "nothing was added; start the node, or pass --members if you are sure that the group id is unused";
             return Err(Failure::unavailable(error, hint));
         }
         // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
@@ -93,7 +93,7 @@ pub(super) async fn run(
     if is_by_member {
         let how = if added > 0 { "added" } else { "was there already" };
         let outcomes = model.members.iter().map(|node| Outcome::done(*node, how));
-        return finish(output, &ids.to_string(), outcomes.collect());
+        return add::report(output, model, outcomes.collect());
     } else if output.json {
         return Ok(());
     }

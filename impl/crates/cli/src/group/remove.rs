@@ -25,7 +25,7 @@ use roadstead_spec::{
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const HELP: &str = "\
-The group's data is deleted on every member, not only at the endpoint, and cannot be brought back. \
+The group's data is deleted on every member, not only at the endpoint, and cannot be recovered. \
 A new group under the same id needs a higher --generation.
 To repair a member whose data is damaged while others are healthy, run `roadstead repair DATA \
 --group N` on its node instead.
@@ -39,17 +39,17 @@ const REMOVED_MAX: usize = 16;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
-    /// The group's id; or a range with both ends, such as 100..199
+    /// Group id, or an inclusive range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// Yes, delete its data on every member
+    /// Confirm deleting the group's data on every member
     #[arg(long)]
     yes: bool,
-    /// Also if the group has stopped on some members, and the others are healthy or do not answer
+    /// Remove a group that has stopped on some members even if the others are healthy or
+    /// unreachable
     #[arg(long)]
     even_healthy: bool,
-    /// Delete only this node's copy, which is out of use; the node cannot join this life of the
-    /// group again
+    /// Delete only this node's unused replica; the node cannot rejoin this incarnation of the group
     #[arg(long, value_name = "NODE")]
     only_on: Option<u32>,
     #[command(flatten)]
@@ -126,7 +126,7 @@ async fn follow(nodes: &Nodes, catalog: &Catalog, id: GroupId) -> Result<Vec<Out
         if nodes.silent.contains(&node)
             && !(is_member && matches!(record, Some(Group { is_pbft: true, .. })))
         {
-            outcomes.extend(is_member.then(|| Outcome::done(node, "is removed when it returns")));
+            outcomes.extend(is_member.then(|| Outcome::done(node, "will be removed when the node is back")));
             continue;
         }
         match nodes.admin.delete::<GroupChanged>(address, &path).await {
@@ -213,8 +213,8 @@ async fn to_delete(
             None if silent.is_empty() => admin.get_any(&args.writer.endpoints, path).await?.1,
             None => {
                 return Err(Failure::unavailable(
-                    format!("no node that answers has group {id}; node {} may", list(&silent)),
-                    "repeat the command when they run",
+                    format!("no reachable node hosts group {id}, but unreachable node {} might", list(&silent)),
+                    "run the command again when those nodes are up",
                 ));
             }
         };
@@ -227,8 +227,8 @@ async fn to_delete(
     let group: GroupStatus = admin.get(&endpoint, path).await?;
     if group.leader.is_some() && !args.even_healthy {
         return Err(Failure::Usage(format!(
-            "node {node} takes part in the group; `roadstead group members {id} remove {node}` takes \
-             it out"
+            "node {node} is still a member of the group; `roadstead group members {id} remove \
+             {node}` removes the member"
         )));
     }
     Ok(Holders { group, members: vec![node], others: Vec::new() })
@@ -248,9 +248,9 @@ async fn spare_healthy(
     let at_risk = if stopped.is_empty() {
         return Ok(());
     } else if !healthy.is_empty() {
-        format!(" only; this would delete the healthy copies on node {}, too", list(&healthy))
+        format!(" only; this would delete the healthy replicas on node {}, too", list(&healthy))
     } else if !silent.is_empty() {
-        format!("; node {} may have a healthy copy, and does not answer", list(&silent))
+        format!("; node {} is unreachable and may have a healthy replica", list(&silent))
     } else {
         return Ok(());
     };

@@ -4,14 +4,14 @@ use crate::{endpoints::Writer, failure::Failure, members, output::Output};
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::cluster::Request;
 
-/// Change what the catalog says about groups
+/// Change the desired state of groups in the catalog
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead group set 1..1000 --replicas 3")]
 pub(super) struct Args {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// Keep so many voters, on nodes that the controller chooses
+    /// Number of voters to maintain, on nodes that the controller chooses
     #[arg(long, value_name = "COUNT", required_unless_present_any = ["pin", "public", "private"])]
     replicas: Option<usize>,
     /// Keep the current members, even dead ones

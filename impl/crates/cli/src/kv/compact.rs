@@ -17,10 +17,10 @@ until it is compacted.
 
 Examples:
   roadstead kv compact                         only the newest revision stays readable
-  roadstead kv compact 1000                    revisions below 1000 go
+  roadstead kv compact 1000                    discard revisions below 1000
   roadstead kv compact --physical              wait until their data is deleted, too";
 
-/// Make revisions below one unreadable, and delete what they alone hold
+/// Discard the key history before a revision
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {

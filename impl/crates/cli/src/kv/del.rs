@@ -21,16 +21,16 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The key, or the first one
+    /// The key, or the start of the range
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// The key before which the range ends
+    /// End of the range (exclusive)
     #[arg(allow_hyphen_values = true, conflicts_with = "prefix")]
     end: Option<String>,
     /// All keys that begin with KEY
     #[arg(long)]
     prefix: bool,
-    /// Print what they held, too
+    /// Also print the deleted keys and values
     #[arg(long)]
     prev_kv: bool,
     #[command(flatten)]

@@ -10,7 +10,7 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-Prints key and value on a line each; nothing if there is no such key.
+Prints the key and the value on separate lines, or nothing if the key does not exist.
 
 Examples:
   roadstead kv get hello

@@ -43,8 +43,8 @@ pub(super) async fn run(
         clients.push(kv);
     }
     output.warn(&format!(
-        "{why}. So the groups stay open meanwhile and get their users last, and a restore that \
-         breaks off needs new groups"
+        "{why}; the groups therefore stay open to clients during the restore, users are restored \
+         last, and an interrupted restore must start over in new groups"
     ));
     let mut last_commands = Vec::new();
     for (part, kv) in clients.iter().enumerate() {
@@ -82,7 +82,7 @@ async fn import(
     let (mut compacted, mut saved) = (0, 0);
     while let Some((key, value)) = records.recv().await {
         batch.reserve(key.len() + value.len()).await?;
-        match Record::decode(&key, &value).map_err(|_| unreadable("a record is malformed"))? {
+        match Record::decode(&key, &value).map_err(|_| unreadable("a record in the backup is malformed"))? {
             Record::Change { .. } => batch.next.items.push((key, Bytes::clone(&value))),
             Record::Lease { id, ttl } if batch.leases.insert(id) => {
                 batch.next.leases.push((id, ttl))
@@ -108,7 +108,7 @@ async fn import(
 }
 
 fn unreadable(why: impl std::fmt::Display) -> Failure {
-    Failure::failed(format!("the file cannot be read: {why}"))
+    Failure::failed(format!("failed to read the backup file: {why}"))
 }
 
 struct Batch<'a> {

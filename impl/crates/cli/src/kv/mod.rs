@@ -17,6 +17,7 @@ mod txn;
 mod txn_json;
 mod txn_text;
 mod versions;
+mod watch;
 
 use std::path::PathBuf;
 
@@ -29,7 +30,7 @@ use roadstead_spec::GroupId;
 pub(crate) use self::read::Freshness;
 use self::{route::At, text::Encoding};
 use super::{
-    endpoints::{Endpoints, User},
+    endpoints::{AdminToken, Endpoints, User},
     failure::Failure,
     output::Output,
 };
@@ -47,6 +48,7 @@ enum Command {
     Put(put::Args),
     Get(get::Args),
     Range(range::Args),
+    Watch(watch::Args),
     Del(del::Args),
     Txn(txn::Args),
     Cas(versions::Cas),
@@ -59,19 +61,20 @@ enum Command {
 /// Options of every command: which group of which cluster, and how keys and values are written.
 #[derive(ClapArgs, Clone, Debug)]
 struct Target {
-    /// The group [default: the one that the nodes route the keys to, as for clients of etcd, else
-    /// 1]
+    /// Group id [default: the group that the keys are routed to, as for etcd clients, else 1]
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
-    /// Keys and values are hexadecimal, in arguments and answers
+    /// Keys and values are hexadecimal, in arguments and output
     #[arg(long)]
     hex: bool,
-    /// Trust no single member of a pbft group: ask those that this configuration of a node lists,
-    /// and believe what enough of them have signed
+    /// Accept only responses signed by enough members of a PBFT group, whose addresses and keys are
+    /// read from this node configuration
     #[arg(long, value_name = "FILE", requires = "group")]
     verify: Option<PathBuf>,
     #[command(flatten)]
     endpoints: Endpoints,
+    #[command(flatten)]
+    token: AdminToken,
     #[command(flatten)]
     user: User,
 }
@@ -81,6 +84,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Command::Put(args) => put::run(args, output),
         Command::Get(args) => get::run(args, output),
         Command::Range(args) => range::run(args, output),
+        Command::Watch(args) => watch::run(args, output),
         Command::Del(args) => del::run(args, output),
         Command::Txn(args) => txn::run(args, output),
         Command::Cas(args) => versions::cas(args, output),

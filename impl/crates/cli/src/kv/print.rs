@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use roadstead_base::hex;
 use roadstead_kv::{
-    DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
+    DeleteRangeResponse, KeyChange, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };
 
 use super::text::Encoding;
@@ -82,6 +82,27 @@ pub(super) fn txn_text(response: &TxnResponse, encoding: Encoding) -> Vec<u8> {
         });
     }
     text
+}
+
+/// The event type, the previous key and value if they were requested, and the new ones.
+pub(super) fn change_text(change: &KeyChange, encoding: Encoding) -> Vec<u8> {
+    let mut text = format!("{}\n", event_type(change)).into_bytes();
+    items(&mut text, change.prev_kv.as_slice(), Show::Both, encoding);
+    items(&mut text, std::slice::from_ref(&change.kv), Show::Both, encoding);
+    text
+}
+
+pub(super) fn change_json(group: i32, change: &KeyChange, encoding: Encoding) -> Value {
+    json!({
+        "group": group,
+        "type": event_type(change),
+        "kv": kv_json(&change.kv, encoding),
+        "prev_kv": change.prev_kv.as_ref().map(|kv| kv_json(kv, encoding)),
+    })
+}
+
+fn event_type(change: &KeyChange) -> &'static str {
+    if change.deleted { "DELETE" } else { "PUT" }
 }
 
 fn kv_json(kv: &KeyValue, encoding: Encoding) -> Value {

@@ -29,10 +29,10 @@ pub(super) struct Args {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Its value [default: the bytes of stdin]
+    /// The value [default: the bytes of stdin]
     #[arg(allow_hyphen_values = true)]
     value: Option<String>,
-    /// Print what was there before, too
+    /// Also print the previous key and value
     #[arg(long)]
     prev_kv: bool,
     #[command(flatten)]

@@ -20,14 +20,14 @@ Examples:
   roadstead kv range a --count-only            from \"a\" on
   roadstead kv range --sort-by mod --descending --limit 5";
 
-/// Read all keys from FIRST to before END
+/// Read all keys from FIRST up to, but not including, END
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// First key [default: the very first]
+    /// First key [default: the lowest key]
     #[arg(allow_hyphen_values = true)]
     first: Option<String>,
-    /// The key before which the range ends [default: behind the last]
+    /// End of the range (exclusive) [default: no upper bound]
     #[arg(allow_hyphen_values = true)]
     end: Option<String>,
     #[command(flatten)]

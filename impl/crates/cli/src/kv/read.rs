@@ -24,20 +24,19 @@ pub(super) struct Read {
     /// Print how many keys there are
     #[arg(long)]
     count_only: bool,
-    /// Keys at most; 0: all
+    /// Maximum number of keys; 0 means no limit
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
     limit: i64,
-    /// Read as of this revision; 0: the newest
+    /// Read as of this revision; 0 means the latest
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
     rev: i64,
-    /// What the answer is sorted by
+    /// Field to sort by
     #[arg(long, value_enum, default_value_t = SortBy::Key)]
     sort_by: SortBy,
-    /// Print the greatest first
+    /// Sort in descending order
     #[arg(long)]
     descending: bool,
-    /// Whether the answer must hold every write that was acknowledged before, or may be what one
-    /// node has
+    /// A linearizable read sees every acknowledged write; a stale read uses one node's local state
     #[arg(long, value_enum, default_value_t = Freshness::Linearizable)]
     consistency: Freshness,
 }

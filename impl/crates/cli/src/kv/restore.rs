@@ -4,7 +4,7 @@ use super::{Target, import};
 use crate::{
     backup::load::{self, How, Loader, Reading, Unsupported},
     block_on,
-    endpoints::{AdminToken, Writer},
+    endpoints::Writer,
     failure::Failure,
     output::Output,
 };
@@ -12,15 +12,15 @@ use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
 FILE comes from `roadstead kv save` or `etcdctl snapshot save`. Each group in it is restored to \
-the group of the same number, which must be there and unused; the keys of etcd go where the \
-nodes route them.
-A group serves nobody until it has all its data. If the command breaks off, repeat it.
+the group with the same id, which must exist and be unused; the keys of an etcd snapshot follow \
+the nodes' routes.
+A group rejects clients until it has all its data. If the command is interrupted, run it again.
 
 Examples:
   roadstead group add 9 --members 1,2,3 --consensus-protocol raft
   roadstead kv restore keys.backup --group 9   the one group of the file becomes group 9";
 
-/// Write the data of a file into new groups
+/// Restore a backup file into empty groups
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
@@ -32,12 +32,10 @@ pub(super) struct Args {
     unfinished: load::Unfinished,
     #[command(flatten)]
     target: Target,
-    #[command(flatten)]
-    token: AdminToken,
 }
 
 pub(super) fn run(
-    Args { file, reading, unfinished, target, token }: &Args,
+    Args { file, reading, unfinished, target }: &Args,
     output: Output,
 ) -> Result<(), Failure> {
     let mut source = reading.open(file)?;
@@ -45,21 +43,21 @@ pub(super) fn run(
         || source.parts.iter().any(|it| it.service() != roadstead_services::DEFAULT)
     {
         return Err(Failure::Usage(format!(
-            "{} is incomplete, or has other services than kv; use `roadstead backup restore`",
+            "{} is incomplete, or contains services other than kv; use `roadstead backup restore`",
             file.display()
         )));
     }
     if target.group.is_some() && source.parts.len() > 1 {
         return Err(Failure::Usage(
-            "--group: the file holds several groups, and nothing is restored; leave the option \
-             out, or use `roadstead backup restore --group ID --to ID`"
+            "--group: the file holds several groups, so nothing was restored; omit --group, or \
+             use `roadstead backup restore --group ID --to ID`"
                 .to_owned(),
         ));
     }
     let can_import = reading.bump_revision.is_none();
     let writer = Writer {
         endpoints: target.endpoints.clone(),
-        token: token.clone(),
+        token: target.token.clone(),
         user: target.user.clone(),
     };
     let restored = block_on(async {

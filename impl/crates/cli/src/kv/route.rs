@@ -96,7 +96,7 @@ impl At<'_> {
             }
             Place::Several(refusal) => {
                 self.output.warn(&format!(
-                    "{refusal}; it goes to group {DEFAULT_GROUP} alone, and --group names another"
+                    "{refusal}; only group {DEFAULT_GROUP} is read; select another with --group"
                 ));
                 DEFAULT_GROUP
             }
@@ -117,7 +117,7 @@ impl At<'_> {
 
     pub(super) fn client(&self, group: i32) -> Result<KvClient, Failure> {
         let group = GroupId::new(group)
-            .ok_or_else(|| Failure::Usage("--group: a group id is 0 to 2147483647".to_owned()))?;
+            .ok_or_else(|| Failure::Usage("--group: a group id must be in the range 0 to 2147483647".to_owned()))?;
         self.target.client(group)
     }
 
@@ -145,8 +145,8 @@ impl At<'_> {
             Err(error) => {
                 if error.code() == Some(ErrorCode::NotFound) {
                     self.output.warn(&format!(
-                        "no endpoint says how keys are routed, as with release 0.1; group \
-                         {DEFAULT_GROUP} is used, and --group names another"
+                        "no endpoint reports how keys are routed (release 0.1 cannot); group \
+                         {DEFAULT_GROUP} is used, unless you select another with --group"
                     ));
                 }
                 Place::Group(DEFAULT_GROUP)
@@ -170,7 +170,10 @@ impl At<'_> {
             match self.first_answer(&admin, &path).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) if Instant::now() + RETRY >= deadline => return Err(failure),
-                Err(_) => tokio::time::sleep(RETRY).await,
+                Err(_) => {
+                    endpoints.check_tls()?;
+                    tokio::time::sleep(RETRY).await;
+                }
             }
         }
     }

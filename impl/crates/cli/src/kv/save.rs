@@ -32,7 +32,8 @@ use roadstead_kv::{BackupWriter, ExportRequest, Response, restore::is_item};
 
 const AFTER_HELP: &str = "\
 The file holds the keys as they are when the command begins, with their history, leases, users \
-and roles. Writes and compactions may go on meanwhile. FILE is replaced when the new one is whole, and only its owner may read it.
+and roles. Writes and compactions can continue meanwhile. FILE is replaced when the new file is \
+complete, and only its owner may read it.
 `roadstead backup save` saves all groups, of any service.
 
 Examples:
@@ -40,7 +41,7 @@ Examples:
   roadstead kv save orders.backup --group 3
   roadstead kv restore orders.backup           into a new group 3
   roadstead kv save rest.backup --group 3 --consistency stale --endpoints 10.0.0.3:7400
-                                               what this node has, of a group without a leader";
+                                               this node's replica of a group without a leader";
 
 /// Write a group's data to a file
 #[derive(ClapArgs, Debug)]
@@ -48,8 +49,8 @@ Examples:
 pub(super) struct Args {
     /// The file, or s3://BUCKET/KEY; - is standard output
     file: PathBuf,
-    /// Whether the file must hold every write that was acknowledged before, or may be what the node
-    /// at the endpoint has
+    /// A linearizable backup has every acknowledged write; a stale one has the endpoint's local
+    /// state
     #[arg(long, value_enum, default_value_t = Freshness::Linearizable)]
     consistency: Freshness,
     #[command(flatten)]
@@ -59,7 +60,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if args.target.verify.is_some() {
         return Err(Failure::Usage(
-            "a backup is not verified; leave --verify out, and name a node that you trust"
+            "`kv save` does not support --verify; connect to a node that you trust instead"
                 .to_owned(),
         ));
     }

@@ -76,7 +76,7 @@ async fn read_parts(
         return Err(failure.into());
     }
     for failure in absent {
-        at.output.warn(&format!("a part of the range is left out: {failure}"));
+        at.output.warn(&format!("part of the key range is missing from the result: {failure}"));
     }
     Ok(merged(answers, request))
 }

@@ -33,7 +33,7 @@ impl Encoding {
     pub(super) fn read_key(self, text: &str) -> Result<Bytes, Failure> {
         if text.is_empty() {
             return Err(Failure::Usage(
-                "a key has at least one byte; for all keys use `roadstead kv range`".to_owned(),
+                "the key must not be empty; for all keys use `roadstead kv range`".to_owned(),
             ));
         }
         self.read(text)

@@ -37,7 +37,7 @@ Examples:
   roadstead kv txn transfer.json --json
   printf 'version("lock") = 0\n\nput lock me\n\nget lock\n' | roadstead kv txn"#;
 
-/// Compare keys, and do one of two lists of operations, atomically
+/// Run an atomic transaction: compare keys, then apply the success or the failure operations
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {

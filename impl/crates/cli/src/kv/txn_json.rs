@@ -91,7 +91,7 @@ struct Keys {
 /// Reads a transaction; errors name the line.
 pub(super) fn from_json(text: &str, encoding: Encoding) -> Result<TxnRequest, Failure> {
     let txn: Txn = serde_json::from_str(text)
-        .map_err(|error| Failure::Usage(format!("the transaction: {error}")))?;
+        .map_err(|error| Failure::Usage(format!("failed to parse the transaction: {error}")))?;
     txn.request(encoding, TXN_DEPTH_MAX)
 }
 
@@ -125,7 +125,7 @@ impl Comparison {
         let number = || match &self.value {
             Given::Number(number) => Ok(*number),
             Given::Text(text) => Err(Failure::Usage(format!(
-                "the comparison of {:?}: {text:?} is no number",
+                "the comparison of {:?}: {text:?} is not a number",
                 self.key
             ))),
         };
@@ -195,7 +195,7 @@ pub(super) fn delete(
     let first = encoding.read_key(key)?;
     match (end, prefix) {
         (Some(_), true) => {
-            Err(Failure::Usage(format!("{key:?}: either a prefix or an end of the range")))
+            Err(Failure::Usage(format!("{key:?}: specify either a prefix or a range end, not both")))
         }
         (Some(end), false) => Ok(DeleteRangeRequest {
             range_end: encoding.read_key(end)?,

@@ -29,7 +29,8 @@ pub(super) fn from_text(text: &str, encoding: Encoding) -> Result<TxnRequest, Fa
             1 => txn.success.push(operation(line, encoding).map_err(in_line)?),
             2 => txn.failure.push(operation(line, encoding).map_err(in_line)?),
             _ => return Err(at(
-                "there are three parts: comparisons, what to do if all hold, what to do otherwise"
+                "a transaction has at most three parts: comparisons, success operations and \
+                 failure operations"
                     .to_owned(),
             )),
         }
@@ -40,7 +41,7 @@ pub(super) fn from_text(text: &str, encoding: Encoding) -> Result<TxnRequest, Fa
 /// `value("key") = "x"`.
 fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
     let form = || {
-        Failure::Usage("write for example value(\"key\") = \"x\" or mod(\"key\") > 5".to_owned())
+        Failure::Usage("expected a comparison such as value(\"key\") = \"x\" or mod(\"key\") > 5".to_owned())
     };
     let (target, rest) = line.split_once('(').ok_or_else(form)?;
     let mut words = words(rest)?.into_iter();
@@ -66,7 +67,7 @@ fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
         _ => return Err(form()),
     };
     let number =
-        || given.parse::<i64>().map_err(|_| Failure::Usage(format!("{given:?} is no number")));
+        || given.parse::<i64>().map_err(|_| Failure::Usage(format!("{given:?} is not a number")));
     let target = match target.trim() {
         "value" | "val" => CompareTarget::Value(encoding.read(&given)?),
         "version" | "ver" => CompareTarget::Version(number()?),
@@ -75,7 +76,7 @@ fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
         "lease" => CompareTarget::Lease(number()?),
         other => {
             return Err(Failure::Usage(format!(
-                "{other:?} cannot be compared; value, version, create, mod and lease can"
+                "{other:?} cannot be compared; expected value, version, create, mod or lease"
             )));
         }
     };
@@ -84,7 +85,7 @@ fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
 
 /// `put KEY VALUE`, `get KEY [END]`, `del KEY [END]`, with options.
 fn operation(line: &str, encoding: Encoding) -> Result<RequestOp, Failure> {
-    let form = || Failure::Usage("write put KEY VALUE, get KEY [END] or del KEY [END]".to_owned());
+    let form = || Failure::Usage("expected put KEY VALUE, get KEY [END] or del KEY [END]".to_owned());
     let (mut prefix, mut prev_kv, mut arguments) = (false, false, Vec::new());
     for word in line_words(line)? {
         match word.as_str() {
@@ -171,10 +172,10 @@ fn quoted(rest: &mut impl Iterator<Item = char>) -> Result<String, Failure> {
                 Some('n') => '\n',
                 Some('t') => '\t',
                 Some(c @ ('"' | '\\')) => c,
-                _ => return Err(Failure::Usage("after \\ comes one of \" \\ n t".to_owned())),
+                _ => return Err(Failure::Usage("invalid escape: \\ must be followed by one of \" \\ n t".to_owned())),
             }),
             Some(c) => text.push(c),
-            None => return Err(Failure::Usage("a double quote is open at the end".to_owned())),
+            None => return Err(Failure::Usage("unterminated double quote".to_owned())),
         }
     }
 }
@@ -228,18 +229,18 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         for (text, expected) in [
-            ("value(\"a\" = 1", "line 1 of the transaction, `value(\"a\" = 1`: write for example"),
+            ("value(\"a\" = 1", "line 1 of the transaction, `value(\"a\" = 1`: expected a comparison such as"),
             (
                 "size(a) = 1",
                 "line 1 of the transaction, `size(a) = 1`: \"size\" cannot be compared",
             ),
-            ("mod(a) = x", "\"x\" is no number"),
-            ("mod(a) == 1", "write for example"),
-            ("\nput a", "line 2 of the transaction, `put a`: write put KEY VALUE"),
-            ("\nput a 1 --prefix", "write put KEY VALUE"),
-            ("\nget \"a", "a double quote is open at the end"),
-            ("\ndel a b --prefix", "either a prefix or an end of the range"),
-            ("\n\n\n\nput a 1", "line 5 of the transaction, `put a 1`: there are three parts"),
+            ("mod(a) = x", "\"x\" is not a number"),
+            ("mod(a) == 1", "expected a comparison such as"),
+            ("\nput a", "line 2 of the transaction, `put a`: expected put KEY VALUE"),
+            ("\nput a 1 --prefix", "expected put KEY VALUE"),
+            ("\nget \"a", "unterminated double quote"),
+            ("\ndel a b --prefix", "either a prefix or a range end"),
+            ("\n\n\n\nput a 1", "line 5 of the transaction, `put a 1`: a transaction has at most three parts"),
         ] {
             match from_text(text, Encoding::Text) {
                 Err(Failure::Usage(error)) => {

@@ -16,7 +16,7 @@ Example:
   roadstead kv history hello --top 3";
 
 const CAS_HELP: &str = "\
-Ends with 1 and names the current version if the key has another one.
+Exits with 1 and prints the current version if the version does not match.
 
 Examples:
   roadstead kv cas lock 0 mine        only if there is no such key
@@ -29,24 +29,24 @@ pub(super) struct History {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// Only the newest N
+    /// Print only the newest N versions
     #[arg(long, value_name = "N")]
     top: Option<usize>,
     #[command(flatten)]
     target: Target,
 }
 
-/// Set a key if it has a certain version
+/// Set a key if its version matches (compare-and-swap)
 #[derive(clap::Args, Debug)]
 #[command(after_help = CAS_HELP)]
 pub(super) struct Cas {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,
-    /// How often it was set so far
+    /// Expected version of the key; 0 if the key must not exist
     #[arg(value_name = "VERSION")]
     expected: i64,
-    /// Its new value
+    /// The new value
     #[arg(allow_hyphen_values = true)]
     value: String,
     #[command(flatten)]

@@ -1,0 +1,121 @@
+//! Diagnoses TLS flags that do not match the nodes' configuration.
+
+use crate::{admin::innermost, block_on, failure::Failure};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use roadstead_base::{close::CloseReason, settings::HostPort};
+use roadstead_net::{
+    port::{Address, Stream, TLS_ALERT, tune},
+    tls::ClientTls,
+};
+use roadstead_spec::wire::{
+    ClusterId,
+    negotiation::{Caller, Dialer, Target},
+};
+use std::{error::Error, io, iter::successors, thread, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::timeout,
+};
+
+/// The longest that [`check`] delays a command.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) const REQUIRED: &str =
+    "the node accepts TLS connections only; pass the cluster's CA certificate with --cacert FILE";
+
+/// What is wrong and which flag fixes it; `None` if TLS is not the cause.
+fn diagnose(reason: &CloseReason) -> Option<String> {
+    Some(match reason {
+        CloseReason::TlsOnly => REQUIRED.to_owned(),
+        CloseReason::TlsRefused => "the node does not accept TLS; connect without https://, \
+            --cacert (ROADSTEAD_CACERT), --cert and --key, or add [tls] to the node's configuration"
+            .to_owned(),
+        CloseReason::InvalidCertificate(why) => format!(
+            "failed to verify the node's certificate ({why}); check that --cacert is the CA \
+             certificate of this cluster"
+        ),
+        CloseReason::NoCertificate(_) => "the node closed the connection after the TLS handshake, \
+            probably because it requires a client certificate; pass --cert FILE and --key FILE"
+            .to_owned(),
+        CloseReason::OwnCertificate(why) => format!(
+            "the node rejected the client certificate, or requires one ({why}); pass a valid \
+             certificate from a CA that the node trusts with --cert FILE and --key FILE"
+        ),
+        CloseReason::ExpiredCertificate(_)
+        | CloseReason::OtherCertificate { .. }
+        | CloseReason::Tenant => reason.to_string(),
+        _ => return None,
+    })
+}
+
+/// The cause of a failed HTTP or gRPC request, with advice if it is TLS.
+pub fn describe(error: &(dyn Error + 'static)) -> String {
+    let reason = successors(Some(error), |&it| it.source()).find_map(|it| {
+        match it.downcast_ref::<io::Error>() {
+            Some(wrapper) => wrapper.get_ref()?.downcast_ref::<CloseReason>(),
+            None => it.downcast_ref::<CloseReason>(),
+        }
+    });
+    reason.and_then(diagnose).unwrap_or_else(|| innermost(error))
+}
+
+/// Fails if TLS keeps a native client from all nodes that are up. The client itself would retry
+/// until its timeout, and report only its last attempt.
+pub fn check(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Failure> {
+    let run = || {
+        block_on(async { timeout(PROBE_TIMEOUT, probe_all(nodes, tls)).await.unwrap_or(Ok(())) })
+    };
+    // The caller may be inside a runtime already.
+    thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, run).ok()?.join().ok())
+        .unwrap_or(Ok(()))
+}
+
+async fn probe_all(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Failure> {
+    let mut probes: FuturesUnordered<_> =
+        nodes.iter().map(|node| async move { (node, probe(node, tls).await) }).collect();
+    let mut verdict = Ok(());
+    while let Some((node, outcome)) = probes.next().await {
+        let Err(reason) = outcome else { return Ok(()) };
+        if let Some(why) = diagnose(&reason) {
+            verdict = Err(Failure::unavailable(
+                format!("failed to connect to {node}: {why}"),
+                "docs/operate/tls.md describes the TLS settings of nodes and clients",
+            ));
+        }
+    }
+    verdict
+}
+
+/// Opens a native connection as far as the first byte of the node's response.
+async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReason> {
+    let address = node.to_string();
+    // The caller's timeout comes first, so a slow node does not count as down.
+    let tcp = Address::new(&address).dial(2 * PROBE_TIMEOUT).await;
+    let tcp = tcp.map_err(|error| CloseReason::Io(error.to_string()))?;
+    tune(&*tcp)?;
+    let mut stream = match tls {
+        Some(tls) => {
+            let cipher = tls.connect(&address, None, &*tcp).await?;
+            Stream::from(tcp).encrypted(cipher)
+        }
+        None => Stream::from(tcp),
+    };
+    let caller = Caller::Client { cluster: ClusterId::ANY, boot: 1, features: 0 };
+    let mut bytes = Vec::new();
+    let _ = Dialer::start(caller, Target { node: None, store: None, start: None }, 1, &mut bytes);
+    stream.write_all(&bytes).await?;
+    stream.flush().await?;
+    bytes.clear();
+    match stream.read_buf(&mut bytes).await.map_err(CloseReason::from) {
+        Ok(1..) if bytes.first() == TLS_ALERT.first() => Err(CloseReason::TlsOnly),
+        Ok(1..) => Ok(()),
+        // The protocol has no frame in which a node could ask for a certificate.
+        Ok(_) | Err(CloseReason::Ended | CloseReason::Io(_))
+            if tls.is_some_and(|it| it.user().is_none()) =>
+        {
+            Err(CloseReason::NoCertificate("clients"))
+        }
+        Ok(_) => Err(CloseReason::Ended),
+        Err(reason) => Err(reason),
+    }
+}
