@@ -9,6 +9,7 @@
 
 mod bounds;
 mod check;
+mod decisions;
 mod mutants;
 mod state;
 
@@ -17,6 +18,7 @@ pub use bounds::register;
 use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use bounds::Bounds;
 use check::{Reach, require};
+use decisions::Decisions;
 use roadstead_spec::{
     Index,
     invariants::Broken,
@@ -27,12 +29,11 @@ use roadstead_spec::{
 };
 use serde::{Deserialize, Serialize};
 use state::{Entry, Members, NODES, Nodes, Replica, State, index};
-use std::marker::PhantomData;
 
-struct Epochs<R> {
+struct Epochs {
     bounds: Bounds,
     host: Host,
-    rules: PhantomData<fn() -> R>,
+    rules: Decisions,
 }
 
 /// What the rules need from the runtime.
@@ -64,19 +65,19 @@ enum Event {
     Restart,
 }
 
-impl<R: Rules> Epochs<R> {
-    const fn new(bounds: Bounds, host: Host) -> Self {
-        Self { bounds, host, rules: PhantomData }
+impl Epochs {
+    const fn new<R: Rules>(bounds: Bounds, host: Host) -> Self {
+        Self { bounds, host, rules: Decisions::of::<R>() }
     }
 
-    fn counts(own: usize, signed_in: usize) -> bool {
-        R::counts(own as u64, epoch::first(signed_in as u64, Position::default()).view)
+    fn counts(&self, own: usize, signed_in: usize) -> bool {
+        (self.rules.counts)(own as u64, epoch::first(signed_in as u64, Position::default()).view)
     }
 
-    fn votes(state: &State, node: usize) -> bool {
+    fn votes(&self, state: &State, node: usize) -> bool {
         state.replicas[node].as_ref().is_some_and(|it| {
             let has_seat = state.members(it.epoch).correct().has(node);
-            R::votes(has_seat, index(it.committed), index(state.bases[it.epoch]))
+            (self.rules.votes)(has_seat, index(it.committed), index(state.bases[it.epoch]))
         })
     }
 
@@ -104,15 +105,15 @@ impl<R: Rules> Epochs<R> {
             let members = state.members(epoch);
             let is_wanted = self.changes(epoch).any(|next| {
                 let approved = self.backers(epoch, next, state.approved);
-                next.correct().has(node) && R::is_approved(members.roster(), approved.and_liars())
+                next.correct().has(node) && (self.rules.is_approved)(members.roster(), approved)
             });
             let is_invited = is_wanted || members.correct().has(node);
-            let joins = R::joins(state.left[node] as u64, epoch as u64);
+            let joins = (self.rules.joins)(state.left[node] as u64, epoch as u64);
             offer(Event::Join { epoch }, is_invited && joins);
         }
     }
 
-    fn approvals(state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
+    fn approvals(&self, state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
         let (members, next) = (Members::Founders.roster(), Members::planned(0).roster());
         let (approves, ready) = (state.approves.has(node), state.nodes(|_| true));
         offer(Event::Approve, !state.approved.has(node));
@@ -120,21 +121,21 @@ impl<R: Rules> Epochs<R> {
         offer(
             Event::Release,
             !state.released.has(node)
-                && R::is_approved(members, state.approved.and_liars())
-                && R::releases(approves, members, next, ready.and_liars()),
+                && (self.rules.is_approved)(members, state.approved)
+                && (self.rules.releases)(approves, members, next, ready),
         );
     }
 
     fn proposals(&self, state: &State, node: usize, offer: &mut impl FnMut(Event, bool)) {
         let accepting = |node: usize| {
             let replica = state.replicas[node].as_ref();
-            replica.filter(|it| Self::votes(state, node) && R::extends(it.change()))
+            replica.filter(|it| self.votes(state, node) && (self.rules.extends)(it.change()))
         };
         let Some(own) = accepting(node) else { return };
         let members = state.members(own.epoch);
         let valid = self.changes(own.epoch).filter(|next| {
             let released = self.backers(own.epoch, *next, state.released);
-            R::is_valid(members.roster(), released.and_liars())
+            (self.rules.is_valid)(members.roster(), released)
         });
         let commands = own.log.iter().filter(|entry| entry.next.is_none()).count();
         for next in valid.map(Some).chain((commands < self.bounds.commands).then_some(None)) {
@@ -142,7 +143,7 @@ impl<R: Rules> Epochs<R> {
                 offer(Event::Accept(next), state.strays < self.bounds.strays);
             }
             for with in node + 1..NODES {
-                let fits = |it: &Replica| it.log == own.log && Self::counts(own.epoch, it.epoch);
+                let fits = |it: &Replica| it.log == own.log && self.counts(own.epoch, it.epoch);
                 offer(Event::Order { with, next }, accepting(with).is_some_and(fits));
             }
         }
@@ -153,28 +154,28 @@ impl<R: Rules> Epochs<R> {
         let members = state.members(own.epoch);
         let has_seat = members.correct().has(node);
         if self.bounds.operators && own.epoch == 0 && has_seat {
-            Self::approvals(state, node, offer);
+            self.approvals(state, node, offer);
         }
         self.proposals(state, node, offer);
-        offer(Event::NewView, Self::votes(state, node) && own.log.len() > own.fixed());
+        offer(Event::NewView, self.votes(state, node) && own.log.len() > own.fixed());
         // An epoch also vouches for the entries of earlier ones.
-        let is_vouched = |entry: &Entry| Self::counts(own.epoch, entry.epoch.max(own.epoch));
+        let is_vouched = |entry: &Entry| self.counts(own.epoch, entry.epoch.max(own.epoch));
         offer(Event::Learn, state.history.get(own.committed).is_some_and(is_vouched));
         for (from, source) in state.replicas.iter().enumerate() {
             let is_ahead = source.as_ref().is_some_and(|it| {
-                Self::counts(own.epoch, it.epoch) && Self::executed(it) > own.committed
+                self.counts(own.epoch, it.epoch) && self.executed(it) > own.committed
             });
             offer(Event::Install { from }, is_ahead && state.installs < self.bounds.installs);
         }
         offer(Event::Sync, own.change().is_some() && self.durable(own) < index(own.committed));
         offer(Event::Adopt, own.epoch + 1 < state.bases.len());
-        let begun = state.begun[own.epoch].and_liars();
-        offer(Event::Delete, !has_seat && R::deletes(members.roster(), begun, own.change()));
+        let begun = state.begun[own.epoch];
+        offer(Event::Delete, !has_seat && (self.rules.deletes)(members.roster(), begun, own.change()));
         offer(Event::Restart, state.restarts < self.bounds.restarts);
     }
 
-    fn executed(replica: &Replica) -> usize {
-        R::executes(index(replica.committed), replica.change()).0 as usize
+    fn executed(&self, replica: &Replica) -> usize {
+        (self.rules.executes)(index(replica.committed), replica.change()).0 as usize
     }
 
     fn durable(&self, it: &Replica) -> Index {
@@ -234,7 +235,7 @@ impl<R: Rules> Epochs<R> {
             }
             Event::Install { from } => {
                 state.installs += 1;
-                let at = Self::executed(state.replica(from));
+                let at = self.executed(state.replica(from));
                 let log = state.history[..at].to_vec();
                 state.replica(node).install(&log);
             }
@@ -272,7 +273,7 @@ impl<R: Rules> Epochs<R> {
         for (node, own) in state.replicas.iter().enumerate() {
             if let Some(own) = own
                 && let Some(change) = own.change()
-                && R::signs_end(self.durable(own), change)
+                && (self.rules.signs_end)(self.durable(own), change)
             {
                 state.ends.entry(own.log[..change.0 as usize].to_vec()).or_default().insert(node);
             }
@@ -286,7 +287,7 @@ impl<R: Rules> Epochs<R> {
             if is_known {
                 continue;
             }
-            if R::is_certified(state.members(epoch).roster(), next.roster(), signers.and_liars()) {
+            if (self.rules.is_certified)(state.members(epoch).roster(), next.roster(), signers) {
                 self.check_approval(state, epoch, next)?;
                 let is_right = state.history == log && state.bases.len() == epoch + 1;
                 require(is_right, "I-E2", "a certificate is not for the last committed entry")?;
@@ -305,7 +306,7 @@ impl<R: Rules> Epochs<R> {
     }
 }
 
-impl<R: Rules + 'static> Model for Epochs<R> {
+impl Model for Epochs {
     type State = State;
     type Action = (usize, Event);
 

@@ -19,6 +19,7 @@ pub mod dispatcher;
 pub mod engine;
 pub mod epoch_start;
 pub mod epochs;
+mod forward;
 pub mod histories;
 pub mod invitations;
 pub mod joining;

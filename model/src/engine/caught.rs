@@ -50,6 +50,15 @@ thread_local! {
 /// Unwinding leaves nothing behind that is used again but the state, of which [`Model::step`] says
 /// what it is good for.
 fn quietly<T>(work: impl FnOnce() -> T) -> Result<T, Box<dyn Any + Send>> {
+    install_hook();
+    let before = QUIET.replace(true);
+    let done = panic::catch_unwind(AssertUnwindSafe(work));
+    QUIET.set(before);
+    done
+}
+
+#[inline]
+fn install_hook() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let loud = panic::take_hook();
@@ -59,10 +68,6 @@ fn quietly<T>(work: impl FnOnce() -> T) -> Result<T, Box<dyn Any + Send>> {
             }
         }));
     });
-    let before = QUIET.replace(true);
-    let done = panic::catch_unwind(AssertUnwindSafe(work));
-    QUIET.set(before);
-    done
 }
 
 fn message(payload: &(dyn Any + Send)) -> &str {

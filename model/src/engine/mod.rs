@@ -22,6 +22,7 @@ mod measure;
 mod random;
 pub mod script;
 pub mod stateright;
+mod threads;
 pub mod walk;
 mod watch;
 

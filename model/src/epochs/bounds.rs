@@ -66,10 +66,10 @@ pub fn register(catalog: &mut Catalog) {
         ("epochs-chain", Tier::Quick, CHAIN, 42_485, 30),
     ] {
         model
-            .search(name, tier, bounds.text, Epochs::<Paper>::new(bounds, HOST))
+            .search(name, tier, bounds.text, Epochs::new::<Paper>(bounds, HOST))
             .golden(states, depth);
     }
-    let wide = Epochs::<Paper>::new(WIDE, HOST);
+    let wide = Epochs::new::<Paper>(WIDE, HOST);
     model.walks("epochs-swarm", Tier::Ci, WIDE.text, wide, Plan::steps(1, 500_000));
     mutants::register(model);
 }

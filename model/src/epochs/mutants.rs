@@ -23,7 +23,7 @@ pub(super) fn register(model: &mut ModelEntry) {
             impl Rules for Mutant {
                 $rule
             }
-            let epochs = Epochs::<Mutant>::new($bounds, HOST);
+            let epochs = Epochs::new::<Mutant>($bounds, HOST);
             let mutant = model.mutant($id, $mechanism, "a rule, weakened", &[$invariant]);
             mutant.breadth($bounds.text, epochs, Limits::DEFAULT);
         }};
@@ -124,6 +124,6 @@ pub(super) fn register(model: &mut ModelEntry) {
         ),
     ] {
         let mutant = model.mutant(id, mechanism, "a duty of the runtime, dropped", invariants);
-        mutant.breadth(RIVAL.text, Epochs::<Paper>::new(RIVAL, host), Limits::DEFAULT);
+        mutant.breadth(RIVAL.text, Epochs::new::<Paper>(RIVAL, host), Limits::DEFAULT);
     }
 }

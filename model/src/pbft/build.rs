@@ -1,6 +1,6 @@
 //! What the model is built of.
 
-use super::Disk;
+use super::{Disk, forwarded};
 use roadstead_spec::pbft::{
     Certificate, Change, Effect, Event, Hard, Paper, Params, Position, Rules, State, View,
     catch_up::Rules as _, step_with,
@@ -25,12 +25,12 @@ pub struct Build {
 
 impl Build {
     /// Production's.
-    pub const PAPER: Self = Self::of::<Paper>();
+    pub const PAPER: Self = Self { step: step_with::<Paper>, ..Self::of::<Paper>() };
 
-    /// With these rules.
+    /// With the rules of a mutant.
     pub const fn of<R: Rules>() -> Self {
         Self {
-            step: step_with::<R>,
+            step: forwarded::step::<R>,
             quorum: R::quorum,
             begins: R::begins,
             transferred: Paper::transferred,

@@ -20,6 +20,7 @@ pub(crate) mod check;
 mod content;
 mod describe;
 mod fingerprint;
+mod forwarded;
 mod group;
 mod liveness;
 pub mod mutants;

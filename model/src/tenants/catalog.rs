@@ -1,6 +1,6 @@
 //! Searches and mutants.
 
-use super::{Budget, Tenants};
+use super::{Budget, State, Tenants};
 use crate::{
     catalog::{Catalog, Tier},
     engine::breadth::Limits,
@@ -9,14 +9,13 @@ use roadstead_spec::{
     cluster::{Intent, Observed, Production, Rules, Tenant, TenantRefusal},
     tenant::{Caller, Policy},
 };
-use std::marker::PhantomData;
 
 const RESTORE: Budget = Budget { requests: 4, partitions: 1, restores: 1, recoveries: 0 };
 const RECOVERY: Budget = Budget { restores: 0, recoveries: 1, ..RESTORE };
 const SOURCE: &str = "a rule of `spec::cluster` or `spec::tenant`, removed";
 
-fn system<R>(budget: Budget) -> Tenants<R> {
-    Tenants { budget, admit: Policy::admit, rules: PhantomData }
+fn system<R: Rules>(budget: Budget) -> Tenants {
+    Tenants { budget, admit: Policy::admit, take: State::take::<R>, settle: State::settle::<R> }
 }
 
 /// Enters the model into the catalog.

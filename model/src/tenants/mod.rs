@@ -13,20 +13,21 @@ pub use catalog::register;
 use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerprint};
 use roadstead_spec::{
     GroupId, Incarnation,
-    cluster::{Intent, Rules},
+    cluster::Intent,
     invariants::Broken,
     tenant::{Caller, Denial, Fingerprint, Policy, TenantId},
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, marker::PhantomData, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
 const NAME: &str = "acme";
 const TENANTS: [usize; 2] = [0, 1];
 
-struct Tenants<R> {
+struct Tenants {
     budget: Budget,
     admit: fn(&Policy, &Caller, bool) -> Result<(), Denial>,
-    rules: PhantomData<fn() -> R>,
+    take: fn(&mut State, Action) -> Option<()>,
+    settle: fn(&mut State),
 }
 
 /// A catalog and a group that both go back in time have lost the policy, so a search has either
@@ -125,7 +126,7 @@ fn is_open(policy: &Policy, tenant: usize) -> bool {
     policy.admit(&Caller::new(tenant_id(tenant), Some(certificate(tenant))), false).is_ok()
 }
 
-impl<R: Rules + 'static> Model for Tenants<R> {
+impl Model for Tenants {
     type State = State;
     type Action = Action;
 
@@ -133,7 +134,7 @@ impl<R: Rules + 'static> Model for Tenants<R> {
 
     fn initial(&self) -> State {
         let mut state = State { budget: self.budget, ..State::default() };
-        state.settle::<R>();
+        (self.settle)(&mut state);
         state
     }
 
@@ -167,10 +168,10 @@ impl<R: Rules + 'static> Model for Tenants<R> {
     }
 
     fn step(&self, state: &mut State, action: Action, seen: &mut Seen) -> Result<Moved, Broken> {
-        if state.take::<R>(action).is_none() {
+        if (self.take)(state, action).is_none() {
             return Ok(Moved::No);
         }
-        state.settle::<R>();
+        (self.settle)(state);
         seen.note_if(REUSED, state.groups.iter().filter(|it| it.policy.is_some()).count() > 1);
         for (tenant, group) in state.groups.iter().enumerate().filter(|it| it.1.is_closed) {
             let wanted = state.intent.tenant(NAME).is_some_and(|it| is_open(&it.1.policy, tenant));
@@ -220,7 +221,7 @@ impl<R: Rules + 'static> Model for Tenants<R> {
     }
 }
 
-impl<R> Tenants<R> {
+impl Tenants {
     /// Tries each certificate on each route.
     fn check(&self, state: &State) -> Result<(), Broken> {
         let mut writable = BTreeSet::new();

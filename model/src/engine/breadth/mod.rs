@@ -226,7 +226,8 @@ impl<'w, W: Model> Searcher<'w, W> {
 
     fn round(&mut self, blocks: &[Vec<W::State>], first: u32, depth: u32) {
         let mut expansions = expand_all(self.model, blocks, first, &self.visited, self.threads);
-        let kept = keep_new(&mut self.visited, &expansions, self.threads);
+        let prints: Vec<_> = expansions.iter().map(|it| it.fingerprints.as_slice()).collect();
+        let kept = keep_new(&mut self.visited, &prints, self.threads);
         for (expansion, kept) in expansions.iter_mut().zip(kept) {
             self.transitions += expansion.transitions;
             self.sometimes.note(expansion.seen, depth);

@@ -5,10 +5,13 @@
 //! remembered, so the race must not decide it: the first half only reads the set of visited states,
 //! and the second gives each thread its own part of the set and shows it all successors in the
 //! order of the frontier. So the frontier, the paths and all counts are the same for any number of
-//! threads, and no lock is taken.
+//! threads, and no thread waits for a lock.
 
 use std::{
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
     thread,
 };
 
@@ -16,7 +19,7 @@ use super::{
     expand::{BLOCK, Expansion, expand},
     visited::Visited,
 };
-use crate::Model;
+use crate::{Model, engine::threads::on_threads};
 
 /// Blocks of a round. Its successors are in memory at once, those that two blocks meet even
 /// twice.
@@ -31,80 +34,52 @@ pub(super) fn expand_all<W: Model>(
     visited: &Visited,
     threads: usize,
 ) -> Vec<Expansion<W::State>> {
-    // All blocks but the last one of a level are full.
-    let one =
-        |number: usize| expand(model, &blocks[number], first + (number * BLOCK) as u32, visited);
-    let mut expansions = if threads == 1 || blocks.len() == 1 {
-        let mut expansions = Vec::with_capacity(blocks.len());
-        for number in 0..blocks.len() {
-            expansions.push(one(number));
-            if expansions.last().is_some_and(|last| last.broken.is_some()) {
-                break;
-            }
-        }
-        expansions
-    } else {
-        in_parallel(blocks.len(), threads, one)
-    };
-    if let Some(last) = expansions.iter().position(|expansion| expansion.broken.is_some()) {
-        expansions.truncate(last + 1);
+    let slots: Vec<_> = blocks.iter().map(|_| Mutex::new(None)).collect();
+    let needed = until_broken(blocks.len(), threads, &|number| {
+        // All blocks but the last one of a level are full.
+        let expansion = expand(model, &blocks[number], first + (number * BLOCK) as u32, visited);
+        let mut slot = slots[number].lock().expect("only one thread uses a slot");
+        slot.insert(expansion).broken.is_some()
+    });
+    let mut expansions = Vec::with_capacity(needed);
+    for slot in slots.into_iter().take(needed) {
+        expansions.push(slot.into_inner().ok().flatten().expect("blocks are handed out in order"));
     }
     expansions
 }
 
-fn in_parallel<S: Send>(
-    blocks: usize,
-    threads: usize,
-    one: impl Fn(usize) -> Expansion<S> + Sync,
-) -> Vec<Expansion<S>> {
+/// Calls `breaks` for each block, up to and including the first that violates an invariant, and
+/// returns how many those are. Some later blocks may be tried too.
+fn until_broken(blocks: usize, threads: usize, breaks: &(dyn Fn(usize) -> bool + Sync)) -> usize {
     let next = AtomicUsize::new(0);
-    let broken = AtomicUsize::new(usize::MAX);
-    let work = || {
-        let mut mine = Vec::new();
+    let needed = AtomicUsize::new(blocks);
+    on_threads(threads.min(blocks), &|| {
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
             // Blocks behind a violated invariant are not needed; those before it are, since they
             // may break one earlier.
-            if number >= blocks || number > broken.load(Ordering::Relaxed) {
-                return mine;
+            if number >= needed.load(Ordering::Relaxed) {
+                return;
             }
-            let expansion = one(number);
-            if expansion.broken.is_some() {
-                broken.fetch_min(number, Ordering::Relaxed);
+            if breaks(number) {
+                needed.fetch_min(number + 1, Ordering::Relaxed);
             }
-            mine.push((number, expansion));
         }
-    };
-    let mut expansions: Vec<_> = thread::scope(|scope| {
-        let workers: Vec<_> = (0..threads.min(blocks)).map(|_| scope.spawn(work)).collect();
-        workers
-            .into_iter()
-            .flat_map(|worker| worker.join().expect("a model does not panic"))
-            .collect()
     });
-    expansions.sort_unstable_by_key(|(number, _)| *number);
-    // Without gaps up to the first violated invariant: numbers are handed out in order.
-    expansions.into_iter().map(|(_, expansion)| expansion).collect()
+    needed.into_inner()
 }
 
 /// Adds all successors to the set and says which of them are new: for each expansion, the places of
 /// the new ones, in order.
-pub(super) fn keep_new<S: Send>(
-    visited: &mut Visited,
-    expansions: &[Expansion<S>],
-    threads: usize,
-) -> Vec<Vec<u32>> {
-    let successors: usize = expansions.iter().map(|expansion| expansion.fingerprints.len()).sum();
+pub(super) fn keep_new(visited: &mut Visited, prints: &[&[u64]], threads: usize) -> Vec<Vec<u32>> {
+    let successors: usize = prints.iter().map(|prints| prints.len()).sum();
     // A thread costs as much as some hundred insertions.
     let threads = if successors < 2_048 { 1 } else { threads };
-    let prints: Vec<&[u64]> =
-        expansions.iter().map(|expansion| expansion.fingerprints.as_slice()).collect();
     let mut shares: Vec<_> = visited.share(threads).collect();
     if let [share] = shares.as_mut_slice() {
-        return new_of(|fingerprint| share.insert(fingerprint), &prints);
+        return new_of(|fingerprint| share.insert(fingerprint), prints);
     }
     let parts: Vec<Vec<Vec<u32>>> = thread::scope(|scope| {
-        let prints = &prints;
         let workers: Vec<_> = shares
             .into_iter()
             .map(|mut share| {
@@ -113,7 +88,7 @@ pub(super) fn keep_new<S: Send>(
             .collect();
         workers.into_iter().map(|worker| worker.join().expect("a set does not panic")).collect()
     });
-    let mut kept = vec![Vec::new(); expansions.len()];
+    let mut kept = vec![Vec::new(); prints.len()];
     for part in parts {
         for (all, mine) in kept.iter_mut().zip(part) {
             all.extend(mine);

@@ -1,12 +1,9 @@
 //! The common book of all threads, in which the order of walks is their number and not the time of
 //! their end.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
+use std::sync::{
+    Mutex,
+    atomic::{AtomicBool, Ordering},
 };
 
 use crate::engine::{FirstSeen, Found, Progress, Watch};
@@ -37,12 +34,12 @@ pub(super) struct Ledger<A> {
 struct Book<A> {
     total: Batch<A>,
     next: u64,
-    early: BTreeMap<u64, Batch<A>>,
+    early: Vec<(u64, Batch<A>)>,
 }
 
 impl<A> Ledger<A> {
     pub(super) fn new(steps_max: u64) -> Self {
-        let book = Book { total: Batch::default(), next: 0, early: BTreeMap::new() };
+        let book = Book { total: Batch::default(), next: 0, early: Vec::new() };
         Self { steps_max, full: AtomicBool::new(false), book: Mutex::new(book) }
     }
 
@@ -54,10 +51,11 @@ impl<A> Ledger<A> {
     /// Enters the batch of a number.
     pub(super) fn enter(&self, number: u64, batch: Batch<A>, watch: &dyn Watch) {
         let mut book = self.book.lock().expect("no thread panics while it holds the lock");
-        book.early.insert(number, batch);
+        book.early.push((number, batch));
         while !self.full() {
             let next = book.next;
-            let Some(batch) = book.early.remove(&next) else { break };
+            let Some(place) = book.early.iter().position(|it| it.0 == next) else { break };
+            let (_, batch) = book.early.swap_remove(place);
             book.next += 1;
             let total = &mut book.total;
             total.steps += batch.steps;

@@ -11,7 +11,6 @@ mod swarm;
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
-    thread,
     time::Duration,
 };
 
@@ -19,7 +18,7 @@ use self::{
     ledger::{Batch, Ledger},
     swarm::Swarm,
 };
-use super::{Cost, FirstSeen, Found, Stopwatch, Watch, caught, random::Random};
+use super::{Cost, FirstSeen, Found, Stopwatch, Watch, caught, random::Random, threads::on_threads};
 use crate::{Model, Seen};
 
 /// Walks between two looks at the common book.
@@ -98,15 +97,7 @@ pub fn walk<W: Model>(
             ledger.enter(number, walker.batch(number * BATCH), watch);
         }
     };
-    if threads <= 1 {
-        work();
-    } else {
-        thread::scope(|scope| {
-            for _ in 0..threads {
-                scope.spawn(work);
-            }
-        });
-    }
+    on_threads(threads, &work);
     let total = ledger.total();
     let found_after =
         total.found.as_ref().map(|found| u32::try_from(found.actions.len()).unwrap_or(u32::MAX));

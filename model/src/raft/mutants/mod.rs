@@ -10,6 +10,7 @@ pub mod absent;
 mod controls;
 mod duties;
 mod elections;
+mod forwarded;
 mod members;
 mod reads;
 mod recovery;
@@ -88,7 +89,7 @@ use {outbox_rules, rules};
 
 /// Production under these rules of the core.
 const fn core<R: roadstead_spec::raft::Rules>() -> Build {
-    Build::of::<R, roadstead_spec::outbox::Paper>()
+    Build::PAPER.stepping(forwarded::step::<R>)
 }
 
 /// Production under these rules of the outbox.
