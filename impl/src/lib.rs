@@ -1,9 +1,9 @@
 //! Many Raft and PBFT groups behind one TCP port, as a library.
 //!
-//! You write a [`StateMachine`]: how a command changes data, and how a query is answered. Roadstead
-//! replicates the commands to every member of a group, in one order, and brings the rest: leader
-//! election, storage, transport, snapshots and recovery. A [`Launcher`] is a node: one port and one
-//! data folder for any number of [`Group`]s.
+//! You implement a [`StateMachine`], which applies commands and answers queries. Roadstead
+//! replicates the commands to every member of a group in the same order, and provides leader
+//! election, storage, transport, snapshots and recovery. A [`Launcher`] runs a node: one port and
+//! one data directory for any number of [`Group`]s.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -45,12 +45,12 @@
 //! ```
 //!
 //! With [`NodeOptions::new`] the node keeps its data on disk, and `answer` returns once a quorum
-//! has synced the write. Every request ends as a [`Response`]: answered, rejected (nothing has
-//! happened), or unknown.
+//! has fsynced the write. Every request returns a [`Response`]: it succeeded, it was rejected and
+//! not applied, or its outcome is unknown.
 //!
-//! # Where to go on
+//! # Next steps
 //!
-//! - [`state_machine`]: what a state machine must be, and [`applier::testing`] to test one
+//! - [`state_machine`]: the requirements for a state machine, and [`applier::testing`] to test one
 //! - [`database`]: a state machine that keeps its data in a database of its own
 //! - [`nuraft`]: moving a running NuRaft cluster into a group
 //! - [`Group`]: leadership, watches, a read barrier, members, exactly-once writes; [`Typed`]: serde
@@ -62,16 +62,32 @@
 //!
 //! # Features
 //!
-//! `default-features = false` is the library alone. `http` adds the admin API and metrics to the
-//! port, `etcd` etcd's gRPC interface, `graphql` GraphQL, `evm` the service `contract`, `tls` TLS,
-//! `s3` backups in S3, and `cli` the command `roadstead`.
+//! Set `default-features = false` for the library alone, and enable what you need:
+//!
+//! - `http`: the admin API and metrics
+//! - `etcd`: etcd's v3 API
+//! - `graphql`: the GraphQL API
+//! - `evm`: the `contract` service
+//! - `tls`: TLS and mTLS
+//! - `s3`: backups to S3
+//! - `cli`: the `roadstead` command
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+
+// No crate is re-exported as a whole. `#[doc(hidden)]` marks internals, which tests
+// use or a release exposed. In a module that is re-exported as a whole, put it on the definition:
+// rustdoc ignores it on a `pub use` in another crate. `.ci/tiers/api_pages.py` checks signatures.
+pub mod applier;
+pub mod client;
+pub mod config;
+pub mod keys;
+pub mod node;
+pub mod service;
 
 /// The `roadstead` command.
 #[cfg(feature = "cli")]
 pub mod cli {
-    /// Runs the command of this process's arguments.
+    /// Parses this process's arguments and runs the command.
     // Inline, so that this crate has no code to generate: that takes a tenth of each rebuild.
     #[inline]
     pub fn main() -> std::process::ExitCode {
@@ -79,7 +95,7 @@ pub mod cli {
     }
 }
 
-/// What [`node::Handle::change_cluster`] takes and returns.
+/// The requests and responses of [`node::Handle::change_cluster`].
 pub mod cluster {
     #[doc(inline)]
     pub use {
@@ -90,13 +106,16 @@ pub mod cluster {
     };
 }
 
-/// What [`node::Handle::change_tenant`] takes and returns.
+/// The requests and responses of [`node::Handle::change_tenant`].
 pub mod tenant {
     #[doc(inline)]
     pub use {
         roadstead_base::tenants::{TenantInfo, TenantList, TenantResponse},
         roadstead_spec::{
-            cluster::{Certificate, Limit, TenantChange, TenantRequest, TenantSettings},
+            cluster::{
+                Certificate, Limit, TenantChange, TenantRequest, TenantSettings,
+                health::{Health, TenantData, TenantLoad, TenantUsage},
+            },
             tenant::{
                 Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName, Limits, TenantId,
                 TenantName, TenantState,
@@ -113,14 +132,8 @@ pub mod api {
 
 #[doc(inline)]
 pub use {
-    roadstead_applier::{self as applier, database},
-    roadstead_base::{keys, state_machine},
-    roadstead_client as client, roadstead_config as config,
-    roadstead_kv::jwt,
-    roadstead_net::tls,
-    roadstead_node::{self as node, nuraft},
-    roadstead_server::launcher,
-    roadstead_services as service,
+    roadstead_applier::database, roadstead_base::state_machine, roadstead_kv::jwt,
+    roadstead_net::tls, roadstead_node::nuraft, roadstead_server::launcher,
 };
 // The inside of a node, for its simulation and its tests.
 #[doc(hidden)]
@@ -131,10 +144,12 @@ pub use {
 };
 
 pub use launcher::{Group, Launcher};
-pub use node::{GroupOptions, NodeOptions, Typed, TypedMachine};
+pub use node::{GroupOptions, NodeOptions, Opened, Typed, TypedMachine};
+#[doc(inline)]
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
+#[doc(inline)]
 pub use roadstead_spec::{
-    EntryId, GroupId, Index, NodeId, Term,
+    EntryId, GroupId, Incarnation, Index, NodeId, Term,
     raft::{Goal, NodeSet},
 };
 pub use state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite};

@@ -56,6 +56,7 @@ pub struct TenantInfo {
 
 impl TenantInfo {
     /// The tenant in a group's record.
+    #[doc(hidden)]
     pub fn of(id: GroupId, group: &Group) -> Option<Self> {
         let tenant = group.tenant.as_deref()?;
         Some(Self {

@@ -52,6 +52,7 @@ pub enum Request {
     /// Adds or changes an operator, or removes it.
     SetOperator { name: String, operator: Option<Operator> },
     /// Gives a group that is being restored the record of its tenant from the backup.
+    #[doc(hidden)]
     RestoreTenant { group: GroupId, tenant: Box<Tenant> },
 }
 

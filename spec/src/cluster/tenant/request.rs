@@ -35,6 +35,7 @@ impl TenantRequest {
     }
 
     /// Whether it may be meant for an earlier tenant of the name, and would destroy the newest.
+    #[doc(hidden)]
     pub fn is_ambiguous(&self, intent: &Intent) -> bool {
         matches!(self.change, TenantChange::Purge | TenantChange::Delete { grace_seconds: Some(_) })
             && self.id.is_none()
@@ -110,6 +111,7 @@ impl TenantSettings {
     ///
     /// # Errors
     /// If a value is out of range, or two contradict each other.
+    #[doc(hidden)]
     pub fn check(&self) -> Result<(), TenantRefusal> {
         let is_bad_user = |it: &str| it.len() > USER_BYTES_MAX || it.contains(char::is_control);
         let certificates = || self.certificates.iter();
