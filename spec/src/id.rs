@@ -31,27 +31,26 @@ macro_rules! number {
 }
 
 number! {
-    /// Raft's logical clock: at most one leader each. 0 before the first election. Source: Raft
-    /// paper §5.1.
+    /// Raft's logical clock. Each term has at most one leader; 0 before the first election. Source:
+    /// Raft paper §5.1.
     Term(u64)
 }
 
 number! {
-    /// Position in a log; the first entry is 1, 0 stands before it. Source: Raft paper §5.3.
+    /// A position in a log. The first entry has index 1. Source: Raft paper §5.3.
     Index(u64)
 }
 
 number! {
-    /// A process, and a member of its groups under the same id. Valid ids are `1..=i32::MAX` (the
-    /// wire's `src` and `dst` are i32, and 0 there means a client); [`NodeId::is_valid`] says so
-    /// where ids enter the system.
+    /// Identifies a node, and its member in each group. Valid ids are `1..=i32::MAX`, because the
+    /// wire format uses an i32 in which 0 means a client; see [`NodeId::is_valid`].
     NodeId(u32)
 }
 
 number! {
-    /// One life of a group: hash of (cluster, group, generation, founding members), the same on
-    /// every member and different as soon as two members were told different things. A re-created
-    /// group never hears its predecessor.
+    /// Distinguishes groups that have had the same id: a hash of the cluster, group, generation and
+    /// initial members. Members that were configured differently get different incarnations, and a
+    /// re-created group never receives its predecessor's messages.
     Incarnation(u64)
 }
 
@@ -63,9 +62,9 @@ impl NodeId {
 }
 
 impl Incarnation {
-    /// The name of a group's life: FNV-1a over the little-endian bytes of cluster, group,
-    /// generation and the sorted members, finished by the mixer of SplitMix64 so that near inputs
-    /// give far results. It guards against mistakes, not against an adversary.
+    /// Computes the incarnation: FNV-1a over the little-endian bytes of cluster, group, generation
+    /// and the sorted members, followed by the SplitMix64 finalizer. It detects misconfiguration,
+    /// but is not a cryptographic hash.
     pub fn of(cluster: u128, group: GroupId, generation: u64, members: &[NodeId]) -> Self {
         let mut members = members.to_vec();
         members.sort_unstable();
@@ -86,24 +85,24 @@ impl Incarnation {
 }
 
 impl Term {
-    /// The term after this one; the last one stays.
+    /// The next term, saturating at the maximum.
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
 impl Index {
-    /// The index after this one; the last one stays.
+    /// The next index, saturating at the maximum.
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The index before this one; 0 stays 0.
+    /// The previous index, saturating at 0.
     pub const fn prev(self) -> Self {
         Self(self.0.saturating_sub(1))
     }
 
-    /// The index `count` positions later, or the last one.
+    /// The index `count` positions later, saturating at the maximum.
     pub const fn plus(self, count: u64) -> Self {
         Self(self.0.saturating_add(count))
     }

@@ -91,12 +91,12 @@ pub enum Verdict {
 pub enum Refusal {
     /// It may stand in the place of a voter.
     #[error(
-        "NuRaft sends entries, and has not invited this group; a node replaces no NuRaft server. \
-         Call `remove_srv` for this id, and then `add_srv` with a learner"
+        "NuRaft is sending entries, but has not invited this group; a node cannot replace an \
+         existing NuRaft server; call `remove_srv` for this id, and then `add_srv` with a learner"
     )]
     NotInvited,
     /// An invitation names no cluster, so it may be another one's.
-    #[error("NuRaft invites a group that has followed before; {BEGIN_AGAIN}")]
+    #[error("NuRaft tried to add a group that has followed before; {BEGIN_AGAIN}")]
     NotBlank,
     /// NuRaft's configurations count from their commit, and ours from their append.
     #[error(
@@ -109,8 +109,8 @@ pub enum Refusal {
     Diverged,
     /// The leader's log begins at entry 1, so it sends no snapshot.
     #[error(
-        "a snapshot broke off, and NuRaft's leader sends no other; have it compact its log, or let \
-         another server lead"
+        "a snapshot transfer was interrupted, and NuRaft's leader is not resending it; compact \
+         the leader's log, or transfer leadership to another server"
     )]
     NoSnapshot,
 }
@@ -122,12 +122,15 @@ const BEGIN_AGAIN: &str = "call `remove_srv` for this id, restart the node to fo
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotLevel {
     /// It has no state of NuRaft's.
-    #[error("the group has no whole state of NuRaft's yet; let it follow a running cluster first")]
+    #[error(
+        "the group has not received NuRaft's complete state yet; let it follow a running cluster \
+         first"
+    )]
     Empty,
     /// It lacks entries.
     #[error(
-        "the group has applied NuRaft's log through {applied}, and that goes on to {wanted}; start \
-         NuRaft without its writers, and let the group catch up"
+        "the group has applied NuRaft's log through {applied}, but the log ends at {wanted}; \
+         start NuRaft without its writers, and let the group catch up"
     )]
     Behind {
         /// Its last entry.
@@ -137,8 +140,8 @@ pub enum NotLevel {
     },
     /// The writers had not stopped when the index was read.
     #[error(
-        "NuRaft has committed commands after the index that you name, and the group may lack \
-         further ones; stop the writers, and only then read the leader's last index"
+        "NuRaft has committed commands after the given index, and the group may be missing some; \
+         stop the writers before you read the leader's last index"
     )]
     WrittenSince,
 }

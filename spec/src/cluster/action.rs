@@ -85,7 +85,7 @@ pub enum Wait {
     Transferring,
     #[error("it has no leader; `roadstead status` says why")]
     NoLeader,
-    #[error("too few of its voters run to keep a quorum through a move; start them")]
+    #[error("too few of its voters are running to keep a quorum during a move; start them")]
     NoQuorum,
     #[error(
         "no node can take another replica of it; add a node, lower its replica count, or replace a \

@@ -22,37 +22,37 @@ pub enum Refusal {
     Deleted { id: GroupId, generation: u64 },
     #[error("the cluster has no such group; `roadstead group list` shows the groups")]
     NoSuchGroup,
-    #[error("the cluster has no node {0}, or not any more; `roadstead node list` shows the nodes")]
+    #[error("the cluster has no node {0}; `roadstead node list` shows the nodes")]
     NoSuchNode(NodeId),
     #[error("node {0} does not answer; start it, or name another node")]
     NodeDown(NodeId),
     #[error("group {id} can have {least} to {most} replicas with its protocol")]
     Replicas { id: GroupId, least: usize, most: usize },
     #[error(
-        "--replicas {replicas} needs as many nodes; {nodes} nodes answer, are connected with the \
-         others, and have room (and for pbft, each other's keys); add such nodes, or ask for fewer \
-         replicas (pbft needs 4)"
+        "--replicas {replicas} needs as many nodes, but only {nodes} are reachable, connected to \
+         the others and have capacity (and for pbft, each other's keys); add nodes, or request \
+         fewer replicas (pbft needs 4)"
     )]
     TooFewNodes { replicas: usize, nodes: usize },
     #[error(
-        "group {id} has {voters} voters, and no node is left for the one on node {node}; nothing \
-         has moved; add a node (for pbft, with a `key`), or make the group smaller with `roadstead \
-         group members {id} remove {node}`"
+        "group {id} has {voters} voters, and no other node can host the replica on node {node}; \
+         nothing has moved; add a node (for pbft, with a `key`), or shrink the group with \
+         `roadstead group members {id} remove {node}`"
     )]
     NoReplacement { id: GroupId, voters: usize, node: NodeId },
     #[error("node {0} is the last node of the cluster; add another one first")]
     LastNode(NodeId),
     #[error("node {new} is a voter of group {id} already; name another node, or remove node {old}")]
     AlreadyVoter { id: GroupId, old: NodeId, new: NodeId },
-    #[error("group {0} has no other voter that answers and may lead")]
+    #[error("group {0} has no other voter that is reachable and eligible to lead")]
     NoSuccessor(GroupId),
-    #[error("{0} is no node id; ids are 1 to 2147483647")]
+    #[error("{0} is not a valid node id; ids are 1 to 2147483647")]
     InvalidNode(NodeId),
     #[error("node {0} is in use, at {1:?}; choose another id, or remove that node first")]
     NodeExists(NodeId, String),
     #[error("the cluster has no operator {0:?}")]
     NoSuchOperator(String),
-    #[error("replace_after is at least one second, and moves is 1 to 256")]
+    #[error("`replace_after` must be at least one second, and `moves` must be 1 to 256")]
     Settings,
     #[error(
         "the catalog was restored, and may not know all groups; start all nodes, check `roadstead \

@@ -78,7 +78,7 @@ impl Part {
     }
 }
 
-/// The members that somebody wants: all of them, not a difference.
+/// The complete desired membership of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Goal {
     /// 1 to [`VOTERS_MAX`].
@@ -92,19 +92,22 @@ pub struct Goal {
 #[serde(try_from = "Vec<(NodeId, Part)>")]
 pub struct Config(Vec<(NodeId, Part)>);
 
-/// Why members make no configuration.
+/// Why a membership is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadConfig {
     /// No voters, or too many.
     #[error("a group has 1 to {VOTERS_MAX} voters, not {0}")]
     Voters(usize),
     /// Too many members.
-    #[error("a group has at most {MEMBERS_MAX} members, those that come and go included, not {0}")]
+    #[error(
+        "a group has at most {MEMBERS_MAX} members, including those being added or removed, not \
+         {0}"
+    )]
     Members(usize),
     /// Not a node id.
-    #[error("{0} is no node id")]
+    #[error("{0} is not a valid node id")]
     InvalidId(NodeId),
-    /// One node with two parts.
+    /// A node is listed twice.
     #[error("node {0} is named twice")]
     TwiceNamed(NodeId),
 }

@@ -403,7 +403,7 @@ impl fmt::Display for BadShape {
                 write!(f, "the log ends with entry {last}, before its snapshot's {}", base.index)
             }
             Self::Endless { last } => {
-                write!(f, "the log ends with entry {last}, where no log ends")
+                write!(f, "the log's last index {last} is out of range")
             }
             Self::Gap { after, first } => {
                 write!(f, "the log's entries between {after} and {first} are missing")
@@ -423,7 +423,7 @@ impl fmt::Display for BadShape {
                 )
             }
         }?;
-        f.write_str(": the log is damaged; `roadstead check DATA` says more")
+        f.write_str(": the log is damaged; run `roadstead check DATA` for details")
     }
 }
 

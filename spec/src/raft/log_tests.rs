@@ -208,7 +208,7 @@ fn damage_is_reported_with_its_place() {
     let base = EntryId { term: Term(2), index: Index(8) };
     let texts = [
         (BadShape::EndsBeforeBase { base, last: Index(7) }, "entry 7, before its snapshot's 8"),
-        (BadShape::Endless { last: Index(u64::MAX) }, "where no log ends"),
+        (BadShape::Endless { last: Index(u64::MAX) }, "is out of range"),
         (BadShape::Gap { after: Index(8), first: Index(10) }, "between 8 and 10 are missing"),
         (
             BadShape::Disorder { run: run(1, 12), before: run(2, 9) },
@@ -222,7 +222,7 @@ fn damage_is_reported_with_its_place() {
     for (damage, words) in texts {
         let text = damage.to_string();
         assert!(
-            text.contains(words) && text.ends_with("`roadstead check DATA` says more"),
+            text.contains(words) && text.ends_with("`roadstead check DATA` for details"),
             "{text}"
         );
     }

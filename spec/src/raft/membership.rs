@@ -21,10 +21,16 @@ use crate::Index;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
     /// This member does not lead, or must commit something first.
-    #[error("the leader is new, or commits a configuration, or passes the group on; try again")]
+    #[error(
+        "the leader is newly elected, is committing a membership change, or is transferring \
+         leadership; try again"
+    )]
     NotNow,
     /// The request names another configuration than the newest, which has this index.
-    #[error("the members were changed meanwhile, at index {0}; look at them, and ask again")]
+    #[error(
+        "the membership was changed concurrently, at index {0}; check the current members and \
+         retry"
+    )]
     Outdated(Index),
     /// The goal is no configuration.
     #[error(transparent)]

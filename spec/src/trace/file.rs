@@ -68,13 +68,13 @@ pub fn file_name(node: NodeId, boot: u64) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFrame {
     /// The bytes end within it: at the end of a file, what a kill leaves of the last write.
-    #[error("it ends too early")]
+    #[error("the trace is truncated")]
     Short,
     /// Its checksum, or its length, is wrong.
     #[error("its checksum is wrong")]
     Damaged,
     /// It is whole, but says nothing that this release understands.
-    #[error("it does not decode; another release may have written it")]
+    #[error("the trace cannot be decoded; another release may have written it")]
     Foreign,
 }
 

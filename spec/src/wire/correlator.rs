@@ -14,8 +14,8 @@ use thiserror::Error;
 pub enum CorrelationError {
     /// As many requests wait as may: send again when an answer has come. The connection is fine.
     #[error(
-        "{0} requests wait for their answers on this legacy connection; send again when one has \
-         come"
+        "{0} requests are already pending on this legacy connection; retry after a response \
+         arrives"
     )]
     Full(usize),
     /// Not a request of version 0.
@@ -23,14 +23,14 @@ pub enum CorrelationError {
     NotARequest(MessageType),
     /// An answer came and nobody asked.
     #[error(
-        "a {0} came and no request waits; close the connection, its answers can no longer be told \
-         apart"
+        "received a {0} with no request pending; close the connection, because responses can no \
+         longer be matched to requests"
     )]
     Unasked(MessageType),
     /// An answer of another type than the oldest request's.
     #[error(
-        "a {found} came where a {expected} was due; close the connection, its answers can no \
-         longer be told apart"
+        "expected a {expected} but received a {found}; close the connection, because responses \
+         can no longer be matched to requests"
     )]
     OutOfOrder {
         /// What was due.

@@ -10,7 +10,7 @@ use thiserror::Error;
 pub enum WireError {
     /// Fewer bytes than the layout needs.
     #[error(
-        "a {what} needs {needed} more bytes and {left} are left; the sender cut the frame short"
+        "a {what} needs {needed} more bytes and {left} are left; the frame is truncated"
     )]
     Truncated {
         /// What was being read.
@@ -28,8 +28,8 @@ pub enum WireError {
     Trailing(usize),
     /// The first byte of a frame is not one of the negotiated version.
     #[error(
-        "frame marker {found:#04x} does not belong to header version {version}; the peer lost its \
-         place or speaks another version: reconnect"
+        "frame marker {found:#04x} is invalid for header version {version}; the stream is out of \
+         sync or the peer uses another version: reconnect"
     )]
     Marker {
         /// The byte found.
@@ -57,8 +57,8 @@ pub enum WireError {
     },
     /// The checksum does not fit the bytes.
     #[error(
-        "checksum {stored:08x} stored, {computed:08x} computed: the frame was damaged on its way; \
-         the connection is closed and dialled again"
+        "frame checksum mismatch ({stored:08x} stored, {computed:08x} computed): the frame was \
+         damaged in transit; reconnecting"
     )]
     Crc {
         /// As in the frame.
@@ -68,7 +68,7 @@ pub enum WireError {
     },
     /// The body is larger than this connection allows. Found before anything is allocated.
     #[error(
-        "a frame announces a body of {size} bytes, {limit} are allowed; send less at once, or \
+        "a frame body of {size} bytes exceeds the limit of {limit}; send smaller requests, or \
          raise `limits.max_entry_bytes` on the node"
     )]
     BodyTooLarge {
@@ -102,8 +102,8 @@ pub enum WireError {
     UnknownType(u8),
     /// A type that the frame's version does not carry, or an answer where a request should be.
     #[error(
-        "message type {found} cannot stand in a frame with marker {marker:#04x}; the sender \
-         violates the protocol: check its release"
+        "protocol violation: message type {found} is not allowed in a frame with marker \
+         {marker:#04x}; check the sender's version"
     )]
     TypeOutOfPlace {
         /// The type found.
@@ -142,7 +142,7 @@ pub enum BodyError {
     #[error("{0}")]
     Postcard(&'static str),
     /// The frame's type is not one of this codec.
-    #[error("the frame is of another type than its reader expects")]
+    #[error("unexpected frame type")]
     OtherType,
     /// Header and message disagree.
     #[error("the header's {field} says {header} and the message says {message}")]
@@ -193,7 +193,7 @@ pub enum BodyError {
         limit: u64,
     },
     /// The bytes of a snapshot piece do not fit their checksum.
-    #[error("the piece's checksum is {stored:08x}, its bytes say {computed:08x}")]
+    #[error("checksum mismatch in a frame fragment ({stored:08x} stored, {computed:08x} computed)")]
     Crc {
         /// As in the body.
         stored: u32,
@@ -215,7 +215,7 @@ impl From<postcard::Error> for BodyError {
     fn from(error: postcard::Error) -> Self {
         use postcard::Error as E;
         Self::Postcard(match error {
-            E::DeserializeUnexpectedEnd => "it ends too early",
+            E::DeserializeUnexpectedEnd => "the message is truncated",
             E::DeserializeBadVarint => "a number has too many bytes",
             E::DeserializeBadBool | E::DeserializeBadOption | E::DeserializeBadEnum => {
                 "a variant is unknown"

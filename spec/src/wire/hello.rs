@@ -167,7 +167,7 @@ pub enum HelloError {
     #[error("the bytes do not begin with the magic ROADHELO")]
     Magic,
     /// Cut short, or longer than its own length says.
-    #[error("a hello of {length} bytes came as {got}")]
+    #[error("expected a handshake message of {length} bytes, got {got}")]
     Length {
         /// The length field, or the least possible.
         length: usize,

@@ -755,7 +755,7 @@ fn the_words_of_a_refusal_name_what_differs() {
     let not_a_pong = Refusal::NotAPong(MessageType::AppendEntries).to_string();
     let cases: [(String, &[&str]); 5] = [
         (by_peer(RefusalCode::WrongCluster), &["set the same `cluster` on both nodes"]),
-        (by_peer(RefusalCode::UnknownNode), &["is not among its `peers`"]),
+        (by_peer(RefusalCode::UnknownNode), &["is not in the peer's list of nodes"]),
         (wrong_cluster, &["0000000000000000000000000000000a", "0000000000000000000000000000000b"]),
         (
             wrong_store,

@@ -540,7 +540,7 @@ fn a_damaged_body_says_what_is_wrong() {
         other => panic!("{other:?}"),
     };
     assert_eq!(body[8..], [5, 9, 0, 5, 0], "variant, term, Ok, index, round");
-    assert_eq!(says(&[5, 9, 0]), "it ends too early");
+    assert_eq!(says(&[5, 9, 0]), "the message is truncated");
     assert_eq!(says(&[[5].as_slice(), &[0xff; 11]].concat()), "a number has too many bytes");
     assert_eq!(says(&[1, 9, 7]), "a variant is unknown", "a pre-vote is granted or not");
     assert_eq!(says(&[99]), "a value is out of its range");

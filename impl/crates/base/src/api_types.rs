@@ -4,9 +4,9 @@
 //! Fields are only ever added; numbers that may pass 2^53 (ids, hashes) are strings. Times are
 //! seconds.
 //!
-//! Released commands ignore a field that they do not know, but refuse a value of an enum that they
-//! do not know; released nodes refuse unknown fields of a request. So what is new goes into a new
-//! field, and a request leaves that out while it has its default.
+//! Released clients ignore unknown fields but reject unknown enum values, and released nodes reject
+//! unknown request fields. New information therefore goes into a new field, which a request omits
+//! while it has its default value.
 
 mod alarms;
 mod approvals;
@@ -23,14 +23,14 @@ pub use transfers::TransferStatus;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, ops::Deref};
 
-/// Answer of `GET /v1/status`: the fields of [`NodeStatus`], and further ones beside them.
+/// Response to `GET /v1/status`: the fields of [`NodeStatus`], and further ones beside them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StatusAnswer {
-    /// What every release says.
+    /// The fields that every release reports.
     #[serde(flatten)]
     pub status: NodeStatus,
-    /// The format in which the node writes its data folder; releases before 0.3 do not say it.
+    /// The format version of the data directory; absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_format: Option<u32>,
     /// The alarms that [`NodeStatus::alarms`] has no kind for.
@@ -42,7 +42,7 @@ pub struct StatusAnswer {
     /// The node's priority in its Raft groups, unless that is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
-    /// By group, the priorities that count before that one.
+    /// Per-group priorities, which override `priority`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group_priorities: BTreeMap<i32, u8>,
     /// What this node sends to replicas that are catching up; at most 1,000, running ones first.
@@ -73,7 +73,7 @@ impl Deref for StatusAnswer {
     }
 }
 
-/// One node, its peers, its disk, its groups in short.
+/// A summary of a node, its peers, its disk and its groups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// The node.
@@ -94,20 +94,19 @@ pub struct NodeStatus {
     pub storage: StorageStatus,
     /// How many groups are in which state.
     pub groups: GroupCounts,
-    /// What keeps it from its full service just now; empty when all is well. An alarm goes when its
-    /// cause goes.
+    /// Active alarms; empty if the node is healthy. An alarm clears when its cause is resolved.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
 }
 
-/// Something that an operator must know of while it lasts.
+/// An ongoing condition that needs an operator's attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Alarm {
-    /// What it is.
+    /// The kind of alarm.
     pub kind: AlarmKind,
-    /// Since when it lasts, in seconds.
+    /// How long the alarm has been active, in seconds.
     pub seconds: f64,
-    /// What it is about, in words, and what to do.
+    /// A description of the problem and how to resolve it.
     pub reason: String,
 }
 
@@ -115,8 +114,8 @@ pub struct Alarm {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AlarmKind {
-    /// Less than the reserve of the data folder's disk is free: groups that this node leads take no
-    /// writes. etcd's NOSPACE.
+    /// Free disk space is below the reserve, so groups that this node leads reject writes.
+    /// Corresponds to etcd's NOSPACE.
     NoSpace,
 }
 
@@ -143,9 +142,9 @@ impl fmt::Display for AlarmKind {
 pub struct PeerStatus {
     /// The peer.
     pub id: u32,
-    /// Where it is dialled.
+    /// The peer's address.
     pub addr: String,
-    /// How the connection to it stands.
+    /// The state of the connection.
     pub state: PeerState,
     /// The header that was negotiated: 0 legacy, 1 extended; absent while not connected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -155,34 +154,34 @@ pub struct PeerStatus {
     pub reason: Option<String>,
 }
 
-/// How the connection to a peer stands.
+/// The state of the connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PeerState {
-    /// Negotiated and carrying groups.
+    /// The handshake is complete.
     Connected,
     /// Dialling, or waiting before the next attempt.
     Connecting,
-    /// One end refuses the other; time alone will not fix it.
+    /// One end rejects the other; retrying will not help.
     Refused,
 }
 
-/// The storage thread since the process began.
+/// Storage statistics since the process started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct StorageStatus {
-    /// Median of the last syncs.
+    /// Median duration of recent fsyncs.
     pub sync_seconds_p50: f64,
-    /// 99th percentile of the last syncs.
+    /// 99th percentile duration of recent fsyncs.
     pub sync_seconds_p99: f64,
-    /// Rounds, each one batch and one sync.
+    /// The number of storage rounds; each writes and fsyncs one batch.
     pub rounds: u64,
-    /// Size of the data folder's disk.
+    /// Size of the disk that holds the data directory.
     #[serde(default)]
     pub disk_bytes: u64,
-    /// Of it, free.
+    /// Free space on that disk.
     #[serde(default)]
     pub disk_free_bytes: u64,
-    /// Bytes that stay free: with less, writes are refused.
+    /// Writes are rejected when free space falls below this value.
     #[serde(default)]
     pub reserve_bytes: u64,
 }
@@ -190,26 +189,26 @@ pub struct StorageStatus {
 /// How many groups of this node are in which state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupCounts {
-    /// All.
+    /// All groups on this node.
     pub total: u64,
-    /// Of them, led by this node.
+    /// Groups that this node leads.
     pub leading: u64,
-    /// Of them, without a leader that this node knows.
+    /// Groups with no known leader.
     pub leaderless: u64,
-    /// Of them, failed.
+    /// Groups that have failed on this node.
     pub failed: u64,
 }
 
-/// Answer of `GET /v1/groups`: ascending by id.
+/// Response to `GET /v1/groups`: ascending by id.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct GroupList {
-    /// The answering node.
+    /// The responding node.
     pub node: u32,
     /// Its groups.
     pub groups: Vec<GroupStatus>,
 }
 
-/// Answer of `GET /v1/groups/ID`: one group as this node sees it.
+/// Response to `GET /v1/groups/ID`: one group as this node sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct GroupStatus {
     /// The group.
@@ -218,19 +217,19 @@ pub struct GroupStatus {
     pub generation: u64,
     /// Its incarnation: 16 hexadecimal digits.
     pub incarnation: String,
-    /// What it replicates.
+    /// The name of the group's service (state machine).
     pub service: String,
-    /// How.
+    /// `raft` or `pbft`.
     pub consensus_protocol: String,
-    /// Who votes, ascending.
+    /// The voters' node ids, in ascending order.
     pub members: Vec<u32>,
-    /// Of a group that runs: its learners, and a change that is under way.
+    /// The membership, including learners and any change in progress, if the group is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configuration: Option<Configuration>,
-    /// Whether it works here.
+    /// The state of this node's replica.
     #[serde(flatten)]
     pub state: GroupState,
-    /// This node's part.
+    /// This node's role.
     pub role: Role,
     /// The leader that this node knows.
     pub leader: Option<u32>,
@@ -245,33 +244,34 @@ pub struct GroupStatus {
     pub last_epoch: u64,
     /// Last index known to be on a quorum.
     pub commit: u64,
-    /// Last index that the state machine has.
+    /// Last index applied to the state machine.
     pub applied: u64,
     /// Last index of the newest snapshot; 0: none.
     pub snapshot: u64,
     /// The other members; filled by the leader only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub progress: Vec<MemberProgress>,
-    /// What waits where.
+    /// Queue lengths.
     pub queues: Queues,
-    /// Seconds since something of this group last happened on this node.
+    /// Seconds since the group was last active on this node.
     pub idle_seconds: f64,
-    /// Why it takes no writes just now, and what to do; absent when it takes them.
+    /// Why the group currently rejects writes, and what to do; absent if it accepts them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unavailable: Option<String>,
-    /// PBFT: members that are proved to lie.
+    /// PBFT: evidence against members that signed conflicting proposals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub equivocations: Vec<Equivocation>,
 }
 
-/// A primary has proposed two batches for one place. Whoever has its public key can check that.
+/// Proof that a PBFT primary proposed two different batches for one log position. Anyone with its
+/// public key can verify the proof.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Equivocation {
-    /// Who.
+    /// The primary's node id.
     pub member: u32,
-    /// In which view.
+    /// The view of both proposals.
     pub view: u64,
-    /// The bytes that it signed (`roadstead_shard::pbft::signer`), hexadecimal.
+    /// The two signed messages, in hexadecimal.
     pub signed: [String; 2],
     /// Its Ed25519 signatures for them, hexadecimal.
     pub signatures: [String; 2],
@@ -279,19 +279,19 @@ pub struct Equivocation {
 
 impl Equivocation {
     /// What it means, and what to do.
-    pub const ADVICE: &'static str = "it has proposed two batches for one place, so it lies or its \
-        key is stolen; stop that node, and replace it (docs/protocols.md, When a member lies)";
+    pub const ADVICE: &'static str = "the member signed conflicting proposals for one log position, so it is Byzantine or its \
+         key is stolen; stop that node, and replace it (docs/protocols.md, When a member lies)";
 }
 
-/// Whether a group works on this node.
+/// The state of a group's replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum GroupState {
-    /// It takes part.
+    /// The replica is running.
     Running,
-    /// It opens its data, or installs a snapshot.
+    /// The replica is loading its data or installing a snapshot.
     Recovering,
-    /// It stopped permanently on this node; the others go on.
+    /// The replica has stopped permanently; other replicas keep running.
     Failed {
         /// Why, and what to do.
         reason: String,
@@ -300,7 +300,7 @@ pub enum GroupState {
     Removing,
 }
 
-/// A node's part in a group.
+/// A node's role in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -314,7 +314,7 @@ pub enum Role {
     None,
 }
 
-/// How far another member is, as the leader knows it.
+/// A member's replication progress, as known to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberProgress {
     /// The member.
@@ -323,32 +323,32 @@ pub struct MemberProgress {
     pub matched: u64,
     /// Entries that it lacks.
     pub behind: u64,
-    /// How it is being fed.
+    /// The replication mode.
     pub flow: Flow,
 }
 
-/// How a leader feeds a member.
+/// How a leader replicates to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Flow {
     /// One message at a time, until the logs are known to agree.
     Probe,
-    /// A pipeline.
+    /// Entries are pipelined.
     Replicate,
-    /// It lacks what the log no longer has.
+    /// The member needs a snapshot, because the entries that it lacks were compacted.
     Snapshot,
 }
 
-/// What waits where, for one group.
+/// The queue lengths of one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Queues {
-    /// Writes without an outcome.
+    /// Pending writes.
     pub writes: u64,
     /// Bytes of those writes.
     pub write_bytes: u64,
     /// Reads that wait for their confirmation.
     pub reads: u64,
-    /// Messages of peers that wait for the group's turn.
+    /// Peer messages waiting to be processed.
     pub mailbox: u64,
     /// Entries of the log that are not durable here yet.
     pub persist: u64,
@@ -356,12 +356,11 @@ pub struct Queues {
     pub apply: u64,
 }
 
-/// Body of `POST /v1/groups`. To be sent to every member, with the same words.
+/// Body of `POST /v1/groups`. Send the same body to every member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GroupSpec {
-    /// The group's number, `0..=i32::MAX`; wider here, so that a wrong number gets an answer that
-    /// says what is allowed.
+    /// The group id, `0..=i32::MAX`. The type is wider so that an invalid id gets a helpful error.
     pub id: i64,
     /// Default 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -382,7 +381,7 @@ pub struct GroupSpec {
     pub is_new: bool,
 }
 
-/// Answer of `POST /v1/groups` and `DELETE /v1/groups/ID`.
+/// Response to `POST /v1/groups` and `DELETE /v1/groups/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupChanged {
     /// The group.
@@ -391,16 +390,16 @@ pub struct GroupChanged {
     pub incarnation: String,
 }
 
-/// Answer of `POST /v1/groups/ID/digest`. Members that have applied the same have the same.
+/// Response to `POST /v1/groups/ID/digest`. Members at the same applied index have equal digests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateDigest {
     /// The last entry that the state includes.
     pub applied: u64,
-    /// Of all its keys and values, hexadecimal.
+    /// The hash of all keys and values, in hexadecimal.
     pub sha256: String,
 }
 
-/// Answer of `POST /v1/groups/ID/snapshot`.
+/// Response to `POST /v1/groups/ID/snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotTaken {
     /// The group.
@@ -413,11 +412,11 @@ pub struct SnapshotTaken {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NextLeader {
-    /// The node that is to lead.
+    /// The target of the leadership transfer.
     pub to: u32,
 }
 
-/// Its answer.
+/// Response to `POST /v1/groups/ID/lead`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Led {
     /// The group.
@@ -426,7 +425,7 @@ pub struct Led {
     pub leader: u32,
 }
 
-/// Answer of `GET /v1/groups/ID/log?from=&to=`: entries `from..=to`, as far as they are in the log;
+/// Response to `GET /v1/groups/ID/log?from=&to=`: entries `from..=to`, as far as they are in the log;
 /// at most [`LOG_ENTRIES_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPage {
@@ -438,11 +437,11 @@ pub struct LogPage {
     pub last: u64,
     /// Last index known to be on a quorum.
     pub commit: u64,
-    /// Ascending.
+    /// The entries, in log order.
     pub entries: Vec<LogEntry>,
 }
 
-/// Entries of a [`LogPage`] at most; ask again from behind the last one.
+/// The maximum number of entries in a [`LogPage`]. Request the next page from the following index.
 pub const LOG_ENTRIES_MAX: u64 = 1_000;
 
 /// Bytes of a payload that a [`LogEntry`] shows at most.
@@ -451,22 +450,22 @@ pub const LOG_PREVIEW_BYTES: usize = 64;
 /// One entry of a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// Its place.
+    /// The entry's log index.
     pub index: u64,
-    /// The term that made it.
+    /// The term in which the entry was created.
     pub epoch: u64,
-    /// What it is.
+    /// The entry's type.
     pub kind: EntryKind,
     /// Bytes of its payload.
     pub size: u64,
     /// The payload's first bytes, hexadecimal, at most [`LOG_PREVIEW_BYTES`] of them.
     pub preview: String,
-    /// What the service says about it, in one line.
+    /// The service's one-line description of the command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
 }
 
-/// What an entry is.
+/// The type of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EntryKind {
@@ -480,20 +479,20 @@ pub enum EntryKind {
     Bundle,
     /// PBFT: every member takes the digest of its state here.
     Checkpoint,
-    /// Raft: the members from here on.
+    /// Raft: a membership change.
     Members,
 }
 
-/// Answer of `GET /v1/route?range=KEY,END&…`: the group where requests with these keys are served
-/// that name none. Keys are hexadecimal; without `,END` a range is one key, and END is `00` for "to
-/// the last key". Without any range: the default group.
+/// Response to `GET /v1/route?range=KEY,END&…`: the group that serves these keys when a request
+/// does not specify a group. Keys are hexadecimal. Without `,END` a range is one key, and an END of
+/// `00` means "to the last key". Without a range, the default group is returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Routed {
     /// The group.
     pub group: i32,
 }
 
-/// Answer of `GET /v1/routes?range=KEY,END`: the parts into which the routes cut a range,
+/// Response to `GET /v1/routes?range=KEY,END`: the parts into which the routes cut a range,
 /// ascending. The range is written as for [`Routed`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -516,7 +515,7 @@ pub struct RoutedPart {
     pub key: String,
     /// Its end, written as that of the range.
     pub range_end: String,
-    /// Null if no group is meant for these keys.
+    /// Null if these keys are not routed to any group.
     pub group: Option<i32>,
 }
 
@@ -527,19 +526,19 @@ impl RoutedPart {
     }
 }
 
-/// Body of every answer that is not a success.
+/// The body of every error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
     /// What failed, on which object, why.
     pub error: String,
-    /// For programs.
+    /// A machine-readable error code.
     pub code: ErrorCode,
     /// What to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
 }
 
-/// The kinds of refusal.
+/// The error codes of the admin API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {
@@ -553,21 +552,21 @@ pub enum ErrorCode {
     MethodNotAllowed,
     /// No such group on this node.
     NoSuchGroup,
-    /// The group is there already.
+    /// The group already exists.
     AlreadyRegistered,
     /// This incarnation was removed; a higher generation makes a new group.
     Removed,
-    /// Something is full; try again.
+    /// A queue or limit is full; retry later.
     Busy,
-    /// Not now: no leader, recovering, stopping.
+    /// Temporarily unavailable: there is no leader, or the node is recovering or shutting down.
     Unavailable,
     /// A write may have happened, or may still happen: read before writing again.
     OutcomeUnknown,
-    /// Data on disk is not what was written, or cannot be read.
+    /// Data on disk is corrupt or unreadable.
     Damaged,
-    /// Too little of a disk is free; try again when there is room.
+    /// A disk is nearly full; retry after freeing space.
     NoSpace,
-    /// A fault of the node.
+    /// An internal error in the node.
     Internal,
 }
 

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use std::marker::PhantomData;
 
-/// A request whose answer is a `T`, unless the service refuses it with an `E`.
-/// `ServiceClient` carries it out.
+/// A typed request that returns a `T` or a service error `E`. Send it with `ServiceClient`.
 #[derive(Debug)]
 pub struct Call<T, E> {
     /// The command or query.
     pub bytes: Bytes,
-    /// Whether it must go through the log. One that need not may all the same.
+    /// Whether the request must be replicated through the log. Reads may be, too.
     pub writes: bool,
     format: u8,
     answer: PhantomData<fn() -> Result<T, E>>,
@@ -24,7 +23,7 @@ impl<T: DeserializeOwned, E: DeserializeOwned> Call<T, E> {
         Self { bytes, writes, format, answer: PhantomData }
     }
 
-    /// What an answer says; `None` if it comes from another service.
+    /// Decodes a response. Returns `None` if it comes from a different service.
     pub fn read(&self, answer: &[u8]) -> Option<Result<T, E>> {
         decode(self.format, answer)
     }

@@ -84,7 +84,7 @@ pub struct Progress {
     pub now_ms: u64,
     /// The nodes as it sees them.
     pub nodes: BTreeMap<NodeId, Presence>,
-    /// How many groups wait for what.
+    /// The number of waiting groups, by reason.
     pub waiting: BTreeMap<Wait, usize>,
     /// Up to 100 groups for each of those, with the ones that have started first.
     pub tasks: BTreeMap<GroupId, Task>,

@@ -29,8 +29,8 @@ pub enum CloseReason {
     },
     /// The peer's name could not be looked up, or not yet.
     #[error(
-        "cannot look up {address}: {why}; see that this machine's name servers answer and know the \
-         name, or write the peer's IP address"
+        "cannot look up {address}: {why}; check this machine's DNS settings, or use the peer's IP \
+         address"
     )]
     Name {
         /// As configured.
@@ -45,33 +45,33 @@ pub enum CloseReason {
     #[error(transparent)]
     Frame(#[from] WireError),
     /// No first byte, or no end of the negotiation, in time.
-    #[error("the connection did not introduce itself within the handshake timeout")]
+    #[error("the other end did not complete the handshake within the handshake timeout")]
     HandshakeTimeout,
     /// A frame began and did not go on.
     #[error(
-        "a frame began and made no progress within the read timeout; the sender is stuck or \
-         trickles on purpose"
+        "a partly received frame made no progress within the read timeout; the sender is stuck or \
+         deliberately slow"
     )]
     ReadTimeout,
     /// A large request did not get its turn to be read.
     #[error(
-        "a large request did not get its turn within the read timeout: clients send more than the \
-         node takes beside other groups; let them send fewer at once"
+        "a large request was not admitted within the read timeout because the node is overloaded; \
+         send fewer large requests at once"
     )]
     TooManyUploads,
     /// The socket took no bytes for too long.
-    #[error("bytes waited to be written and the other end took none within the write timeout")]
+    #[error("the other end did not read any data within the write timeout")]
     WriteTimeout,
     /// A peer's keepalives have stopped.
     #[error(
-        "the peer was silent for {0:?}; its machine vanished, is overloaded, or something between \
-         the nodes forgot the connection"
+        "the peer was silent for {0:?}; it is down or overloaded, or the network dropped the \
+         connection"
     )]
     Silent(Duration),
     /// A client does not read its answers.
     #[error(
-        "{queued} bytes of answers wait and the client does not read them; read answers as fast as \
-         you send requests"
+        "the client is not reading its responses ({queued} bytes queued); read responses as fast \
+         as you send requests"
     )]
     SlowReader {
         /// Bytes in the queue.
@@ -79,7 +79,7 @@ pub enum CloseReason {
     },
     /// A frame says that it comes from somebody else than who negotiated.
     #[error(
-        "a frame says that it comes from {found}, the connection belongs to {expected}; check the \
+        "received a frame from node {found} on the connection of node {expected}; check the \
          sender's node id"
     )]
     WrongSource {
@@ -90,8 +90,8 @@ pub enum CloseReason {
     },
     /// A frame is for another node.
     #[error(
-        "a frame for node {found} came to node {this}; correct the address of node {found} in the \
-         sender's `peers`"
+        "node {this} received a frame addressed to node {found}; correct the address of node \
+         {found} in the sender's `[[peer]]` list"
     )]
     WrongDestination {
         /// This node.
@@ -100,7 +100,7 @@ pub enum CloseReason {
         found: i64,
     },
     /// A message that this sender may not send on this connection.
-    #[error("{what} may not come {place}; the sender violates the protocol: check its release")]
+    #[error("protocol violation: {what} is not allowed {place}; check the sender's version")]
     OutOfPlace {
         /// The message.
         what: MessageType,
@@ -108,7 +108,7 @@ pub enum CloseReason {
         place: &'static str,
     },
     /// A node that this one does not know.
-    #[error("node {0} is not among this node's peers; add it to `peers` of this node")]
+    #[error("node {0} is not among this node's peers; add it to this node's `[[peer]]` list")]
     UnknownPeer(i64),
     /// A frame with the legacy header that means nothing to group 0.
     #[error(transparent)]
@@ -119,46 +119,46 @@ pub enum CloseReason {
     /// Requests of a peer with the legacy header, which means group 0, and group 0 does not run
     /// here.
     #[error(
-        "a peer speaks the legacy header, which means group 0, and group 0 does not run on this \
-         node; if it has stopped, `roadstead status` says why; else add it, or switch the peer to \
-         `auto`"
+        "a peer uses the legacy header, which supports only group 0, but group 0 does not run on \
+         this node; check `roadstead status` if the group has failed, otherwise add it or set \
+         `header = \"auto\"` on the peer"
     )]
     NoGroupZero,
     /// A request with the legacy header that got no answer.
     #[error(
-        "a request with the legacy header got no answer for {0:?}; the peer is stuck, or cannot \
-         serve group 0: see its log"
+        "a request with the legacy header got no response for {0:?}; the peer is stuck or cannot \
+         serve group 0; check the peer's log"
     )]
     LegacySilent(Duration),
     /// A request with the legacy header whose answer got lost within this node: later answers would
     /// be taken for it.
     #[error(
-        "an answer with the legacy header was dropped because too many wait for the disk; the \
-         connection is dialled again"
+        "dropped a response with the legacy header because too many responses are waiting for the \
+         disk; reconnecting"
     )]
     LegacyDropped,
     /// A request of a NuRaft server that its learner does not take.
-    #[error("the node does not take this request of NuRaft; see `roadstead nuraft status`")]
+    #[error("this node rejected a NuRaft request; see `roadstead nuraft status`")]
     NuRaft,
     /// A version 1 frame before any hello.
-    #[error("a version 1 frame came before any hello; open the connection with a negotiation")]
+    #[error("received a version 1 frame before the handshake; negotiate the header version first")]
     ExtendedBeforeHello,
     /// NuRaft's port-sharing draft.
     #[error(
-        "a frame of NuRaft's port-sharing draft (pull request 642) came; this port speaks the \
-         headers of docs/reference/wire.md"
+        "received a frame in the unsupported format of NuRaft's port-sharing draft (pull request \
+         642); see docs/reference/wire.md for the supported headers"
     )]
     PortSharingDraft,
     /// A TLS handshake, and this node speaks no TLS.
     #[error(
-        "a TLS handshake came and this node has no TLS; add `[tls]` to its configuration \
-         (docs/operate/tls.md), or connect without TLS"
+        "received a TLS handshake, but this node has no TLS configured; add `[tls]` to its \
+         configuration (docs/operate/tls.md), or connect without TLS"
     )]
     Tls,
     /// The other end refuses TLS, or all that we offer of it.
     #[error(
-        "the other end refuses TLS; add `[tls]` to its configuration (docs/operate/tls.md), or see that it \
-         speaks TLS 1.3"
+        "the other end refuses TLS; add `[tls]` to its configuration (docs/operate/tls.md), or \
+         check that it supports TLS 1.3"
     )]
     TlsRefused,
     /// We speak plain text, and the other end answers in TLS.
@@ -168,13 +168,13 @@ pub enum CloseReason {
     #[error("TLS failed: {0}")]
     TlsFailed(String),
     /// As many handshakes are under way as may be.
-    #[error("too many TLS handshakes at once; try again, and let clients keep their connections")]
+    #[error("too many TLS handshakes at once; retry, and make clients reuse their connections")]
     TooManyHandshakes,
     /// A connection without TLS, where `[tls]` asks for it.
-    #[error("a connection without TLS came; `[tls] {0}` asks for TLS: connect with it")]
+    #[error("rejected a plaintext connection because `[tls] {0}` requires TLS; connect with TLS")]
     PlainText(&'static str),
     /// TLS without a certificate, where `[tls]` asks for one.
-    #[error("no certificate was shown; `[tls] {0}` asks for one that an authority of `ca` signed")]
+    #[error("no certificate was presented; `[tls] {0}` requires one signed by a CA in `[tls] ca`")]
     NoCertificate(&'static str),
     /// The certificate's time is over.
     #[error("the other end's certificate has expired; replace it there ({0})")]
@@ -191,12 +191,12 @@ pub enum CloseReason {
         found: String,
     },
     /// The certificate cannot be trusted for another reason.
-    #[error("the other end's certificate is refused: {0}")]
+    #[error("the other end's certificate was rejected: {0}")]
     InvalidCertificate(String),
     /// The other end refuses our certificate.
     #[error(
-        "the other end refuses our certificate ({0}); see that it is valid, and that an authority \
-         which the other end knows signed it"
+        "the other end refuses our certificate ({0}); check that it is valid and signed by a CA \
+         that the other end trusts"
     )]
     OwnCertificate(String),
     /// A tenant's certificate or server name was used for something other than HTTP.
@@ -204,12 +204,14 @@ pub enum CloseReason {
     Tenant,
     /// The node was built without its HTTP API.
     #[error(
-        "an HTTP request came and this node has no HTTP API; build it with the cargo feature \
-         `http`, or ask another node"
+        "received an HTTP request, but this node has no HTTP API; build it with the cargo feature \
+         `http`, or use another node"
     )]
     NoHttp,
     /// None of the protocols of this port.
-    #[error("first byte {0:#04x} belongs to no protocol of this port; check what connects here")]
+    #[error(
+        "unrecognized protocol (first byte {0:#04x}); check which program connects to this port"
+    )]
     UnknownFirstByte(u8),
     /// `connections_max` is reached.
     #[error("too many connections; raise `limits.max_connections` or use fewer clients")]
@@ -221,7 +223,7 @@ pub enum CloseReason {
     #[error("the peer was removed from this node")]
     Removed,
     /// This node stops.
-    #[error("this node shuts down")]
+    #[error("this node is shutting down")]
     Shutdown,
 }
 

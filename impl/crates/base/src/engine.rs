@@ -27,7 +27,7 @@ pub enum Space {
 pub enum Change {
     /// Insert or overwrite.
     Put(Space, Bytes, Bytes),
-    /// Remove; a missing key is no error.
+    /// Remove; a missing key is not an error.
     Delete(Space, Bytes),
 }
 
@@ -59,14 +59,14 @@ pub enum Durability {
     Synced,
 }
 
-/// What went wrong below. Final for the store: after a failed commit or sync the process must end
-/// and recover.
+/// A fatal storage engine error. After a failed commit or fsync, the process must restart and
+/// recover.
 #[derive(Debug, thiserror::Error)]
 #[error("{what} in {place}: {source}")]
 pub struct EngineError {
-    /// What was tried.
+    /// The operation that failed.
     pub what: &'static str,
-    /// Folder of the database.
+    /// The database's directory.
     pub place: String,
     /// The cause.
     #[source]
@@ -76,7 +76,7 @@ pub struct EngineError {
 /// Called per item in key order; `Break` ends the scan.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>;
 
-/// Reads of one moment.
+/// Read access to a point-in-time view.
 pub trait Read {
     /// The value of a key.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
@@ -129,16 +129,14 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError>;
     /// Makes everything committed so far durable.
     fn sync(&self) -> Result<(), EngineError>;
-    /// Gives back what deleted data still takes on the disk. It may use up to `spare` bytes
-    /// meanwhile, take long, and runs beside commits. What stands between a node and its databases
-    /// passes it on.
+    /// Reclaims the disk space of deleted data. It may temporarily use up to `spare` bytes, may
+    /// take long, and runs concurrently with commits. Wrappers must forward this call.
     fn reclaim(&self, spare: u64) -> Result<(), EngineError> {
         let _ = spare;
         Ok(())
     }
-    /// The same as far as it is worth the work, which the engine judges: it is called every few
-    /// seconds. Returns the bytes that its data takes now, if they have fallen to half or less since
-    /// the last call.
+    /// Reclaims space if the engine considers it worthwhile; called every few seconds. Returns the
+    /// size of the data in bytes if it has at least halved since the last call.
     #[doc(hidden)]
     fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
         let _ = spare;
@@ -147,9 +145,8 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     /// A hint: what is being written will not be read soon, and need not stay in memory.
     #[doc(hidden)]
     fn flush_early(&self) {}
-    /// How long data has been waiting to go from memory into tables, counted from the first call
-    /// that saw it wait. Commits wait when too much does. What stands between a node and its
-    /// databases passes it on.
+    /// How long a memtable has been waiting to be flushed, counted from the first call that saw it
+    /// waiting. Commits block when too many wait. Wrappers must forward this call.
     fn flush_wait(&self) -> Duration {
         Duration::ZERO
     }

@@ -42,8 +42,8 @@ impl Histogram {
         self.counts.each_ref().map(|count| count.load(Relaxed))
     }
 
-    /// The time within which this share of all was done, in seconds: the upper bound of its bucket.
-    /// 0 before the first.
+    /// The given quantile in seconds, as the upper bound of its bucket; 0 if the histogram is
+    /// empty.
     pub fn quantile(&self, share: f64) -> f64 {
         quantile(&self.counts(), share)
     }

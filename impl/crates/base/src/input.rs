@@ -22,7 +22,7 @@ pub fn read_text(file: &Path) -> io::Result<String> {
 pub fn text(from: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     if from.take(TEXT_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > TEXT_BYTES_MAX {
-        return Err(invalid(format!("it has more than {} MiB", TEXT_BYTES_MAX >> 20)));
+        return Err(invalid(format!("the file has more than {} MiB", TEXT_BYTES_MAX >> 20)));
     }
     let text = match &bytes[..] {
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes)?,
@@ -44,7 +44,7 @@ pub fn utf_8(bytes: Vec<u8>) -> io::Result<String> {
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     let (pairs, rest) = bytes.as_chunks();
     let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-    let damaged = || invalid("it is damaged UTF-16; save the file as UTF-8".to_owned());
+    let damaged = || invalid("the file is invalid UTF-16; save the file as UTF-8".to_owned());
     text.ok().filter(|_| rest.is_empty()).ok_or_else(damaged)
 }
 
@@ -106,12 +106,12 @@ pub fn path(folder: &Path, text: &str) -> Result<PathBuf, String> {
         Some(name) => name.trim_start_matches('{').trim_end_matches('}'),
         None if first == "~" => "HOME",
         None if first.starts_with('~') || text.contains("${") => {
-            return Err("only a leading `~/` or `${NAME}/` is expanded; write the path out".into());
+            return Err("only a leading `~/` or `${NAME}/` is expanded; use the full path".into());
         }
         None => return Ok(folder.join(text.trim())),
     };
     let value = env::var_os(name).filter(|value| !value.is_empty());
-    let value = value.ok_or_else(|| format!("{name} is not set; set it, or write the path out"))?;
+    let value = value.ok_or_else(|| format!("{name} is not set; set the environment variable, or use the full path"))?;
     Ok(folder.join(value).join(rest.trim_start_matches('/')))
 }
 

@@ -32,12 +32,12 @@ const OTHERS: u32 = 0o077;
 /// Owner and group read it, and nobody writes: how Kubernetes mounts a secret for a pod's group.
 const MOUNTED: u32 = 0o440;
 
-/// What others check a node's signatures with.
+/// The key that verifies a node's signatures.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PublicKey(VerifyingKey);
 
 impl PublicKey {
-    /// What [`PublicKey::from_str`] understands.
+    /// Describes the format that [`PublicKey::from_str`] accepts.
     pub const ALLOWED: &'static str =
         "\"ed25519:\" and 64 hexadecimal digits, as `roadstead keys show` prints them";
 
@@ -48,7 +48,7 @@ impl PublicKey {
         self.0.verify_strict(bytes, &signature).is_ok()
     }
 
-    /// The key with these bytes, unless they are none or anybody could sign under it.
+    /// Decodes a key. Returns `None` if the bytes are invalid or the key is weak.
     pub fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
         VerifyingKey::from_bytes(bytes).ok().filter(|key| !key.is_weak()).map(Self)
     }
@@ -59,16 +59,16 @@ impl PublicKey {
     }
 }
 
-/// Why a text is not taken as a public key.
+/// An error from parsing a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPublicKey {
-    /// It is none.
-    #[error("this is no public key; write {}", PublicKey::ALLOWED)]
+    /// The text is not a valid key.
+    #[error("invalid public key; expected {}", PublicKey::ALLOWED)]
     Malformed,
-    /// It would prove nothing.
+    /// The key is weak: anyone can forge signatures for it.
     #[error(
-        "this is a key of small order, under which anybody could sign; its owner makes another \
-         with `roadstead keys new`"
+        "insecure public key of small order, for which anyone can forge signatures; generate a \
+         new key with `roadstead keys new` or `SecretKey::generate`"
     )]
     SmallOrder,
 }
@@ -96,20 +96,20 @@ impl fmt::Debug for PublicKey {
     }
 }
 
-/// What a node signs with. `Debug` does not show it.
+/// A node's private signing key. `Debug` redacts it.
 #[derive(Clone)]
 pub struct SecretKey(SigningKey);
 
 impl SecretKey {
-    /// A new key.
+    /// Generates a random key.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// If the operating system's random number generator fails.
     pub fn generate() -> Result<Self, KeyError> {
         random().map(Self::from_bytes)
     }
 
-    /// The key with these bytes; they must not be guessed.
+    /// Creates a key from bytes, which must be secret and random.
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(SigningKey::from_bytes(&bytes))
     }
@@ -117,7 +117,7 @@ impl SecretKey {
     /// Makes a new key and writes it into a file that only its owner may read.
     ///
     /// # Errors
-    /// When the file is there already, or cannot be written.
+    /// If the file already exists or cannot be written.
     pub fn create(file: &Path) -> Result<Self, KeyError> {
         let key = Self::generate()?;
         key.save(file).map(|()| key)
@@ -126,7 +126,7 @@ impl SecretKey {
     /// Writes the key into a new file that only its owner may read.
     ///
     /// # Errors
-    /// When the file is there already, or cannot be written.
+    /// If the file already exists or cannot be written.
     pub fn save(&self, file: &Path) -> Result<(), KeyError> {
         write_secret(file, &format!("{SECRET}{}", hex::encode(self.0.as_bytes())))
     }
@@ -134,7 +134,7 @@ impl SecretKey {
     /// Reads a key from its file.
     ///
     /// # Errors
-    /// When others than the owner may read the file, or when it is no key.
+    /// If the file is unreadable, is accessible to other users, or does not contain a key.
     pub fn load(file: &Path) -> Result<Self, KeyError> {
         let bytes = read_secret(file)?.trim().strip_prefix(SECRET).and_then(hex::decode);
         let bytes = bytes.and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok());
@@ -142,7 +142,7 @@ impl SecretKey {
         Ok(Self::from_bytes(bytes))
     }
 
-    /// What others check its signatures with.
+    /// Returns the matching public key.
     pub fn public(&self) -> PublicKey {
         PublicKey(self.0.verifying_key())
     }
@@ -200,14 +200,14 @@ pub fn read_secret(file: &Path) -> Result<String, KeyError> {
     Ok(text)
 }
 
-/// A node's key, and those of all nodes.
+/// A node's private key and the public keys of all nodes.
 #[derive(Clone, Debug)]
 pub struct Keyring {
     /// The cluster that they belong to.
     pub cluster: u128,
-    /// Its own.
+    /// This node's private key.
     pub own: SecretKey,
-    /// By node, its own included.
+    /// The public key of each node, including this one.
     pub nodes: BTreeMap<NodeId, PublicKey>,
     verify: Verify,
 }
@@ -221,8 +221,7 @@ impl Keyring {
         Self { cluster, own, nodes, verify: PublicKey::has_signed }
     }
 
-    /// Checks signatures with this function. It is for a simulation, whose nodes all check the same
-    /// ones and can share the results.
+    /// Replaces the verification function, so that simulated nodes can share cached results.
     #[must_use]
     pub fn verifying_with(self, verify: Verify) -> Self {
         Self { verify, ..self }
@@ -235,54 +234,55 @@ impl Keyring {
     }
 }
 
-/// Why there is no key.
+/// An error from generating, saving or loading a key.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// There is a file already.
+    /// The file already exists.
     #[error(
-        "{}: is there already, and a key that is overwritten is lost; name another file",
+        "{}: the file already exists, and keys are never overwritten; choose another path",
         .0.display()
     )]
     Exists(PathBuf),
     /// The file cannot be written.
     #[error("{}: cannot be written: {source}", file.display())]
     Unwritable {
-        /// Which file.
+        /// The file's path.
         file: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The file cannot be read.
-    #[error("{}: cannot be read: {source}; `roadstead keys new` makes one", file.display())]
+    #[error("{}: cannot be read: {source}; to create a key, use `roadstead keys new` or \
+         `SecretKey::create`", file.display())]
     Unreadable {
-        /// Which file.
+        /// The file's path.
         file: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Others may read it.
+    /// Other users can access the file.
     #[error(
-        "{}: others may read this secret (mode {mode:03o}); run `chmod 600 {}`, or mount it with \
-         mode 440, and make a new key if somebody may have",
+        "{}: other users can access this secret (mode {mode:03o}); run `chmod 600 {}` or mount it \
+         with mode 440, and replace the key if it may have leaked",
         file.display(), file.display()
     )]
     Open {
-        /// Which file.
+        /// The file's path.
         file: PathBuf,
         /// Its permissions.
         mode: u32,
     },
-    /// It holds something else.
-    #[error("{}: holds no secret key; `roadstead keys new` makes one", .0.display())]
+    /// The file does not contain a private key.
+    #[error("{}: not a private key file; create one with `roadstead keys new` or `SecretKey::create`", .0.display())]
     Malformed(PathBuf),
-    /// It holds no secret of an account of the service `contract`.
+    /// The file does not contain an account key for the `contract` service.
     #[error(
-        "{}: holds no secret of an account; `roadstead contract keys FILE --new` makes one",
+        "{}: not an account key file; create one with `roadstead contract keys FILE --new`",
         .0.display()
     )]
     NoWallet(PathBuf),
-    /// The system gives no random numbers.
-    #[error("the system gives no random numbers for a key: {0}")]
+    /// The operating system's random number generator failed.
+    #[error("failed to get random bytes for a key from the operating system: {0}")]
     Random(io::Error),
 }
 

@@ -103,11 +103,11 @@ pub fn public_rejection(reason: Reason) -> Rejection {
 /// A reason in words.
 pub fn message(reason: Reason) -> &'static str {
     match reason {
-        Reason::Opening => "the group opens its data",
-        Reason::CatchingUp => "this member has joined or lost data, and has not caught up",
+        Reason::Opening => "the group is still loading its data",
+        Reason::CatchingUp => "this member is new or has lost data, and has not caught up yet",
         Reason::Disputed => {
-            "members of the group have different histories; see `roadstead status`, and `roadstead \
-             group recover --help` if it lasts"
+            "members of the group have different histories; see `roadstead status`, and \
+             `roadstead group recover --help` if this persists"
         }
         Reason::Restoring => CLOSED,
         Reason::FollowsNuRaft => FOLLOWS,

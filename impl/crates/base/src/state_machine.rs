@@ -5,17 +5,16 @@
 //! that from the store. Because all durable data lies in the store, the host can take, send and
 //! install snapshots without asking the machine.
 //!
-//! What to mind:
+//! A state machine must be:
 //!
 //! * *Deterministic*: no clock, no randomness, no iteration over unordered maps in
 //!   [`StateMachine::apply`]. A command carries what it needs.
-//! * *In small steps*: all members apply the same commands at about the same time, so a structure
-//!   that stops to grow (a large hash map that doubles) stops all of them at once. Ordered maps and
-//!   the store itself grow evenly.
-//! * *Quick*: the machines of all groups share one thread, and a command holds up the others for as
-//!   long as it takes. So bound what one command may do. Queries that take long have a thread of
-//!   their own, if [`StateMachine::takes_long`] says so; and so has all that a machine does which
-//!   [`StateMachine::is_slow`].
+//! * *Incremental*: all members apply the same commands at about the same time, so a pause, such as
+//!   resizing a large hash map, stalls all of them at once. Ordered maps and the store itself grow
+//!   without pauses.
+//! * *Fast*: the state machines of all groups share one thread, so bound the work of each command.
+//!   [`StateMachine::takes_long`] moves an expensive query to another thread, and
+//!   [`StateMachine::is_slow`] moves all of a state machine's work.
 //!
 //! `roadstead::applier::testing::StateMachineHarness` runs a machine in a unit test.
 
@@ -36,18 +35,18 @@ use crate::engine::EngineError;
 /// A committed command.
 #[derive(Clone, Debug)]
 pub struct Command {
-    /// Its place in the log; strictly increasing from call to call.
+    /// The command's position in the log; strictly increasing from call to call.
     pub id: EntryId,
     /// What the client proposed.
     pub payload: Bytes,
-    /// Whether the answer is needed on this member: somebody waits for it, or it is kept for a
-    /// client that may ask again. If not, an empty one will do, and what only the answer needs may
-    /// be left out. The data must come out the same in either case.
+    /// Whether this member needs the response, because a caller is waiting or may retry. If false,
+    /// you may skip computing it and push an empty one. The resulting state must be the same in
+    /// both cases.
     pub awaited: bool,
 }
 
-/// Why a state machine cannot go on. Final for the group (not for the host): it stops and shows
-/// this text in its status.
+/// A fatal state machine error. The group stops on this node and shows the message in its status.
+/// Other groups keep running.
 #[derive(Debug, thiserror::Error)]
 pub enum StateMachineError {
     /// The store failed.
@@ -71,9 +70,9 @@ pub trait StateRead {
     fn scan(&self, range: Range<&[u8]>, visit: VisitState<'_>) -> Result<(), StateMachineError>;
 }
 
-/// Longest key, in bytes. The stores below take 64 KiB, and the host puts a prefix before it.
+/// The maximum key length in bytes. The storage engine allows 64 KiB, including a prefix.
 pub const KEY_BYTES_MAX: usize = 32 << 10;
-/// Longest value, in bytes. One item must fit a frame of a snapshot.
+/// The maximum value length in bytes. An item must fit in one snapshot frame.
 pub const VALUE_BYTES_MAX: usize = 33 << 20;
 
 /// Changes a group's data; commits together with the applied index. Reads see the transaction's own
@@ -83,7 +82,7 @@ pub trait StateWrite: StateRead {
     /// stops the group when `apply` returns: answer commands that would need one with an error of
     /// your own.
     fn put(&mut self, key: Bytes, value: Bytes);
-    /// Removes; a missing key is no error.
+    /// Removes a key. A missing key is not an error.
     fn delete(&mut self, key: Bytes);
     /// For the built-in services: a put, or with `None` a delete. The host copies every key behind
     /// its group's prefix, so the caller need not allocate one.
@@ -100,10 +99,10 @@ pub trait StateWrite: StateRead {
 /// A test of the bytes of a command or query. It must be quick: it runs on the event loop.
 pub type Predicate = fn(&[u8]) -> bool;
 
-/// Another name of [`Predicate`].
+/// An alias of [`Predicate`].
 pub type Tells = Predicate;
 
-/// Says in one line what a command does; `None` if it is malformed.
+/// Describes a command in one line; returns `None` if the command is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
 
 /// A lease, and the index of its last renewal.
@@ -128,8 +127,8 @@ impl Default for Timed {
     }
 }
 
-/// How much a state machine holds: the machine sets it, and the node reads it at any time. Clones
-/// are the same gauge.
+/// The size of a state machine's data. The state machine sets it, and the node reads it at any
+/// time. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct SizeGauge(Arc<Size>);
 
@@ -142,18 +141,18 @@ struct Size {
 }
 
 impl SizeGauge {
-    /// The machine holds so many keys, in so many bytes.
+    /// Sets the number of keys and the size in bytes.
     pub fn set(&self, keys: u64, bytes: u64) {
         self.0.keys.store(keys, Relaxed);
         self.0.bytes.store(bytes, Relaxed);
     }
 
-    /// The keys that were set last.
+    /// The number of keys, as last set.
     pub fn keys(&self) -> u64 {
         self.0.keys.load(Relaxed)
     }
 
-    /// The bytes that were set last.
+    /// The size in bytes, as last set.
     pub fn bytes(&self) -> u64 {
         self.0.bytes.load(Relaxed)
     }
@@ -178,31 +177,32 @@ impl SizeGauge {
     }
 }
 
-/// What all members of a group were given at its creation.
+/// The initial parameters of a group, which are identical on all members.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Genesis<'a> {
     /// Differs between clusters, groups and generations.
     pub incarnation: Incarnation,
-    /// The file that `genesis` of the group's configuration names; empty if it names none.
+    /// The contents of the group's `genesis` file; empty if none is configured.
     pub text: &'a str,
 }
 
 impl Genesis<'_> {
-    /// SHA-256 of both. What is signed together with it is valid in no other group.
+    /// The SHA-256 hash of the incarnation and text. Include it in signed data to prevent replay in
+    /// other groups.
     pub fn id(&self) -> [u8; 32] {
         let hash = Sha256::new_with_prefix(self.incarnation.0.to_be_bytes());
         hash.chain_update(self.text).finalize().into()
     }
 
-    /// For machines that read no text.
+    /// Checks that the text is empty, for state machines that do not use a genesis.
     ///
     /// # Errors
-    /// When there is one: its writer believes that it has an effect.
+    /// If the text is not empty, since it would be silently ignored.
     pub fn expect_empty(&self) -> Result<(), String> {
         if self.text.is_empty() {
             Ok(())
         } else {
-            Err("this service takes none; leave it out".to_owned())
+            Err("this service does not use a genesis; remove the setting".to_owned())
         }
     }
 }
@@ -215,7 +215,7 @@ pub trait StateMachine: Send + 'static {
     /// on. By default a machine takes no genesis.
     ///
     /// # Errors
-    /// What is wrong with the text, and what to write. The group is not created then.
+    /// Return a message that explains how to correct the text. The group is then not created.
     fn genesis(&mut self, genesis: &Genesis<'_>) -> Result<(), String> {
         genesis.expect_empty()
     }
@@ -227,9 +227,9 @@ pub trait StateMachine: Send + 'static {
         Ok(())
     }
 
-    /// 0 as long as no client has changed anything, and higher after each change. A backup is
-    /// restored only into a group for which it is 0. By default it says whether any key is stored;
-    /// a machine that also stores something by itself, such as the time, must say more.
+    /// Returns 0 until a client changes the data, and a higher value after each change. A backup is
+    /// restored only into a group that returns 0. The default reports whether any key is stored;
+    /// override it if the state machine also stores data of its own, such as the time.
     fn changes(&self, state: &dyn StateRead) -> Result<u64, StateMachineError> {
         let mut found = 0;
         state.scan(&[]..&[], &mut |_, _| {
@@ -300,10 +300,10 @@ pub trait StateMachine: Send + 'static {
         |_| false
     }
 
-    /// Returns a predicate for small commands that keep something alive which
-    /// [`StateMachine::time_passed`] would end, such as a lease. They may use the disk's reserve,
-    /// and have room beyond the group's quota. If the leader refuses one all the same, the machine
-    /// is told by [`StateMachine::leader_changed`]. Default: none.
+    /// Returns a predicate for small commands that renew something that
+    /// [`StateMachine::time_passed`] would expire, such as a lease. They may use the disk reserve
+    /// and exceed the group's quota. If the leader still rejects one,
+    /// [`StateMachine::leader_changed`] is called. By default no command matches.
     fn is_renewal(&self) -> Predicate {
         |_| false
     }
@@ -336,8 +336,8 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Applies committed commands in order and pushes one answer per command. A command that is
-    /// malformed gets an answer that says so: an `Err` stops the group on every member alike.
+    /// Applies committed commands in order and pushes one response per command. Report a malformed
+    /// command in its response: returning `Err` stops the group on every member.
     fn apply(
         &mut self,
         commands: &[Command],
@@ -345,7 +345,7 @@ pub trait StateMachine: Send + 'static {
         answers: &mut Vec<Bytes>,
     ) -> Result<(), StateMachineError>;
 
-    /// Answers a read; it changes nothing. Bytes that are malformed get an answer that says so.
+    /// Runs a read-only query. Report a malformed query in the response, not as an `Err`.
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError>;
 
     /// For the built-in services: if the answer to a query would exceed `bytes_max`, a lower bound
@@ -356,18 +356,18 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Whether the machine wants to know how time passes; asked after each apply. By default it
-    /// does not.
+    /// Whether [`StateMachine::time_passed`] should be called. Checked after each apply; false by
+    /// default.
     fn waits_for_time(&self) -> bool {
         false
     }
 
-    /// So much time has passed on this member since the last call, or since the machine began to
-    /// wait for it. Called about twice a second.
+    /// Reports the time elapsed on this member since the last call, or since
+    /// [`StateMachine::waits_for_time`] became true. Called about twice a second.
     ///
-    /// Members do not agree on time, so what this changes must show in no data and in no answer to
-    /// a command. What is to happen on all members is returned as commands: the group's leader
-    /// proposes them, and those of other members are dropped.
+    /// Members' clocks differ, so this method must not affect stored data or responses to commands.
+    /// To change replicated state, return commands: the leader proposes its own, and those of other
+    /// members are dropped.
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
         let _ = elapsed;
         Vec::new()
@@ -385,22 +385,21 @@ pub trait StateMachine: Send + 'static {
     /// Called right before [`StateMachine::time_passed`], and under the same rule.
     fn leader_changed(&mut self) {}
 
-    /// Whether a query takes longer than other groups should wait, which is a millisecond or so. It
-    /// is then answered on another thread, and only this group's own work waits for it. By default
-    /// no query does. Nodes in memory have no other thread.
+    /// Whether a query takes more than about a millisecond. It then runs on another thread and
+    /// delays only this group. False by default. In-memory nodes have no other thread.
     fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
         let _ = (query, state);
         false
     }
 
-    /// Whether commands take much longer than it takes to store them: they check signatures, or run
-    /// programs. Commands and queries then run on other threads, at a lower priority. Asked once.
+    /// Whether commands are CPU-intensive, for example because they verify signatures or run
+    /// programs. Commands and queries then run on other threads, at a lower priority. Called once.
     fn is_slow(&self) -> bool {
         false
     }
 
-    /// Where the machine keeps its size up to date, for metrics and the console. Asked once. By
-    /// default no size is shown.
+    /// Returns the gauge through which the state machine reports its size to metrics and the
+    /// console. Called once. By default no size is shown.
     fn size(&self) -> Option<SizeGauge> {
         None
     }
@@ -415,8 +414,8 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Puts commands into words for `roadstead log show`, if the machine is one of the node's
-    /// `Services`. By default their bytes are shown.
+    /// Returns a function that describes commands for `roadstead log show`, if the state machine is
+    /// one of the node's `Services`. By default the raw bytes are shown.
     fn describes(&self) -> Describes {
         |_| None
     }

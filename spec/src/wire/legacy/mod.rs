@@ -41,7 +41,7 @@ pub mod flags {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Error)]
 pub enum LegacyError {
     /// Fewer bytes than the layout needs.
-    #[error("{needed} more bytes are needed and {left} are left; the peer cut a body short")]
+    #[error("{needed} more bytes are needed and {left} are left; the peer sent a truncated body")]
     Truncated {
         /// Bytes wanted.
         needed: usize,
@@ -59,8 +59,8 @@ pub enum LegacyError {
     NoNul,
     /// A payload that does not fit its CRC.
     #[error(
-        "an entry's checksum is {stored:08x}, its bytes say {computed:08x}; the payload was \
-         damaged on its way"
+        "entry checksum mismatch ({stored:08x} stored, {computed:08x} computed); the payload was \
+         damaged in transit"
     )]
     PayloadCrc {
         /// As in the entry.

@@ -52,27 +52,28 @@ impl fmt::Display for RefusalCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::WrongCluster => {
-                "our cluster id differs from its own: set the same `cluster` on both nodes, or \
+                "our cluster id differs from the peer's: set the same `cluster` on both nodes, or \
                  after an offline restore, restore both from the same backup"
             }
             Self::WrongNode => {
-                "another node than we dialled lives at that address: correct the address in \
-                 `peers`, or with `roadstead node address`"
+                "a different node is listening at that address: correct the address in \
+                 `[[peer]]`, or with `roadstead node address`"
             }
             Self::WrongStore => {
-                "it remembers another data folder for our node id: bring that back, or if it is \
-                 lost begin an empty one in its place; the peer's log says how"
+                "the peer knows our node id with a different data directory: restore that \
+                 directory, or if it is lost, declare a replaced disk as the peer's log describes"
             }
             Self::NoCommonVersion => "no header version in common: upgrade the older node",
             Self::MalformedHello => {
-                "it could not read our hello: the bytes were damaged on their way"
+                "the peer could not decode our handshake: the message was damaged in transit"
             }
-            Self::SameNode => "it has our own node id: give each node an id of its own",
+            Self::SameNode => "the peer has the same node id as this node: give each node a unique id",
             Self::UnknownNode => {
-                "this node is not among its `peers`: add it with `roadstead node address`"
+                "this node is not in the peer's list of nodes: add it with `roadstead node \
+                 address`"
             }
-            Self::OlderCopy => "our data folder is an older copy of the one that it knows",
-            Self::Unknown => "a reason that only a later release knows: see its log",
+            Self::OlderCopy => "our data directory is an older copy of the one that the peer last saw",
+            Self::Unknown => "unknown reason from a newer release: see the peer's log",
         })
     }
 }
@@ -96,8 +97,8 @@ pub enum Refusal {
     },
     /// Address reuse: another node answers, or we are taken for another.
     #[error(
-        "node {expected} was dialled and node {found} lives at that address; correct the address \
-         in `peers`, or with `roadstead node address`"
+        "expected node {expected} at that address, but found node {found}; correct the address in \
+         `[[peer]]`, or with `roadstead node address`"
     )]
     WrongNode {
         /// Whom the dialer wanted; 0: a client, which does not say.
@@ -113,16 +114,16 @@ pub enum Refusal {
     SameNode(NodeId),
     /// A node that is not among the peers.
     #[error(
-        "node {0} is not among this node's `peers`; add it with `roadstead node address`, or \
-         correct the address that it \
-         dials"
+        "node {0} is not among this node's peers; add it with `roadstead node address`, or \
+         correct the address that it connects to"
     )]
     UnknownNode(NodeId),
     /// A data folder that this node id did not have before.
     #[error(
-        "node {node} had data folder {remembered} and now has {found}, which may have forgotten a \
-         vote; bring the old one back, or if it is lost start the node with an empty data folder \
-         and `--replaces {remembered}`"
+        "node {node} had data directory {remembered} and now has {found}, so it may have \
+         forgotten a vote; restore the old directory, or if it is lost, start the node with an \
+         empty data directory and `--replaces {remembered}` (library: \
+         `LauncherBuilder::replaces`)"
     )]
     WrongStore {
         /// Which node.
@@ -134,9 +135,9 @@ pub enum Refusal {
     },
     /// A data folder that lacks all or part of the start in which it was met last.
     #[error(
-        "node {node} was met in start {met} of its data folder, and the one that it has now, in \
-         start {boot}, lacks data from then: it is an older copy, or one of two copies that \
-         run; the node comes back by itself once it has asked every other member of its groups"
+        "the data directory of node {node} (boot {boot}) lacks data that it had in boot {met}: it \
+         is an older copy, or two copies are running; the node rejoins automatically once it has \
+         contacted every other member of its groups"
     )]
     OlderCopy {
         /// Which node.
@@ -148,8 +149,8 @@ pub enum Refusal {
     },
     /// The other end knows a later life of this end's data folder.
     #[error(
-        "the peer has met this node in start {met} of its data folder, and this folder lacks data \
-         from then: it is an older copy"
+        "this node's data directory lacks data that the peer saw in boot {met}: it is an older \
+         copy"
     )]
     Outdated {
         /// The count of starts in which the peer met this node last.
@@ -157,7 +158,7 @@ pub enum Refusal {
     },
     /// The answer repeats another nonce than the one offered.
     #[error(
-        "the answer carries nonce {found:016x} and {offered:016x} was offered; it belongs to \
+        "the handshake response has nonce {found:016x} instead of {offered:016x}; it belongs to \
          another connection"
     )]
     WrongNonce {
@@ -184,21 +185,21 @@ pub enum Refusal {
     )]
     PeerIsLegacy,
     /// The hello is damaged or not where it belongs.
-    #[error("the peer's hello is malformed ({0}); the connection is closed and dialled again")]
+    #[error("the peer's handshake is malformed ({0}); reconnecting")]
     Hello(HelloError),
     /// Flags, body and hello contradict each other: some of them are damaged, since version 0
     /// protects neither.
-    #[error("the negotiation contradicts itself: {0}; the connection is closed and dialled again")]
+    #[error("inconsistent handshake: {0}; reconnecting")]
     Contradiction(&'static str),
     /// Bytes came before they were allowed to.
     #[error(
-        "{0} bytes came behind the offer, before it was answered; the dialer violates the protocol"
+        "protocol violation: the peer sent {0} bytes before the handshake completed"
     )]
     Early(usize),
     /// A frame that cannot be read.
     #[error(transparent)]
     Frame(#[from] WireError),
     /// An answer of another type than the ping's.
-    #[error("the ping was answered by a {0}; the peer is not a Raft server of this protocol")]
+    #[error("unexpected {0} in response to a ping; the peer is not a compatible Raft server")]
     NotAPong(MessageType),
 }

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Something that an operator must know of while it lasts. Its kind is a name, so that a command
-/// can show kinds that it does not know.
+/// An ongoing condition that needs an operator's attention. The kind is a string, so that clients
+/// can display kinds that they do not know.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NamedAlarm {
@@ -14,12 +14,12 @@ pub struct NamedAlarm {
     /// The group that it is about, if it is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<i32>,
-    /// Of [`Self::CORRUPT`]: a quorum has another state, so that node's member has stopped.
+    /// For [`Self::CORRUPT`]: the replica differs from a quorum and has been stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub outvoted: bool,
-    /// Since when it lasts, in seconds.
+    /// How long the alarm has been active, in seconds.
     pub seconds: f64,
-    /// What it is about, in words, and what to do.
+    /// A description of the problem and how to resolve it.
     pub reason: String,
 }
 
@@ -33,7 +33,7 @@ impl NamedAlarm {
     pub const SET_ASIDE: &'static str = "set_aside";
     /// The node refuses some keys, because it is not settled which group they are routed to.
     pub const ROUTES: &'static str = "routes";
-    /// A database of the node does not get its data from memory into its tables.
+    /// A storage engine on the node has stopped flushing its memtables to disk.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A member on the node does not apply what its group has committed.
     pub const NOT_APPLYING: &'static str = "not_applying";

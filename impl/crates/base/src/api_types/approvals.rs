@@ -3,39 +3,38 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Answer of `/v1/groups/ID/approvals`: the members of a PBFT group, as one node sees them.
+/// Response to `/v1/groups/ID/approvals`: the members of a PBFT group, as one node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Approvals {
-    /// The answering node.
+    /// The responding node.
     pub node: u32,
     /// The key that it signs with in this group, or would sign with as a new member.
     pub key: String,
-    /// How often the members have changed.
+    /// The number of membership changes so far.
     pub epoch: u64,
     /// Index of the last change; 0: none.
     pub index: u64,
     /// The key of each member. Empty if the node does not have the group.
     pub members: BTreeMap<u32, String>,
-    /// Whether all this, and the node's own approval, is on its disk.
+    /// Whether this state and the node's own approval are persisted.
     pub stored: bool,
     /// The changes that somebody has approved.
     pub changes: Vec<PendingChange>,
-    /// The keys in its configuration, with which it would found the group. Empty if it has the
-    /// group.
+    /// The configured keys with which the node would create the group. Empty if it has the group.
     #[serde(default)]
     pub configured: BTreeMap<u32, String>,
 }
 
-/// A change of a PBFT group's members that is not over.
+/// A pending membership change of a PBFT group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PendingChange {
-    /// Names it: a digest of group, epoch, next members and keys.
+    /// Identifies the change: a digest of the group, epoch, new members and keys.
     pub code: String,
     /// The key of each next member.
     pub members: BTreeMap<u32, String>,
-    /// The members that have approved it, and are heard.
+    /// The reachable members that have approved the change.
     pub approved_by: Vec<u32>,
     /// Approvals that it still needs.
     pub missing: usize,
@@ -43,19 +42,19 @@ pub struct PendingChange {
     pub ready: Vec<u32>,
     /// Whether it can no longer be cancelled.
     pub released: bool,
-    /// What it does, and what it waits for, for people.
+    /// A human-readable description of the change and what it is waiting for.
     pub text: String,
 }
 
-/// Body of `POST /v1/groups/ID/approvals`: one member approves a change. The present members and
-/// keys withdraw its approval.
+/// Body of `POST /v1/groups/ID/approvals`, with which one member approves a change. To withdraw an
+/// approval, send the current members and keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Approval {
-    /// The [`Approvals::index`] that the asker has seen. With another one nothing is approved.
+    /// The [`Approvals::index`] that the caller last saw. The request fails if it is outdated.
     pub on: u64,
-    /// All members that are wanted.
+    /// The complete list of desired members.
     pub voters: Vec<u32>,
     /// New keys. Other members keep theirs; other newcomers get that of their `[[peer]]`.
     #[serde(default)]

@@ -10,50 +10,50 @@ use serde::{Deserialize, Serialize};
 /// The newest configuration of a group that a member holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
-    /// Index of its entry; 0: the founders. It is committed when the group's `commit` has reached
-    /// it.
+    /// The log index of this configuration; 0 for the initial one. It is committed once the group's
+    /// `commit` has reached this index.
     pub index: u64,
-    /// The voters once a change that is under way is over, ascending.
+    /// The voters after any change in progress completes, in ascending order.
     pub voters: Vec<u32>,
-    /// The same for the learners.
+    /// The learners after any change in progress completes, in ascending order.
     pub learners: Vec<u32>,
     /// Whether a change is under way.
     pub changing: bool,
-    /// Who is what just now, for people.
+    /// A human-readable description of the members' current roles.
     pub text: String,
 }
 
-/// Body and answer of `POST /v1/groups/ID/members`.
+/// Request and response body of `POST /v1/groups/ID/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MembersChange {
-    /// The [`Configuration::index`] that the asker has seen. With another one nothing changes.
+    /// The [`Configuration::index`] that the caller last saw. The request fails if it is outdated.
     pub on: u64,
-    /// All voters that are wanted.
+    /// The complete list of desired voters.
     pub voters: Vec<u32>,
-    /// All learners that are wanted.
+    /// The complete list of desired learners.
     #[serde(default)]
     pub learners: Vec<u32>,
 }
 
-/// Body and answer of `POST /v1/nodes`.
+/// Request and response body of `POST /v1/nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeAddress {
     /// The node.
     pub node: u32,
-    /// `HOST:PORT`; null: it is no peer any more.
+    /// `HOST:PORT`, or null to remove the peer.
     pub addr: Option<String>,
 }
 
-/// Body and answer of `POST /v1/priority`.
+/// Request and response body of `POST /v1/priority`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct NodePriority {
     /// The priority of the node that is asked.
     pub priority: u8,
-    /// In this group; absent: in all that have none of their own.
+    /// The group to set it for. If absent, it applies to all groups without an override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<i32>,
 }
@@ -79,12 +79,12 @@ impl Configuration {
         }
     }
 
-    /// Where the group is, or goes.
+    /// The membership after any change in progress completes.
     pub fn goal(&self) -> Goal {
         self.unchanged().goal()
     }
 
-    /// A request for the same, to be edited.
+    /// Returns a request that keeps this membership, as a starting point for edits.
     pub fn unchanged(&self) -> MembersChange {
         MembersChange {
             on: self.index,
@@ -95,13 +95,13 @@ impl Configuration {
 }
 
 impl MembersChange {
-    /// The members that are wanted.
+    /// The desired membership.
     pub fn goal(&self) -> Goal {
         let set = |ids: &[u32]| ids.iter().copied().map(NodeId).collect::<NodeSet>();
         Goal { voters: set(&self.voters), learners: set(&self.learners) }
     }
 
-    /// The node is to be no member.
+    /// Removes the node from the desired membership.
     #[must_use]
     pub fn without(mut self, node: u32) -> Self {
         self.voters.retain(|id| *id != node);
@@ -109,7 +109,7 @@ impl MembersChange {
         self
     }
 
-    /// The node is to be a voter.
+    /// Makes the node a voter.
     #[must_use]
     pub fn with_voter(self, node: u32) -> Self {
         let mut change = self.without(node);
@@ -117,7 +117,7 @@ impl MembersChange {
         change
     }
 
-    /// The node is to be a learner.
+    /// Makes the node a learner.
     #[must_use]
     pub fn with_learner(self, node: u32) -> Self {
         let mut change = self.without(node);
@@ -127,7 +127,7 @@ impl MembersChange {
 }
 
 impl GroupStatus {
-    /// Voters, learners, and those that come or go, ascending.
+    /// All voters and learners, including those being added or removed, in ascending order.
     pub fn everybody(&self) -> Vec<u32> {
         let wanted = self.configuration.iter().flat_map(|it| it.voters.iter().chain(&it.learners));
         let all: std::collections::BTreeSet<_> = self.members.iter().chain(wanted).collect();
@@ -148,4 +148,5 @@ impl GroupStatus {
 /// Why `group recover` is refused, by the command or by the node.
 #[doc(hidden)]
 pub const HAS_QUORUM: &str =
-    "a quorum of its voters runs; remove the others with `roadstead group members`";
+    "a quorum of the group's voters is running, so recovery is not needed; remove the other \
+     voters with `roadstead group members`";

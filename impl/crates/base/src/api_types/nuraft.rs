@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Answer of `GET /v1/nuraft` and of a takeover. Indices are those of NuRaft's log.
+/// Response to `GET /v1/nuraft` and of a takeover. Indices are those of NuRaft's log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NuRaftStatus {
     /// The group that gets NuRaft's state.
     pub group: i32,
-    /// Whether NuRaft has invited it.
+    /// Whether the NuRaft cluster has added this node.
     pub joined: bool,
-    /// Whether a snapshot has begun, and is not whole yet.
+    /// Whether a snapshot transfer is in progress.
     pub receives_snapshot: bool,
     /// Whether it has taken over, and serves its own clients.
     pub taken_over: bool,
@@ -18,11 +18,11 @@ pub struct NuRaftStatus {
     pub applied: u64,
     /// The last entry that this node knows to be committed.
     pub commit: u64,
-    /// The leader that this node has heard last, and how long ago.
+    /// The NuRaft leader that last contacted this node.
     pub leader: Option<u32>,
-    /// See `leader`.
+    /// Seconds since that contact.
     pub heard_seconds_ago: Option<f64>,
-    /// Why it does not follow, and what to do.
+    /// Why the group is not following NuRaft, and what to do.
     pub problem: Option<String>,
 }
 
@@ -36,7 +36,7 @@ pub struct TakeOver {
 }
 
 impl TakeOver {
-    /// At this index.
+    /// Creates a request to take over at this index.
     pub const fn new(last_index: u64) -> Self {
         Self { last_index }
     }

@@ -118,9 +118,9 @@ impl<'a> Explainer<'a> {
         let nodes = &self.survey.nodes;
         Some(match cause {
             Cause::Isolated => say!(
-                "this node reaches no other",
-                "it may be cut off or removed while the cluster is healthy; ask another node \
-                 before you follow any further advice",
+                "this node cannot reach any other node",
+                "this node may be partitioned or removed while the cluster is healthy; check the \
+                 status on another node before you follow any further advice",
             ),
             Cause::NodeDown(id) => {
                 let advice = match self.survey.catalog {
@@ -130,8 +130,9 @@ impl<'a> Explainer<'a> {
                          remove {id}` moves all of them now"
                     ),
                     None => format!(
-                        "start it; if it is lost, `roadstead node remove {id}` moves its members \
-                         to other nodes, and `roadstead node replace {id} NEW` to a new one"
+                        "start it; if it is lost, `roadstead node remove {id}` moves its replicas \
+                         to other nodes, and `roadstead node replace {id} NEW` moves them to a \
+                         new node"
                     ),
                 };
                 (format!("node {id} at {} is down", nodes.get(&id)?.address), advice)
@@ -189,12 +190,12 @@ impl<'a> Explainer<'a> {
             ),
             Cause::CatalogDegraded => say!(
                 "the catalog lacks a working replica, or depends on one zone",
-                "if that lasts, check `/v1/groups/{id}` on its voters",
+                "if this persists, check `/v1/groups/{id}` on the catalog's voters",
             ),
             Cause::NoController => say!(
                 "the controller does not respond",
-                "it starts within seconds of an election; if that lasts, see the log of the \
-                 catalog's leader",
+                "the controller starts within seconds of an election; if this persists, see the \
+                 log of the catalog's leader",
             ),
             Cause::Restored => say!(
                 "the catalog was restored and may be outdated, so nothing is repaired",
@@ -212,7 +213,7 @@ impl<'a> Explainer<'a> {
         let reason = |fault, node: Option<_>| {
             let mut all = self.survey.replicas.get(&first).into_iter().flatten();
             let it = all.find(|it| it.fault == Some(fault) && node.is_none_or(|id| it.node == id));
-            let unknown = "it is behind; if that lasts, check its disk and network";
+            let unknown = "the replica is behind; if this persists, check the node's disk and network";
             it.and_then(|it| it.reason.as_deref()).unwrap_or(unknown).to_owned()
         };
         let restores = if self.tenant(first).is_some() { "tenant" } else { "backup" };
@@ -235,7 +236,8 @@ impl<'a> Explainer<'a> {
             Cause::Unheard => say!("no member has answered for {groups}", "ask a member's node"),
             Cause::NoLeader => say!(
                 "no leader in {groups}",
-                "an election takes a few seconds; if it lasts, check the members' disks and network",
+                "an election takes a few seconds; if this persists, check the members' disks and \
+                 network",
             ),
             Cause::Closed(Fault::NoSpace) => {
                 say!("full disks stop the writes of {groups}", "free space on the members' disks")
@@ -245,7 +247,7 @@ impl<'a> Explainer<'a> {
                 "wait for it, or repeat `roadstead {restores} restore` if it was interrupted",
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
-                "NuRaft still takes the writes of {groups}",
+                "NuRaft still handles the writes of {groups}",
                 "see `roadstead nuraft status`, and take over once NuRaft has stopped",
             ),
             Cause::Closed(it) => (format!("writes are rejected in {groups}"), reason(it, None)),
@@ -253,16 +255,16 @@ impl<'a> Explainer<'a> {
                 say!("replicas serve different data in {groups}", "see the `corrupt` alarm")
             }
             Cause::OtherGroup(node) => say!(
-                "node {node} has another group in the place of {groups}",
+                "node {node} has a different group under the id of {groups}",
                 "nodes have different groups with this id; after an offline restore, restore all \
                  nodes from the same backup; otherwise delete the replicas of one with \
                  `roadstead group remove {first} --only-on NODE --even-healthy`",
             ),
             Cause::Equivocation => {
-                (format!("a member lies in {groups}"), Equivocation::ADVICE.to_owned())
+                (format!("a member sent conflicting proposals in {groups}"), Equivocation::ADVICE.to_owned())
             }
             Cause::Member(node, it) => {
-                (format!("node {node} applies nothing new in {groups}"), reason(it, Some(node)))
+                (format!("node {node} has stopped applying entries in {groups}"), reason(it, Some(node)))
             }
             Cause::Absent(node) => {
                 let advice = match self.survey.catalog {
@@ -279,15 +281,15 @@ impl<'a> Explainer<'a> {
                 } else {
                     String::new()
                 };
-                say!("node {node} lacks its copy of {groups}", "{rekey}{advice}")
+                say!("node {node} is missing its replica of {groups}", "{rekey}{advice}")
             }
             Cause::MemberDown => say!(
                 "a member is down in {groups}",
                 "writes succeed, but a further failure may stop them",
             ),
             Cause::CutOff(node) => say!(
-                "node {node} does not hear the leader of {groups}",
-                "if it lasts, check that it has the leader's address and reaches it",
+                "node {node} has no contact with the leader of {groups}",
+                "if this persists, check that the node has the leader's address and can reach it",
             ),
             _ => return None,
         })
@@ -315,7 +317,7 @@ impl<'a> Explainer<'a> {
             ),
             Cause::Stuck => {
                 let error = self.survey.tasks.get(&first).and_then(|it| it.error.as_deref());
-                let advice = error.unwrap_or("check that the new members run and catch up");
+                let advice = error.unwrap_or("check that the new members are running and catching up");
                 say!(
                     "a change is stuck in {groups}",
                     "{advice}; see `roadstead group show {first}`"
@@ -372,7 +374,7 @@ pub fn complaints(node: u32, group: &GroupStatus) -> impl Iterator<Item = String
     let change = group.configuration.iter().filter(move |it| is_primary && it.changing);
     let liars = (group.equivocations.iter())
         .map(|it| format!("member {}, view {}: {}", it.member, it.view, Equivocation::ADVICE));
-    (why.into_iter().chain(change.map(|it| format!("its members change: {}", it.text))))
+    (why.into_iter().chain(change.map(|it| format!("membership change in progress: {}", it.text))))
         .chain(liars)
         .map(move |why| format!("group {}, node {node}: {why}", group.id))
 }

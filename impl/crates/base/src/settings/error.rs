@@ -2,16 +2,16 @@
 
 use std::{fmt, io, path::PathBuf};
 
-/// A configuration that cannot be used. The process that meets one ends with exit code 2 before its
-/// port accepts anything.
+/// An error from loading a configuration. `roadstead node` exits with code 2 before it accepts
+/// connections.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file could not be read.
-    #[error("{}: cannot be read: {source}; name another file with --config", file.display())]
+    #[error("{}: cannot be read: {source}; check the path of the configuration file (--config)", file.display())]
     Unreadable {
         /// The file.
         file: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// The file is not TOML.
@@ -21,7 +21,7 @@ pub enum ConfigError {
         file: PathBuf,
         /// Line of the first error, from 1.
         line: usize,
-        /// The parser's words.
+        /// The parser's message.
         message: String,
     },
     /// A key is missing, unknown, or has a value that is not allowed.
@@ -64,7 +64,7 @@ impl std::error::Error for Invalid {}
 /// What is wrong with a setting, and what would be right.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// No such key: probably a slip of the pen, never passed over.
+    /// The key is unknown, probably because of a typo.
     #[error("unknown key; allowed here: {allowed}")]
     UnknownKey {
         /// The keys of this table.
@@ -73,11 +73,11 @@ pub enum Problem {
     /// The key has no default and is not there.
     #[error("missing; add {allowed}")]
     Missing {
-        /// A line that would be right.
+        /// An example of a valid line.
         allowed: String,
     },
     /// A value of another type.
-    #[error("{found} is not allowed; write {allowed}")]
+    #[error("{found} is not allowed; expected {allowed}")]
     WrongType {
         /// The value.
         found: String,
@@ -92,21 +92,21 @@ pub enum Problem {
         /// What is allowed.
         allowed: String,
     },
-    /// The same thing twice.
-    #[error("{value} is there twice; each may appear once")]
+    /// A value is listed more than once.
+    #[error("{value} is listed more than once; remove the duplicate")]
     Duplicate {
         /// The repeated value.
         value: String,
     },
-    /// Two settings that do not go together.
-    #[error("{value} does not fit: {rule}")]
+    /// Two settings conflict.
+    #[error("{value} conflicts with another setting: {rule}")]
     Conflict {
         /// The value.
         value: String,
-        /// What must hold between the two.
+        /// The constraint that is violated.
         rule: String,
     },
-    /// A member that nobody knows how to reach.
+    /// A member has no known address.
     #[error("member {member} has no address; add a [[peer]] with id = {member} and its addr")]
     NoPeerAddress {
         /// The member.
@@ -114,7 +114,8 @@ pub enum Problem {
     },
     /// The node is given a group that it is not part of.
     #[error(
-        "node {node} is not among the members {members}; add it, or leave this group to its members"
+        "node {node} is not among the members {members}; add it, or configure this group only on \
+         its members"
     )]
     NotAMember {
         /// This node.
@@ -122,21 +123,21 @@ pub enum Problem {
         /// The members as written.
         members: String,
     },
-    /// Keys that cannot be used.
+    /// The configured cryptographic keys are unusable.
     #[error("{why}")]
     Key {
         /// What is wrong, and what to do.
         why: String,
     },
-    /// The protocol that was asked for, or that absence means, is not to be had.
+    /// The requested or default consensus protocol cannot be used.
     #[error(
-        "{asked}, but {because}. To use Raft (it tolerates crashed members, not lying ones), add \
+        "{asked}, but {because}. To use Raft (it tolerates crashed members, not Byzantine ones), add \
          this line to the group:\n    consensus_protocol = \"raft\""
     )]
     Protocol {
-        /// Whether it was written or absent.
+        /// Says whether the protocol was set explicitly or by default.
         asked: &'static str,
-        /// Why it cannot be.
+        /// Why the protocol cannot be used.
         because: String,
     },
 }

@@ -6,12 +6,12 @@ use std::{fmt, str::FromStr};
 const RESTORED: u128 = 0xba_c0_ff;
 const INHERITED: u128 = (1 << 48) - 1;
 
-/// What tells one cluster from another: nodes of different clusters refuse each other.
+/// Identifies a cluster. Nodes reject connections from peers of other clusters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
 
 impl ClusterId {
-    /// What [`ClusterId::parse`] understands.
+    /// Describes the format that [`ClusterId::parse`] accepts.
     pub const ALLOWED: &'static str =
         "a name of 1 to 64 printable characters without spaces, or 0x and 32 hexadecimal digits";
 
@@ -26,9 +26,8 @@ impl ClusterId {
         (printable && (1..=64).contains(&text.chars().count())).then(|| Self::of_name(text))
     }
 
-    /// The id of a named cluster: FNV-1a, 128 bits. It is written to disk and exchanged by peers,
-    /// so it never changes. It guards against wrong wiring, not against malice: whoever may open a
-    /// connection may also copy an id.
+    /// Hashes a cluster name with 128-bit FNV-1a. The id is stored and exchanged by peers, so the
+    /// hash never changes. It detects misconfiguration, but does not authenticate peers.
     pub fn of_name(name: &str) -> Self {
         const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
         const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
@@ -81,8 +80,8 @@ pub struct HostPort {
 /// The text is not `HOST:PORT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "write HOST:PORT, for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port of \
-     1 to 65535"
+    "expected HOST:PORT, for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port \
+     of 1 to 65535"
 )]
 pub struct NotHostPort;
 
@@ -117,15 +116,15 @@ impl fmt::Display for HostPort {
     }
 }
 
-/// The secret that lets a request from another machine change something. `Debug` does not show it.
+/// The admin token, which authorizes remote administrative requests. `Debug` redacts it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token(String);
 
 impl Token {
-    /// What [`Token::parse`] understands.
+    /// Describes the format that [`Token::parse`] accepts.
     pub const ALLOWED: &'static str = "16 to 256 printable ASCII characters without spaces";
 
-    /// A token that is long enough not to be guessed and can travel in an HTTP header.
+    /// Returns `None` unless the text matches [`Token::ALLOWED`].
     pub fn parse(text: &str) -> Option<Self> {
         ((16..=256).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic()))
             .then(|| Self(text.to_owned()))
@@ -137,7 +136,7 @@ impl Token {
         &self.0
     }
 
-    /// Whether `offered` is this token; takes the same time wherever they differ.
+    /// Compares `offered` with this token in constant time.
     pub fn matches(&self, offered: &[u8]) -> bool {
         let (own, mut difference) = (self.0.as_bytes(), self.0.len() ^ offered.len());
         for (place, &byte) in own.iter().enumerate() {

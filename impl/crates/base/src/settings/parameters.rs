@@ -14,22 +14,22 @@ use super::{
     section::Section,
 };
 
-/// One number of the configuration.
+/// Describes a numeric configuration setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parameter {
     /// Its table, `timers` or `limits`.
     pub section: &'static str,
     /// Its key, with the unit as last word where it has one.
     pub key: &'static str,
-    /// What holds when the key is absent.
+    /// The default value.
     pub default: u64,
-    /// What holds when the key is absent and `profile = "fast"`.
+    /// The default value with `profile = "fast"`.
     pub fast: u64,
     /// Least allowed value.
     pub min: u64,
     /// Greatest allowed value.
     pub max: u64,
-    /// What it is, in the words of the field's documentation.
+    /// The description, taken from the field's documentation.
     pub about: &'static str,
 }
 
@@ -123,104 +123,97 @@ macro_rules! parameters {
 }
 
 parameters! {
-    /// When things happen.
+    /// Timeouts and intervals.
     Timers in "timers" {
-        /// Time between two heartbeats of a leader to each follower; one tick for all groups of the
-        /// node.
+        /// Interval between a leader's heartbeats, shared by all groups on the node.
         heartbeat: Duration = "heartbeat_ms", 100, fast 50, 5 => 60_000;
-        /// Shortest silence of the leader after which a follower asks for votes; each wait is drawn
-        /// from one to two times this.
+        /// Time without leader contact before a follower starts an election; randomized between one
+        /// and two times this value.
         election_timeout: Duration = "election_timeout_ms", 1_000, fast 300, 50 => 600_000;
-        /// A disk that has not finished a sync for this long counts as stalled: leaders on this
-        /// node step down.
+        /// If an fsync takes this long, the disk is considered stalled and leaders on this node
+        /// step down.
         disk_stall: Duration = "disk_stall_ms", 5_000, fast 2_000, 500 => 600_000;
-        /// A node that was removed from a group keeps its copy for this long, in case it is added
-        /// again.
+        /// How long a node keeps its replica after removal from a group, in case it is added again.
         removed_keep: Duration = "removed_keep_ms", 60_000, fast 1_000, 100 => 86_400_000;
-        /// How long a client's request may wait for its outcome where the client set no deadline of
-        /// its own.
+        /// Timeout for client requests that have no deadline of their own.
         request_timeout: Duration = "request_timeout_ms", 5_000, fast 5_000, 50 => 600_000;
-        /// How long an attempt to connect to a peer may take.
+        /// Timeout for connecting to a peer.
         connect_timeout: Duration = "connect_timeout_ms", 1_000, fast 500, 10 => 60_000;
-        /// How long a new connection may take to say what it carries and to finish its negotiation.
+        /// Timeout for protocol detection and the handshake on a new connection.
         handshake_timeout: Duration = "handshake_timeout_ms", 3_000, fast 1_000, 10 => 60_000;
-        /// A frame or request that has begun and makes no progress for this long closes its
-        /// connection.
+        /// A connection is closed if a partly received frame or request makes no progress for this
+        /// long.
         read_timeout: Duration = "read_timeout_ms", 10_000, fast 5_000, 50 => 600_000;
-        /// First wait before a lost peer is dialled again; doubles with each failure, with jitter.
+        /// Initial backoff before reconnecting to a peer; doubles after each failure, with jitter.
         reconnect_min: Duration = "reconnect_min_ms", 50, fast 20, 1 => 60_000;
-        /// Longest wait before a lost peer is dialled again.
+        /// Maximum backoff before reconnecting to a peer.
         reconnect_max: Duration = "reconnect_max_ms", 2_000, fast 500, 1 => 600_000;
-        /// Longest time that applied state stays unsynced; after a crash that much is applied again
+        /// Maximum time before applied state is fsynced; after a crash, newer entries are replayed
         /// from the log.
         state_sync: Duration = "state_sync_ms", 5_000, fast 5_000, 100 => 600_000;
-        /// How long a stopping node waits for its groups to finish what they have begun.
+        /// How long a node waits for in-flight work during shutdown.
         shutdown: Duration = "shutdown_ms", 5_000, fast 5_000, 0 => 600_000;
     }
 }
 
 parameters! {
-    /// How much of everything there may be at once. Whatever meets its bound is refused with an
-    /// error that may be retried, never kept in unbounded memory.
+    /// Size and concurrency limits. A request that finds a queue full is rejected with a retryable
+    /// error, so memory use stays bounded.
     Limits in "limits" {
-        /// Largest command that this node takes from clients. What a leader has accepted every
-        /// member takes, whatever it says here.
+        /// Maximum size of a client's command. Followers accept the leader's entries regardless of
+        /// this limit.
         max_entry_bytes: usize = "max_entry_bytes",
             8 * MIB, fast 8 * MIB, KIB => ENTRY_BYTES_MAX as u64;
-        /// Largest frame that this node sends to others, unless it carries a single entry that is
-        /// larger.
+        /// Maximum size of an outgoing frame, unless it carries a single larger entry.
         max_frame_bytes: usize = "max_frame_bytes",
             256 * KIB, fast 256 * KIB, 4 * KIB => FRAME_BYTES_MAX as u64;
-        /// Messages with entries that a leader sends to one follower of a group before an answer
-        /// must come.
+        /// Maximum unacknowledged append messages per follower and group.
         inflight_messages: usize = "inflight_messages", 128, fast 128, 1 => 4_096;
-        /// Entries under way to one follower of a group.
+        /// Maximum unacknowledged entries per follower and group.
         inflight_entries: usize = "inflight_entries", 16_384, fast 16_384, 1 => 1_048_576;
-        /// Entries that one message carries at most.
+        /// Maximum entries per append message.
         entries_per_message: usize = "entries_per_message", 1_024, fast 1_024, 1 => 65_536;
-        /// Writes of a group that were accepted and have no outcome yet; the next one is answered
-        /// "busy".
+        /// Maximum pending writes per group; further writes are rejected as busy.
         group_writes: usize = "group_writes", 16_384, fast 16_384, 1 => 1_048_576;
-        /// Bytes of those writes. The group's queries that wait may have as many.
+        /// Maximum bytes of pending writes per group. The same limit applies separately to pending
+        /// queries.
         group_write_bytes: usize = "group_write_bytes",
             64 * MIB, fast 64 * MIB, 64 * KIB => 4 * GIB;
-        /// Reads of a group that were accepted and have no answer yet; the next one is answered
-        /// "busy".
+        /// Maximum pending reads per group; further reads are rejected as busy.
         group_reads: usize = "group_reads", 16_384, fast 16_384, 1 => 1_048_576;
-        /// Bytes of bulk data that wait to be written to one peer; more stay in the log. Heartbeats
-        /// do not wait behind them.
+        /// Maximum bulk data queued for one peer; the rest stays in the log. Heartbeats bypass this
+        /// queue.
         peer_queue_bytes: usize = "peer_queue_bytes", 32 * MIB, fast 32 * MIB, 128 * KIB => 4 * GIB;
-        /// Bytes of committed entries, over all groups, that wait to be applied; a group that holds
-        /// more than is left takes no writes.
+        /// Budget for committed but unapplied entries across all groups; a group that uses more
+        /// than remains free rejects writes.
         apply_queue_bytes: usize = "apply_queue_bytes", 128 * MIB, fast 128 * MIB, MIB => 16 * GIB;
         /// Memory for recent entries of all logs, for followers that are slightly behind; older
         /// entries are read from disk.
         log_cache_bytes: usize = "log_cache_bytes", 64 * MIB, fast 64 * MIB, MIB => 64 * GIB;
         /// Applied entries after which a group takes a snapshot and compacts its log.
         snapshot_entries: u64 = "snapshot_entries", 100_000, fast 100_000, 100 => 1_000_000_000;
-        /// Bytes of a group's log that may stay when it is compacted; once it has twice as many it
-        /// is, however few entries that are.
+        /// Maximum log size that a group retains after compaction. Twice this size triggers
+        /// compaction, regardless of the entry count.
         snapshot_bytes: u64 = "snapshot_bytes", 64 * MIB, fast 64 * MIB, MIB => 1_024 * GIB;
-        /// Entries behind the snapshot that stay in the log, so that a short absence does not cost
-        /// a whole snapshot.
+        /// Entries retained before the snapshot, so that a briefly absent follower can catch up
+        /// from the log.
         snapshot_keep_entries: u64 = "snapshot_keep_entries",
             10_000, fast 10_000, 0 => 1_000_000_000;
-        /// Bytes of one chunk of a snapshot; a single item that is larger makes a chunk of its own.
-        /// A node uses 256 KiB at most.
+        /// Size of a snapshot chunk, capped at 256 KiB. A larger item gets its own chunk.
         snapshot_chunk_bytes: usize = "snapshot_chunk_bytes",
             128 * KIB, fast 128 * KIB, 4 * KIB => 8 * MIB;
         /// Initial window of all catch-up traffic to one peer. It grows with the link's rate, up to
         /// `peer_queue_bytes`.
         snapshot_window_bytes: usize = "snapshot_window_bytes",
             MIB, fast MIB, 16 * KIB => 256 * MIB;
-        /// Connections that the port keeps open; further ones are closed at once and counted.
+        /// Maximum open connections; further ones are closed immediately and counted.
         max_connections: usize = "max_connections", 4_096, fast 4_096, 16 => 1_000_000;
-        /// Requests of one client connection that have no answer yet; the port reads no further
-        /// until one has.
+        /// Maximum pending requests per client connection; at the limit, the node stops reading
+        /// from it.
         connection_requests: usize = "connection_requests", 4_096, fast 4_096, 1 => 1_048_576;
         /// Largest body of a request to the admin API.
         http_body_bytes: usize = "http_body_bytes", MIB, fast MIB, KIB => 64 * MIB;
-        /// Groups that this node hosts at most.
+        /// Maximum number of groups on this node.
         max_groups: usize = "max_groups", 100_000, fast 100_000, 1 => 1_000_000;
     }
 }
@@ -234,11 +227,10 @@ pub(crate) const FRAME_OVERHEAD: usize = 64 * 1024;
 impl Timers {
     /// Keys of `[timers]` that are not numbers.
     pub(super) const PROFILE: &'static str = "profile";
-    const PROFILES: &'static str = "\"default\" (election timeout 1 s) or \"fast\" (a leader's \
-                                    death costs writers at most about 1 s)";
+    const PROFILES: &'static str = "\"default\" (election timeout 1 s) or \"fast\" (failover within about 1 s)";
 
-    /// For a network and disks that answer within some tens of milliseconds: a leader's death costs
-    /// writers at most about one second.
+    /// Timers for networks and disks with latencies up to tens of milliseconds. Failover takes at
+    /// most about one second.
     pub fn fast() -> Self {
         Self::of_defaults(|parameter| parameter.fast)
     }
@@ -255,7 +247,7 @@ impl Timers {
         Ok(timers)
     }
 
-    /// Checks ranges and what the timers owe each other; for configurations that were made in code.
+    /// Validates the range of each timer and the constraints between timers.
     pub fn check(&self) -> Result<(), Invalid> {
         self.check_ranges()?;
         if self.election_timeout < self.heartbeat * HEARTBEATS_PER_ELECTION_TIMEOUT {
@@ -263,7 +255,7 @@ impl Timers {
                 (self.heartbeat.as_millis(), self.election_timeout.as_millis());
             let rule = format!(
                 "it must be at least {HEARTBEATS_PER_ELECTION_TIMEOUT} times heartbeat_ms \
-                 ({heartbeat}), or one lost heartbeat deposes a leader"
+                 ({heartbeat}), or one lost heartbeat triggers an election"
             );
             return conflict("timers.election_timeout_ms", timeout, rule);
         }
@@ -298,7 +290,7 @@ impl Limits {
         self.peer_queue_bytes / 4
     }
 
-    /// Checks ranges and what the limits owe each other; for configurations that were made in code.
+    /// Validates the range of each limit and the constraints between limits.
     pub fn check(&self) -> Result<(), Invalid> {
         self.check_ranges()?;
         let largest = self.max_entry_bytes;
@@ -316,8 +308,8 @@ impl Limits {
                     key,
                     bytes,
                     format!(
-                        "it must be at least max_entry_bytes ({largest}), or the largest entry can \
-                         never pass"
+                        "it must be at least max_entry_bytes ({largest}), or the largest entry \
+                         would always be rejected"
                     ),
                 );
             }
@@ -339,7 +331,7 @@ impl Limits {
         let bound = |key: &str, value: &mut usize, max: usize, why: &str| {
             if *value > max {
                 tracing::warn!(
-                    "limits.{key} is {value}, and the node uses {max}: {why}; write {key} = {max} \
+                    "limits.{key} is {value}, but the node uses {max}: {why}; set {key} = {max} \
                      under [limits]"
                 );
                 *value = max;

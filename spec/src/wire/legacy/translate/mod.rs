@@ -71,14 +71,14 @@ pub enum Untranslatable {
     Body(#[from] LegacyError),
     /// An entry that only a NuRaft log can hold.
     #[error(
-        "an entry of value type {0} came, which group 0 cannot hold (a NuRaft configuration?); do \
-         not make this node a member of a NuRaft cluster"
+        "received an entry of value type {0} (possibly a NuRaft configuration), which group 0 \
+         cannot store; do not make this node a member of a NuRaft cluster"
     )]
     Entry(u8),
     /// An entry beyond the limit.
     #[error(
-        "an entry of {size} bytes came, {limit} are allowed; raise `limits.max_entry_bytes` on all \
-         members"
+        "received an entry of {size} bytes, but the limit is {limit}; raise \
+         `limits.max_entry_bytes` on all members"
     )]
     EntryTooLarge {
         /// Its bytes.
@@ -88,12 +88,12 @@ pub enum Untranslatable {
     },
     /// A request that this node cannot answer.
     #[error(
-        "NuRaft's {0} came, which this node cannot serve; do not make it a member of a NuRaft \
-         cluster"
+        "received NuRaft's {0}, which this node does not support; do not make it a member of a \
+         NuRaft cluster"
     )]
     NotServed(MessageType),
     /// A message that is no request of version 0.
-    #[error("a {0} cannot be said in version 0")]
+    #[error("a {0} cannot be encoded with header version 0")]
     NotSayable(MessageType),
     /// Terms or indices that no member writes.
     #[error("{0}; the peer's bytes are damaged, or it breaks the protocol: check its release")]
@@ -112,7 +112,7 @@ fn check_range(numbers: &[u64]) -> Result<(), Untranslatable> {
     if numbers.iter().all(|number| *number <= NUMBER_MAX) {
         Ok(())
     } else {
-        Err(Untranslatable::Contradiction("a term or an index is beyond all that can be"))
+        Err(Untranslatable::Contradiction("a term or an index is out of range"))
     }
 }
 
