@@ -298,8 +298,9 @@ PARTS = {
         light("library", "the library alone brings neither HTTP nor command line", ".ci/slim"),
         light(
             "docs",
-            "rustdoc finds nothing, private items included",
-            "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items",
+            "rustdoc finds nothing, private items included; every type in the API has a page",
+            "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items"
+            " && python3 .ci/tiers/api_pages.py",
         ),
         light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
         ignored_tests("sim-tests", "the simulation's regressions and injected bugs", " ".join(SIM_TESTS)),

@@ -103,7 +103,7 @@ test("a killed node and its groups change within five seconds", (t) =>
     await page.waitForResponse("**/v1/cluster");
     const killedAt = performance.now();
     signal(3, "SIGKILL");
-    await sees(page, "#nodes tr", /Node 3down.*figures \d+ s old/);
+    await sees(page, "#nodes tr", /Node 3down.*data \d+ s old/);
     await sees(page, "#legend li", /^0 ok/);
     await sees(page, "#problems", /Node 3 at .* is down.*Start it/);
     assert.notEqual(await firstCellColour(page), healthy);
@@ -120,13 +120,13 @@ test("old data is shown as old while the serving node hangs, and after it dies",
     await sees(page, "#found", "1,000 groups");
     signal(1, "SIGSTOP");
     try {
-      await sees(page, "#outage", /has not answered lately.*The data below is \d+ s old/s);
+      await sees(page, "#outage", /has not responded recently.*The data below is \d+ s old/s);
     } finally {
       signal(1, "SIGCONT");
     }
     await page.locator("#outage").waitFor({ state: "hidden" });
     signal(1, "SIGKILL");
-    await sees(page, "#outage", /Node 1, which serves this page, does not answer.*The data below is \d+ s old/s);
+    await sees(page, "#outage", /Node 1, which serves this page, does not respond.*The data below is \d+ s old/s);
     await sees(page, ".is-old #verdict", / (was|were) /);
     await sees(page, ".is-old #found", "1,000 groups");
     assert.equal(await page.locator("#outage a").first().getAttribute("href"), `http://${addresses[1]}/ui/`);

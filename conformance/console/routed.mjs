@@ -112,6 +112,6 @@ export async function pollsSparingly() {
     await page.evaluate(setHidden, false);
     await page.clock.runFor(9_000);
     assert.equal(await page.evaluate(() => window.asked), before + 1, "one request at a time");
-    await sees(page, "#outage", "has not answered lately");
+    await sees(page, "#outage", "has not responded recently");
   });
 }

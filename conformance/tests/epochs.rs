@@ -145,7 +145,7 @@ fn all_members_are_replaced_and_the_first_file_still_verifies() {
     writes_go_on();
     counts.is_over.store(true, SeqCst);
     let (_, runtime) = load.join().unwrap();
-    assert!(cluster.nodes[4..].iter().any(|it| it.log().contains("it lies")));
+    assert!(cluster.nodes[4..].iter().any(|it| it.log().contains("malicious")));
 
     // New clients, whose file names only nodes that are gone.
     let last = &cluster.endpoints()[7..];

@@ -14,7 +14,9 @@ use std::error::Error;
 async fn main() -> Result<(), Box<dyn Error>> {
     let listen = "127.0.0.1:0".parse()?; // any free port
     let node = Launcher::bind(listen, NodeOptions::in_memory(NodeId(1), listen)).await?;
-    node.open_group_of_service(GroupOptions::raft(GroupId::DEFAULT, "kv", &[NodeId(1)])).await?.into_group()?;
+    node.open_group_of_service(GroupOptions::raft(GroupId::DEFAULT, "kv", &[NodeId(1)]))
+        .await?
+        .into_group()?;
 
     // The client may be in any process that reaches the port.
     let client = Client::new(ClientOptions::of([node.local_addr().to_string()]));

@@ -20,7 +20,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for node in &nodes {
         for &tenant in &tenants {
             let members = [NodeId(1), NodeId(2), NodeId(3)];
-            node.open_group_of_service(GroupOptions::raft(tenant, "kv", &members)).await?.into_group()?;
+            node.open_group_of_service(GroupOptions::raft(tenant, "kv", &members))
+                .await?
+                .into_group()?;
         }
     }
 

@@ -12,7 +12,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let nodes = nodes::three_nodes().await?;
     let id = GroupId::new(1).ok_or("an id")?;
     // All nodes have the service `kv`, so they can join without opening the group first.
-    let group = nodes[0].open_group_of_service(GroupOptions::raft(id, "kv", &[NodeId(1)])).await?.into_group()?;
+    let group = nodes[0]
+        .open_group_of_service(GroupOptions::raft(id, "kv", &[NodeId(1)]))
+        .await?
+        .into_group()?;
     group.leadership().await?;
 
     let mut events = nodes[2].handle().events().await.ok_or("node 3 runs")?;

@@ -53,7 +53,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let node = start(folder.path()).await?;
     let group = node
         .open_group_of_service(GroupOptions::raft(GroupId::DEFAULT, "sequence", &[NodeId(1)]))
-        .await?.into_group()?;
+        .await?
+        .into_group()?;
     assert_eq!(group.write("").await.answer()?, "1");
     assert_eq!(group.write("").await.answer()?, "2");
     node.shutdown(Duration::from_secs(1)).await?;

@@ -24,6 +24,7 @@
 pub use roadstead_client::{
     Answer, BadMembers, CallFailure, Client, ClientOptions, Consistency, GroupClient, KvClient,
     KvFailure, Members, Outcome, Rejected, ServiceClient, Ticket, Unknown, VerifyingClient,
+    WriteFailure,
 };
 
 /// The wire protocol's settings in [`ClientOptions`].

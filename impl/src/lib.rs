@@ -35,9 +35,8 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let listen = "127.0.0.1:0".parse()?;
 //! let node = Launcher::bind(listen, NodeOptions::in_memory(NodeId(1), listen)).await?;
-//! let group = node
-//!     .add_group(GroupOptions::raft(GroupId::DEFAULT, "register", &[NodeId(1)]), Register)
-//!     .await?;
+//! let options = GroupOptions::raft(GroupId::DEFAULT, "register", &[NodeId(1)]);
+//! let group = node.open_group(options, || Register).await?.into_group()?;
 //! group.write("hello").await.answer()?;
 //! assert_eq!(group.query("").await.answer()?, "hello");
 //! # Ok(())

@@ -170,7 +170,10 @@ impl Epochs {
         offer(Event::Sync, own.change().is_some() && self.durable(own) < index(own.committed));
         offer(Event::Adopt, own.epoch + 1 < state.bases.len());
         let begun = state.begun[own.epoch];
-        offer(Event::Delete, !has_seat && (self.rules.deletes)(members.roster(), begun, own.change()));
+        offer(
+            Event::Delete,
+            !has_seat && (self.rules.deletes)(members.roster(), begun, own.change()),
+        );
         offer(Event::Restart, state.restarts < self.bounds.restarts);
     }
 

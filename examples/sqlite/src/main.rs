@@ -18,8 +18,11 @@ async fn run(arguments: &[&str]) -> Result<(), Box<dyn Error>> {
             Ok(Launcher::bind(options.listen, options).await?.ended().await?)
         }
         [verb @ ("sql" | "query"), endpoint, tenant, ref sql @ ..] => {
-            let tenant =
-                tenant.parse().ok().and_then(GroupId::new).ok_or("TENANT must be a group id, such as 107")?;
+            let tenant = tenant
+                .parse()
+                .ok()
+                .and_then(GroupId::new)
+                .ok_or("TENANT must be a group id, such as 107")?;
             let all: Vec<Statement> = sql.iter().map(|it| (it.to_string(), Vec::new())).collect();
             let tenant = Client::new(ClientOptions::of([endpoint])).group(tenant);
             let answer = match verb {
@@ -30,7 +33,8 @@ async fn run(arguments: &[&str]) -> Result<(), Box<dyn Error>> {
                     Outcome::Unknown { why } => return Err(why.into()),
                 },
             };
-            let rows = decode::<Answer>(&answer).ok_or("the group does not run the `sqlite` service")??;
+            let rows = decode::<Answer>(&answer)
+                .ok_or("the group does not run the `sqlite` service")??;
             rows.iter().for_each(|row| println!("{row:?}"));
             Ok(())
         }

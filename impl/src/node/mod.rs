@@ -6,8 +6,8 @@
 #[doc(inline)]
 pub use roadstead_node::{
     Conditions, Data, Events, Factory, Fatal, Group, GroupError, GroupOptions, Handle, Leadership,
-    MemberState, Members, NodeOptions, NotApproved, Observation, Opened, Role, Services, StartError,
-    Ticket, TooFewFiles, Typed, TypedGroup, TypedMachine, Watch, explain_trouble,
+    MemberState, Members, NodeOptions, NotApproved, Observation, Opened, Role, Services,
+    StartError, Ticket, TooFewFiles, Typed, TypedGroup, TypedMachine, Watch, explain_trouble,
 };
 #[doc(inline)]
 pub use {

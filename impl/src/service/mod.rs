@@ -1,16 +1,12 @@
 //! The built-in services: state machines that a configuration selects by name.
 
-#[doc(inline)]
-pub use roadstead_services::{
-    Call, DEFAULT, Make, SERVICES, create, ledger, names,
-};
 #[cfg(feature = "evm")]
 #[doc(inline)]
 pub use roadstead_services::contract;
+#[doc(inline)]
+pub use roadstead_services::{Call, DEFAULT, Make, SERVICES, create, ledger, names};
 
 pub mod kv;
 
 #[doc(hidden)]
-pub use roadstead_services::{
-    allowed, check_new_genesis, known, lacking,
-};
+pub use roadstead_services::{allowed, check_new_genesis, known, lacking};

@@ -323,8 +323,9 @@ fn a_group_is_removed_only_with_yes() {
     let gone = roadstead(&nodes[0], &["group", "remove", "9", "--yes"]);
     assert_eq!(gone.status.code(), Some(1));
     assert!(
-        String::from_utf8_lossy(&gone.stderr)
-            .contains("node 1 has no group 9 (no other reachable node has the group either)\nhint: the hint"),
+        String::from_utf8_lossy(&gone.stderr).contains(
+            "node 1 has no group 9 (no other reachable node has the group either)\nhint: the hint"
+        ),
         "{gone:?}"
     );
 }

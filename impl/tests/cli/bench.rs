@@ -45,18 +45,18 @@ fn wrong_usage_ends_with_2_and_says_what_is_right() {
         (&["--clients", "0"], "0 is not in 1..=65536"),
         (&["--rate", "fast"], "write a number of requests per second"),
         (&["--rate", "10", "--clients", "4"], "cannot be used with"),
-        (&["--arrivals", "poisson"], "--arrivals is of an open loop; give its --rate as well"),
-        (&["--read-share", "1.5"], "write a share from 0 (only writes) to 1 (only reads)"),
-        (&["--key-size", "2", "--keys", "300"], "there are 256"),
-        (&["--clients", "1,2,3", "--connections", "1,2"], "2 numbers for 3 runs"),
+        (&["--arrivals", "poisson"], "--arrivals applies only to an open loop; add --rate"),
+        (&["--read-share", "1.5"], "expected a fraction from 0 (only writes) to 1 (only reads)"),
+        (&["--key-size", "2", "--keys", "300"], "only 256 distinct keys"),
+        (&["--clients", "1,2,3", "--connections", "1,2"], "2 values for 3 runs"),
         (&["--endpoint-mode", "all"], "--endpoint-mode is for etcd targets"),
-        (&["--target", "http://127.0.0.1:1"], "`http` is no protocol; write native://"),
+        (&["--target", "http://127.0.0.1:1"], "unknown protocol `http`; use native://"),
         (&["--target", "native://127.0.0.1:1?grups=3"], "--grups"),
         (&["--target", "native", "--compare", "a=native", "b=native"], "cannot be used with"),
         (&["--compare", "a=native"], "2 values required"),
         (&["--compare", "native://127.0.0.1:1", "b=native"], "has no name"),
         (&["--compare", "a=native", "a=native"], "are named `a`"),
-        (&["--compare", "a=native?clients=1,2", "b=native"], "make 2 and 1 runs"),
+        (&["--compare", "a=native?clients=1,2", "b=native"], "have 2 and 1 runs"),
         (&["plot", "-o", "x.svg"], "required"),
         (&["plot", "missing.json", "-o", "x.svg"], "missing.json: No such file"),
     ];
@@ -73,7 +73,7 @@ fn a_target_that_nobody_answers_at_ends_with_1() {
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(
         stderr.contains("127.0.0.1:1: Connection refused")
-            && stderr.contains("hint: name endpoints that speak etcd's v3 API"),
+            && stderr.contains("hint: specify endpoints that serve etcd's v3 API"),
         "{stderr}"
     );
 }

@@ -211,7 +211,7 @@ fn a_node_that_refuses_to_start_ends_the_command_with_its_reason() {
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(
-        stderr.starts_with("error: node 2 ended with exit code 2 before the cluster was ready")
+        stderr.starts_with("error: node 2 exited with code 2 before the cluster was ready")
             && stderr.contains("cluster"),
         "{stderr}"
     );

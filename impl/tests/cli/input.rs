@@ -36,7 +36,7 @@ fn a_file_gives_the_clean_result_however_it_was_saved() {
         clean,
         (
             0,
-            "node.toml: right; node 1 on 127.0.0.1:7400, data in data; peers: 0, groups: 1\n"
+            "node.toml: valid; node 1 on 127.0.0.1:7400, data in data; peers: 0, groups: 1\n"
                 .to_owned()
         )
     );

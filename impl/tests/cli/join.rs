@@ -89,7 +89,7 @@ fn a_node_joins_with_its_certificate_and_recovers_a_lost_disk_without_the_catalo
     site.run(&format!("certs add cluster/tls --node 7 --host {}", own.split_once(':').unwrap().0))
         .unwrap();
     let client = "--cacert cluster/tls/ca.pem --cert cluster/tls/client.pem --key cluster/tls/client-key.pem";
-    site.refuses(4, client, "is not the certificate of one node");
+    site.refuses(4, client, "does not identify exactly one node");
     let tls = "ca = 'cluster/tls/ca.pem'\ncert = 'cluster/tls/node-7.pem'\nkey = 'cluster/tls/node-7-key.pem'";
     let config = format!("join = '{seed}'\nadvertise = '{own}'\n[tls]\n{tls}");
     fs::write(site.path("new.toml"), config).unwrap();
@@ -214,11 +214,11 @@ fn founders_with_empty_disks_do_not_found_the_cluster_again() {
 #[test]
 fn mistakes_in_the_catalog_table_are_named() {
     for (old, new, why) in [
-        ("founders = [1, 2, 3]", "founders = [1, 2]", "1, 3 or 5 different"),
-        ("founders = [1, 2, 3]", "founders = [1, 2, 2]", "1, 3 or 5 different"),
+        ("founders = [1, 2, 3]", "founders = [1, 2]", "1, 3 or 5 distinct"),
+        ("founders = [1, 2, 3]", "founders = [1, 2, 2]", "1, 3 or 5 distinct"),
         ("founders = [1, 2, 3]", "founders = [1, 2, 9]", "node 9 has no address"),
         ("[catalog]", "[catalog]\nreplace_after = '5ms'", "one second to ten years"),
-        ("node = 1", "node = 1\nheader = 'legacy'", "cannot carry a catalog"),
+        ("node = 1", "node = 1\nheader = 'legacy'", "does not support the cluster catalog"),
         ("[[group]]\nid = 1", "[[group]]\nid = 2147483646", "another id"),
         ("[[group]]", "[[group]]\nservice = 'roadstead.catalog'", "is not allowed"),
     ] {

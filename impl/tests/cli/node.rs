@@ -254,7 +254,7 @@ fn an_absent_protocol_ends_with_2_an_error_line_and_the_line_to_add() {
     assert_eq!(code, Some(2));
     assert!(
         log.contains("ERROR")
-            && log.contains("node.toml:8: group 1: consensus_protocol: absent means \"pbft\""),
+            && log.contains("node.toml:8: group 1: consensus_protocol: the default is \"pbft\""),
         "{log}"
     );
     assert!(log.ends_with("\n    consensus_protocol = \"raft\"\n"), "{log}");

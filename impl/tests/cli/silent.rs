@@ -48,7 +48,7 @@ fn a_node_without_groups_does_not_speak_for_the_silent_ones() {
     silence(&nodes, &[1, 2]);
     let status = ask_all(&nodes, &["status"]);
     check(&status, 1, "");
-    assert!(stdout(&status).contains("! no node that answers has a group"), "{status:?}");
+    assert!(stdout(&status).contains("! no reachable node has a group"), "{status:?}");
     let silent = format!("node 3 has no group 9; no response from {}", nodes[0].addresses[0]);
     check(&ask_all(&nodes, &["log", "show", "--group", "9"]), 1, &silent);
 }
@@ -59,14 +59,14 @@ fn a_stopped_copy_is_not_removed_while_silent_ones_may_be_healthy() {
     roadstead(&nodes[0], ADD);
     *nodes[0].state.lock().unwrap() = GroupState::Failed { reason: "damaged".to_owned() };
     silence(&nodes, &[2, 3]);
-    check(&roadstead(&nodes[0], REMOVE), 2, "node 2, 3 is unreachable and may have a healthy replica");
+    check(
+        &roadstead(&nodes[0], REMOVE),
+        2,
+        "node 2, 3 is unreachable and may have a healthy replica",
+    );
     assert_eq!(holders(&nodes), [1, 2, 3]);
 
-    check(
-        &roadstead(&nodes[0], &[REMOVE, &["--even-healthy"]].concat()),
-        1,
-        "failed on node 2, 3",
-    );
+    check(&roadstead(&nodes[0], &[REMOVE, &["--even-healthy"]].concat()), 1, "failed on node 2, 3");
     assert_eq!(holders(&nodes), [2, 3]);
 }
 
@@ -77,7 +77,11 @@ fn a_removal_is_repeated_through_a_node_that_has_done_it() {
     roadstead(&nodes[0], ADD);
     silence(&nodes, &[3]);
     check(&roadstead(&nodes[0], REMOVE), 1, "failed on node 3");
-    check(&roadstead(&nodes[0], REMOVE), 1, "no reachable node hosts group 9, but unreachable node 3 might");
+    check(
+        &roadstead(&nodes[0], REMOVE),
+        1,
+        "no reachable node hosts group 9, but unreachable node 3 might",
+    );
     silence(&nodes, &[]);
     check(&roadstead(&nodes[0], REMOVE), 0, "");
     assert_eq!(holders(&nodes), [0; 0]);
@@ -110,9 +114,9 @@ fn an_address_that_a_silent_node_will_not_learn_is_not_passed_over() {
     let nodes = cluster();
     roadstead(&nodes[0], ADD);
     silence(&nodes, &[2, 3]);
-    check(&roadstead(&nodes[0], &["node", "address", "1", "one:1"]), 1, "nobody was told");
+    check(&roadstead(&nodes[0], &["node", "address", "1", "one:1"]), 1, "no node was updated");
     let address = ["node", "address", "4", "four:1"];
     check(&roadstead(&nodes[0], &address), 0, "");
     nodes[0].groups.lock().unwrap().get_mut(&9).unwrap().consensus_protocol = None;
-    check(&roadstead(&nodes[0], &address), 0, "node 2, 3; members of pbft groups do not learn");
+    check(&roadstead(&nodes[0], &address), 0, "node 2, 3; pbft members do not learn");
 }

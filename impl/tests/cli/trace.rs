@@ -240,7 +240,7 @@ fn show_prints_the_selected_records() {
         let records = out.lines().map(|line| serde_json::from_str::<Record>(line).unwrap());
         assert!(records.map(|it| (it.node.0, it.sequence)).eq([(2, 3), (2, 4)]), "{out}");
     }
-    assert!(trace("show --group 9", dir.path(), 0).1.contains("no record matches"));
+    assert!(trace("show --group 9", dir.path(), 0).1.contains("no trace record matches"));
     refuses("show --from 2 --to 1", dir.path(), "greater than");
     assert_eq!(exit_code_with_closed_pipe("show", &dir), Some(0));
 }

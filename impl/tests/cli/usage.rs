@@ -37,14 +37,14 @@ fn wrong_usage_ends_with_2() {
     check(
         &["group", "add", "1", "--members", "1,1", "--consensus-protocol", "raft"],
         2,
-        &["members: 1 is there twice"],
+        &["members: 1 is listed more than once"],
     );
     check(
         &["group", "add", "1", "--members", "1,2,3"],
         2,
-        &["absent means \"pbft\"", "--consensus-protocol raft"],
+        &["the default is \"pbft\"", "--consensus-protocol raft"],
     );
-    check(&["log", "show", "--from", "9", "--to", "3"], 2, &["--from 9 lies behind --to 3"]);
+    check(&["log", "show", "--from", "9", "--to", "3"], 2, &["--from 9 is greater than --to 3"]);
     check(&["log", "show", "--group", "-4"], 2, &["-4"]);
     check(
         &["--user", "ada", "status", "--endpoints", &free_endpoint()],

@@ -52,6 +52,7 @@ fn a_watch_survives_its_node_and_ends_with_its_reader_or_a_compaction() {
 
     run("kv compact");
     let output = command("kv watch b --rev 1").output().unwrap();
-    let explains = String::from_utf8_lossy(&output.stderr).contains("revision 1 has been compacted");
+    let explains =
+        String::from_utf8_lossy(&output.stderr).contains("revision 1 has been compacted");
     assert!(output.status.code() == Some(1) && explains, "{output:?}");
 }

@@ -107,7 +107,7 @@ fn new_client_to_old_server_falls_back() {
             panic!("{query:?}")
         };
         assert!(
-            why.contains("node 1 speaks the legacy header") && why.contains("no queries"),
+            why.contains("node 1 uses the legacy (NuRaft)") && why.contains("no queries"),
             "{why}"
         );
         let other = client.group(GroupId::new(7).unwrap()).write("a write").await;
@@ -133,7 +133,7 @@ fn a_put_through_a_nuraft_leader_is_not_called_refused() {
         let kv = roadstead::client::KvClient::new(client(&[address]).group(GroupId::DEFAULT));
         let put = roadstead::service::kv::PutRequest::new("key", "value");
         let why = kv.put(put).await.unwrap_err().to_string();
-        assert!(why.contains("NuRaft server leads it") && why.contains("committed"), "{why}");
+        assert!(why.contains("leader is a NuRaft server") && why.contains("committed"), "{why}");
     });
 }
 

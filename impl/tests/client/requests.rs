@@ -676,7 +676,7 @@ fn a_query_that_the_deadline_interrupts_reports_the_failure_before() {
             asked.set(0);
             let group = client(&[node.address]).with_timeout(timeout);
             let error = group.query("q", Consistency::Stale).await.unwrap_err().to_string();
-            if error.contains("did not answer") && error.contains("busy") {
+            if error.contains("did not respond") && error.contains("busy") {
                 return;
             }
         }

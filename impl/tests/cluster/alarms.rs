@@ -144,7 +144,7 @@ async fn of_two_members_that_differ_the_operator_chooses() {
     let mut cluster = differing(2, &[2]).await;
     for (node, sum) in [(1, "5"), (2, "200")] {
         let alarms = until_alarms(&cluster, node, &[(node, false)]).await;
-        assert!(alarms[0].reason.contains("nobody is outvoted"), "{alarms:?}");
+        assert!(alarms[0].reason.contains("no quorum agrees"), "{alarms:?}");
         assert!(page(&cluster, node, "/health").contains("ALARM CORRUPT"));
         assert_eq!(answer(cluster.group(NodeId(node), 1).await.query_stale("get").await), sum);
     }

@@ -239,7 +239,7 @@ async fn databases_that_panic_or_hang_stop_their_own_groups_only() {
     }
     assert!(why_stopped(&member(&cluster, 1, 2).await).await.contains("panicked"));
     for group in 3..=11 {
-        assert!(why_stopped(&member(&cluster, 1, group).await).await.contains("hangs for 2s"));
+        assert!(why_stopped(&member(&cluster, 1, group).await).await.contains("timeout of 2s"));
         assert_eq!(answer(member(&cluster, 2, group).await.write_once("1").await), "1");
     }
     let healthy = member(&cluster, 1, 1).await;
@@ -312,7 +312,7 @@ async fn a_database_of_another_group_is_refused() {
     files.sort();
     fs::copy(&files[0], &files[1]).unwrap();
     cluster.start_node(NodeId(3)).await;
-    assert!(why_stopped(&member(&cluster, 3, 2).await).await.contains("is that of group-1."));
+    assert!(why_stopped(&member(&cluster, 3, 2).await).await.contains("belongs to group-1."));
     cluster.shutdown().await;
 }
 
@@ -339,7 +339,7 @@ fn the_test_kit_finds_data_that_is_stored_apart_from_its_records() {
         match checked.map_err(|error| error.to_string()) {
             Ok(crashes) => assert!(!stores_early && crashes > 10, "{crashes}"),
             Err(why) => {
-                assert!(stores_early && why.contains("step 3: the answer to command 0"), "{why}")
+                assert!(stores_early && why.contains("step 3: the response to command 0"), "{why}")
             }
         }
     }

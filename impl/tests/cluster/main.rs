@@ -275,7 +275,7 @@ async fn what_cannot_be_a_group_is_refused_and_changes_nothing(protocol: Protoco
         too_few,
         (and(1), "twice"),
         (protocols::group(protocol, 9, "no such service", &all), "no service"),
-        (protocols::group(protocol, 1, "counter", &all), "exists already"),
+        (protocols::group(protocol, 1, "counter", &all), "already exists"),
     ] {
         let error = node.add_group_of_service(options).await.unwrap_err().to_string();
         assert!(error.contains(word), "{error:?} should say {word:?}");

@@ -78,7 +78,7 @@ impl Leader {
         self.cluster.launch_with(options, |it| it.follow_nuraft(nuraft.with_adapter(Digits))).await;
         until("the group's answer", || async {
             let problem = self.status().await.problem.unwrap_or_default();
-            (!problem.contains("not answered") && !problem.contains("group 1:")).then_some(())
+            (!problem.contains("waiting for group") && !problem.contains("group 1:")).then_some(())
         })
         .await;
     }
@@ -180,7 +180,7 @@ impl Leader {
         self.hand = None;
         until("the node to miss the server", || async {
             Some(self.run(&format!("take-over --last-index {last}")))
-                .filter(|it| !it.as_ref().is_err_and(|it| it.contains("still runs")))
+                .filter(|it| !it.as_ref().is_err_and(|it| it.contains("is still running")))
         })
         .await
     }
@@ -202,7 +202,7 @@ async fn a_group_copies_what_nuraft_commits_once_and_takes_over() {
     assert_eq!(leader.append([3, 0, 0, 2], &log).await, Some((true, 1)), "figure 8");
     assert_eq!(leader.append([3, 0, 0, 3], &log[..2]).await, Some((true, 3)));
     leader.restart().await;
-    leader.assert_problem("no NuRaft leader is heard").await;
+    leader.assert_problem("no contact with a NuRaft leader").await;
     assert_eq!(leader.append([3, 0, 0, 3], &log).await, Some((true, 4)));
     assert_eq!(leader.append([3, 0, 0, 3], &log[..1]).await, Some((true, 2)));
     assert_eq!(leader.sum().await, "321");
@@ -216,13 +216,15 @@ async fn a_group_copies_what_nuraft_commits_once_and_takes_over() {
     assert!(group.barrier().await.is_err());
     assert!(group.status().await.unwrap().unavailable.unwrap().contains("NuRaft"));
 
-    assert!(leader.run("take-over --last-index 3").unwrap_err().contains("server 9 still runs"));
-    assert!(leader.take_over(4).await.unwrap_err().contains("goes on to 4"));
+    assert!(
+        leader.run("take-over --last-index 3").unwrap_err().contains("server 9 is still running")
+    );
+    assert!(leader.take_over(4).await.unwrap_err().contains("the log ends at 4"));
     assert!(leader.take_over(2).await.unwrap_err().contains("stop the writers"));
     for _ in 0..2 {
         assert!(leader.take_over(3).await.unwrap().contains("has taken over"));
     }
-    assert!(leader.take_over(4).await.unwrap_err().contains("taken over already"));
+    assert!(leader.take_over(4).await.unwrap_err().contains("already taken over"));
     assert_eq!(answer(group.write_once("5").await), "326");
     leader.restart().await;
     assert_eq!(leader.append([3, 0, 0, 4], &log).await, None);
@@ -241,11 +243,11 @@ async fn a_nuraft_snapshot_that_broke_off_is_replaced_by_a_whole_one() {
     assert_eq!(leader.object(50, 0, &"7".repeat(800 << 10), false).await, Some((true, 2)));
     leader.restart().await;
     assert_follows(member(&leader.cluster, LEARNER.0, 1).await.query_stale("").await);
-    assert!(leader.take_over(1).await.unwrap_err().contains("no whole state"));
+    assert!(leader.take_over(1).await.unwrap_err().contains("complete state yet"));
     assert_eq!(leader.object(50, 2, "7", true).await, Some((true, 0)));
     assert_eq!(leader.append([1, 1, 1, 2], &[(1, "1")]).await, Some((false, 1)));
     assert_eq!(leader.append([1, 0, 0, 2], &[(1, "1")]).await, None);
-    leader.assert_problem("a snapshot broke off").await;
+    leader.assert_problem("transfer was interrupted").await;
 
     assert_eq!(leader.object(60, 0, &(" ".repeat(300 << 10) + "4"), false).await, Some((true, 2)));
     for _ in 0..2 {
@@ -288,14 +290,14 @@ async fn a_learner_names_what_it_does_not_take_from_nuraft() {
     assert_eq!((reply, leader.status().await.problem), (Some((true, 3)), None));
     assert_eq!(leader.replay(7).await, Some((false, 3)), "it leaves a gap");
     assert_eq!(leader.append([1, 1, 2, 3], &[(1, "bad")]).await, None);
-    leader.assert_problem("the adapter fails on entry 3").await;
+    leader.assert_problem("adapter failed on entry 3").await;
     assert_eq!(leader.append([2, 2, 2, 3], &[(2, "1")]).await, None);
     leader.assert_problem("differs").await;
     assert_eq!(leader.replay(1).await, None);
     leader.assert_problem("has followed before").await;
     assert_eq!(leader.replay(35).await, Some((true, 3)));
     leader.assert_problem("has removed").await;
-    assert!(leader.take_over(2).await.unwrap_err().contains("goes on to 3"));
+    assert!(leader.take_over(2).await.unwrap_err().contains("the log ends at 3"));
     assert_eq!(answer(member(&leader.cluster, LEARNER.0, 0).await.query("").await), "0");
     leader.cluster.shutdown().await;
 }
@@ -309,7 +311,7 @@ async fn only_an_unused_raft_group_with_a_database_follows_nuraft() {
         used.stop_node(node).await;
     }
     for (cluster, text) in [
-        (used, "data of its own"),
+        (used, "already contains data"),
         (prepare(Protocol::Pbft, &[1]), "a Raft group with a `Database`"),
         (Cluster::prepare_of(Protocol::Raft, &[1]), "a Raft group with a `Database`"),
     ] {

@@ -95,7 +95,8 @@ async fn one_call_opens_a_group_at_every_start(protocol: Protocol) {
     timeout(DEADLINE, joining.joined()).await.unwrap().unwrap();
     reads(&joining, "5").await;
 
-    until("the removal", || async { nodes.node(old).groups().await.is_empty().then_some(()) }).await;
+    until("the removal", || async { nodes.node(old).groups().await.is_empty().then_some(()) })
+        .await;
     for id in [old, new] {
         nodes.stop_node(id).await;
         start(&mut nodes, id).await;
@@ -187,5 +188,8 @@ async fn a_deleted_group_stays_deleted_and_bad_options_are_errors() {
     node.remove_group(group.id()).await.unwrap();
     assert!(matches!(open("kv", &[id]).await, Ok(Opened::Deleted(_))));
     let client = Client::new(ClientOptions::of([node.local_addr().to_string()]));
-    assert!(matches!(client.group(group.id()).write("").await.answer(), Err(WriteFailure::Rejected(_))));
+    assert!(matches!(
+        client.group(group.id()).write("").await.answer(),
+        Err(WriteFailure::Rejected(_))
+    ));
 }

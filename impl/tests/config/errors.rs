@@ -73,7 +73,7 @@ fn too_little_memory_is_refused_with_what_would_do() {
     check(
         "data = \"data\"\n",
         "data = \"data\"\nmemory_bytes = \"100MiB\"\n",
-        "folder/n1.toml:4: memory_bytes: 104857600 does not fit: with these peers and [limits] \
+        "folder/n1.toml:4: memory_bytes: 104857600 conflicts with another setting: with these peers and [limits] \
          it must be at least \"201MiB\"",
     );
 }
@@ -166,7 +166,7 @@ fn values_must_be_of_their_type_and_in_range() {
     check(
         "node = 1",
         "node = true",
-        "folder/n1.toml:1: node: true is not allowed; write a whole number, 1 to \
+        "folder/n1.toml:1: node: true is not allowed; expected a whole number, 1 to \
          2147483647",
     );
     check(
@@ -190,7 +190,7 @@ fn values_must_be_of_their_type_and_in_range() {
     check(
         "127.0.0.1:7402",
         "nowhere",
-        "folder/n1.toml:14: peer 3: addr: \"nowhere\" is not allowed; allowed: write HOST:PORT, \
+        "folder/n1.toml:14: peer 3: addr: \"nowhere\" is not allowed; allowed: expected HOST:PORT, \
          for example 10.0.0.1:7400, node1.example:7400 or [::1]:7400, with a port of 1 to 65535",
     );
     append(
@@ -200,7 +200,7 @@ fn values_must_be_of_their_type_and_in_range() {
     );
     append(
         "[limits]\nmax_entry_bytes = \"lots\"\n",
-        "folder/n1.toml:21: limits.max_entry_bytes: the string \"lots\" is not allowed; write a whole \
+        "folder/n1.toml:21: limits.max_entry_bytes: the string \"lots\" is not allowed; expected a whole \
          number, 1024 to 67108864, or one with a unit, such as \"64MiB\"",
     );
     append(
@@ -210,7 +210,7 @@ fn values_must_be_of_their_type_and_in_range() {
     );
     append(
         "[limits]\nmax_entry_bytes = 1e6\n",
-        "folder/n1.toml:21: limits.max_entry_bytes: the number 1e6 is not allowed; write a whole \
+        "folder/n1.toml:21: limits.max_entry_bytes: the number 1e6 is not allowed; expected a whole \
          number, 1024 to 67108864",
     );
     append(
@@ -234,13 +234,13 @@ fn values_must_be_of_their_type_and_in_range() {
 fn settings_must_fit_each_other() {
     append(
         "[timers]\nheartbeat_ms = 400\n",
-        "folder/n1.toml:20: timers.election_timeout_ms: 1000 does not fit: it must be at least 3 \
-         times heartbeat_ms (400), or one lost heartbeat deposes a leader",
+        "folder/n1.toml:20: timers.election_timeout_ms: 1000 conflicts with another setting: it must be at least 3 \
+         times heartbeat_ms (400), or one lost heartbeat triggers an election",
     );
     append(
         "[limits]\napply_queue_bytes = 1048576\n",
-        "folder/n1.toml:21: limits.apply_queue_bytes: 1048576 does not fit: it must be at least \
-         max_entry_bytes (8388608), or the largest entry can never pass",
+        "folder/n1.toml:21: limits.apply_queue_bytes: 1048576 conflicts with another setting: it must be at least \
+         max_entry_bytes (8388608), or the largest entry would always be rejected",
     );
 }
 
@@ -248,16 +248,16 @@ fn settings_must_fit_each_other() {
 fn nothing_is_there_twice() {
     append(
         "[[group]]\nid = 5\nmembers = [1]\nconsensus_protocol = \"raft\"\n",
-        "folder/n1.toml:21: group 5: id: group 5 is there twice; each may appear once",
+        "folder/n1.toml:21: group 5: id: group 5 is listed more than once; remove the duplicate",
     );
     append(
         "[[peer]]\nid = 2\naddr = \"a:1\"\n",
-        "folder/n1.toml:21: peer 2: id: peer 2 is there twice; each may appear once",
+        "folder/n1.toml:21: peer 2: id: peer 2 is listed more than once; remove the duplicate",
     );
     check(
         "[3, 1, 2]",
         "[1, 2, 2]",
-        "folder/n1.toml:18: group 5: members: 2 is there twice; each may appear once",
+        "folder/n1.toml:18: group 5: members: 2 is listed more than once; remove the duplicate",
     );
     check(
         "data = \"data\"\n",
@@ -281,8 +281,8 @@ fn routes_must_make_sense() {
         [("/a/", 0), ("/a/b/", 77)]
     );
 
-    let prefix = "a string that is not empty: what the keys begin with (other keys are [etcd] \
-                  default_group's)";
+    let prefix = "a non-empty key prefix (keys that match no route go to [etcd] \
+                  default_group)";
     append(
         "[etcd]\ndefault = 5\n",
         "folder/n1.toml:21: etcd.default: unknown key; allowed here: default_group, \
@@ -312,7 +312,7 @@ fn routes_must_make_sense() {
     );
     append(
         "[[route]]\nprefix = true\ngroup = 5\n",
-        &format!("folder/n1.toml:21: [[route]] 1: prefix: true is not allowed; write {prefix}"),
+        &format!("folder/n1.toml:21: [[route]] 1: prefix: true is not allowed; expected {prefix}"),
     );
     append(
         "[[route]]\nprefix = \"/a/\"\ngroup = 2147483648\n",
@@ -321,7 +321,7 @@ fn routes_must_make_sense() {
     );
     append(
         "[[route]]\nprefix = \"/a/\"\ngroup = 5\n[[route]]\nprefix = \"/a/\"\ngroup = 6\n",
-        "folder/n1.toml:24: route \"/a/\": prefix: \"/a/\" is there twice; each may appear once",
+        "folder/n1.toml:24: route \"/a/\": prefix: \"/a/\" is listed more than once; remove the duplicate",
     );
     append(
         "[[route]]\nprefix = \"/a/\"\ngroup = 5\nto = 1\n",
@@ -341,7 +341,7 @@ fn members_must_make_sense_on_this_node() {
         "[3, 1, 2]",
         "[3, 2]",
         "folder/n1.toml:18: group 5: members: node 1 is not among the members [2, 3]; add it, or \
-         leave this group to its members",
+         configure this group only on its members",
     );
     check(
         "[3, 1, 2]",
@@ -358,7 +358,7 @@ fn members_must_make_sense_on_this_node() {
 /// Absence means pbft, as planned; there is no falling back to weaker guarantees.
 #[test]
 fn the_protocol_is_never_guessed() {
-    let line = "To use Raft (it tolerates crashed members, not lying ones), add this line to the \
+    let line = "To use Raft (it tolerates crashed members, not Byzantine ones), add this line to the \
                 group:\n    consensus_protocol = \"raft\"";
     let three = "pbft needs at least 4 members and this group has 3";
     let protocol = "consensus_protocol = \"Raft\"\n";
@@ -366,7 +366,7 @@ fn the_protocol_is_never_guessed() {
         protocol,
         "",
         &format!(
-            "folder/n1.toml:16: group 5: consensus_protocol: absent means \"pbft\", but {three}. \
+            "folder/n1.toml:16: group 5: consensus_protocol: the default is \"pbft\", but {three}. \
              {line}"
         ),
     );
@@ -376,7 +376,7 @@ fn the_protocol_is_never_guessed() {
             protocol,
             &to,
             &format!(
-                "folder/n1.toml:19: group 5: consensus_protocol: \"pbft\" is asked for, but \
+                "folder/n1.toml:19: group 5: consensus_protocol: \"pbft\" was requested, but \
                  {three}. {line}"
             ),
         );
@@ -386,7 +386,8 @@ fn the_protocol_is_never_guessed() {
         .replace("[[group]]", "[[peer]]\nid = 4\naddr = \"d:1\"\n\n[[group]]");
     let error = parse(&four.replace(protocol, "")).map(|_| ()).unwrap_err().to_string();
     assert!(
-        error.contains("absent means \"pbft\", but this node has no key") && error.ends_with(line),
+        error.contains("the default is \"pbft\", but this node has no key")
+            && error.ends_with(line),
         "{error}"
     );
     check(
@@ -415,7 +416,7 @@ fn a_file_that_cannot_be_read_is_named() {
         NodeConfig::load(Path::new("/nonexistent/node.toml")).map(|_| ()).unwrap_err().to_string();
     assert!(
         error.starts_with("/nonexistent/node.toml: cannot be read: ")
-            && error.ends_with("; name another file with --config"),
+            && error.ends_with("; check the path of the configuration file (--config)"),
         "{error}"
     );
 }
@@ -438,9 +439,9 @@ fn keys_of_tokens_are_checked_with_the_file() {
         assert_eq!(jwt.sign("ann".to_owned(), 1).is_some(), !private.is_empty());
     }
     for (algorithm, private, expected) in [
-        ("none", "", "jwt.algorithm: the algorithm is none of RS256"),
-        ("RS256", "", "jwt.public_key: this is no public key for the algorithm"),
-        ("ES256", "private_key = \"two.key\"", "jwt.private_key: it does not belong"),
+        ("none", "", "jwt.algorithm: unsupported JWT algorithm; use one of RS256"),
+        ("RS256", "", "jwt.public_key: not a valid public key for the JWT algorithm"),
+        ("ES256", "private_key = \"two.key\"", "jwt.private_key: the private key does not match"),
         ("ES256", "private_key = \"absent\"", "absent cannot be read"),
     ] {
         let error = with(algorithm, private).unwrap_err().to_string();

@@ -34,7 +34,7 @@ fn every_member_has_a_key_of_its_own() {
     assert_eq!(good.groups[0].protocol, Protocol::Pbft);
     let short = own[..own.len() - 2].to_owned();
     for (keys, expected) in [
-        ([Some(&two), None, Some(&four)], "member 3 has no key (add the line that"),
+        ([Some(&two), None, Some(&four)], "member 3 has no key configured (run"),
         ([Some(&two), Some(&two), Some(&four)], "nodes 2 and 3 have the same key"),
         ([Some(&own), Some(&three), Some(&four)], "nodes 1 and 2 have the same key"),
         ([Some(&short), Some(&three), Some(&four)], "key: "),

@@ -115,7 +115,7 @@ async fn what_cannot_be_inflated_within_the_limit_is_refused_alone() {
         ("gzip", &[1, 0xff, 0, 0, 0], Code::ResourceExhausted, "message larger than max"),
         ("gzip", &damaged, Code::Internal, "failed to decompress"),
         ("gzip", &framed(1, b"no gzip"), Code::Internal, "failed to decompress"),
-        ("gzip", &good[..good.len() - 1], Code::Internal, "ends within a message"),
+        ("gzip", &good[..good.len() - 1], Code::Internal, "middle of a gRPC message"),
         ("identity", &good, Code::Internal, "compressed-flag"),
         ("snappy", &good, Code::Unimplemented, "use gzip"),
     ] {

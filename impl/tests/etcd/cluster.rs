@@ -162,8 +162,8 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
     let spans = |first: &str, second: &str| {
         format!(
             "InvalidArgument roadstead: the request spans group 1 ({first}) and group 3 \
-             ({second}); send one request to each, or name the group that is to serve all of it in \
-             the request's metadata, as roadstead-group"
+             ({second}); send a separate request to each group, or select one group for the \
+             whole request with the gRPC metadata key roadstead-group"
         )
     };
     assert_eq!(
@@ -193,8 +193,8 @@ async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
         3
     );
 
-    let absent = "Unavailable roadstead: group 9 is neither on this node nor on a peer that it can \
-                  ask; `roadstead group list` shows what is where";
+    let absent = "Unavailable roadstead: group 9 is neither on this node nor on a reachable \
+                  peer; `roadstead group list` shows what is where";
     assert_eq!(refusal(kv.range(with("roadstead-group", "9", get("a"))).await), absent);
     assert!(
         refusal(kv.range(with("roadstead-group", "nine", get("a"))).await)
@@ -296,7 +296,7 @@ async fn what_is_not_served_says_so(protocol: Protocol) {
         MaintenanceClient::new(channel.clone()).downgrade(pb::DowngradeRequest::default()).await;
     assert_eq!(
         refusal(downgraded),
-        "Unimplemented roadstead does not serve etcdserverpb.Maintenance/Downgrade"
+        "Unimplemented roadstead does not implement etcdserverpb.Maintenance/Downgrade"
     );
     let mut auth = AuthClient::new(channel.clone());
     let not_enabled = "FailedPrecondition etcdserver: authentication is not enabled";

@@ -251,7 +251,7 @@ async fn a_member_whose_disk_stalls_steps_aside(protocol: Protocol) {
     cluster.disk(sick, "stall commit");
     KvClient::new(cluster.channel(leader).await).put(put("key", "new")).await.unwrap();
 
-    let why = "its disk is slow or stalled";
+    let why = "the member's disk is slow or stalled";
     all_end(calls, &[why]).await;
     for path in ["/readyz", "/readyz/linearizable_read", "/v1/status"] {
         assert!(page(address, path).contains(why), "{path}: {}", page(address, path));
@@ -322,11 +322,11 @@ async fn a_removed_member_sends_its_clients_on() {
     let calls = waiting_calls(cluster.channel(gone).await, "false").await;
     let remove = pb::MemberRemoveRequest { id: gone.0.into() };
     ClusterClient::new(cluster.channel(leader).await).member_remove(remove).await.unwrap();
-    all_end(calls, &["it was removed", "is not on this node"]).await;
+    all_end(calls, &["the member was removed", "is not on this node"]).await;
     let mut kv = cluster.kv(gone).await;
     assert_eq!(kv.range(get("key")).await.unwrap_err().code(), Code::Unavailable);
     assert_eq!(kv.put(put("key", "1")).await.unwrap_err().code(), Code::Unavailable);
-    assert!(page(cluster.address(gone), "/readyz").contains("it was removed"));
+    assert!(page(cluster.address(gone), "/readyz").contains("the member was removed"));
     cluster.shutdown().await;
 }
 

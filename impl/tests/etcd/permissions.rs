@@ -54,9 +54,9 @@ async fn no_wrong_or_empty_password_logs_in() {
 
     let (longest, longer) = ("p".repeat(72), "p".repeat(73));
     assert!(refusal(set(&longer, "").await).contains("exceeds 72 bytes"));
-    assert!(refusal(set("a\0b", "").await).contains("no zero byte"));
+    assert!(refusal(set("a\0b", "").await).contains("NUL byte"));
     assert!(refusal(set("", "!").await).starts_with("Unknown auth: "));
-    assert!(refusal(set("", "bm8gaGFzaA==").await).contains("base64 of a bcrypt hash"));
+    assert!(refusal(set("", "bm8gaGFzaA==").await).contains("base64-encoded bcrypt hash"));
     set(&longest, HASHED).await.unwrap();
     refuses(&[&longer]).await;
     root.login_with("ann", &longest).await.unwrap();

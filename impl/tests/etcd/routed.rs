@@ -180,7 +180,7 @@ async fn a_default_group_that_has_lost_its_users_opens_no_other() {
     assert!(watch.message().await.unwrap().unwrap().canceled);
 
     until("a write", || async { survivor.put("a").await.ok() }).await;
-    assert!(refusal(survivor.add_user("bob").await).contains("so it keeps them"));
+    assert!(refusal(survivor.add_user("bob").await).contains("with its own users"));
     assert_eq!(refusal(nobody.put("/b/x").await), NOBODY);
     cluster.shutdown().await;
 }
@@ -216,7 +216,10 @@ async fn an_absent_group_stops_no_lock_and_begins_closed() {
     cluster.start_node(NODES[1]).await;
     let there = Client::at(&cluster, NODES[1]).await;
     let refused = refusal(there.put("/later/x").await);
-    assert!(refused.contains("group 7 serves nobody until it has the users"), "{refused}");
+    assert!(
+        refused.contains("group 7 cannot serve requests until it has copied the users"),
+        "{refused}"
+    );
     let write = Operation::Write(kv::Request::Put(kv::PutRequest::new("/later/x", "")).encode());
     let refused = cluster.node(NODES[1]).handle().request(group(7), write, PATIENT).await;
     assert_eq!(refused, Response::Rejected(Rejection::NotLeader { leader: None }));
@@ -268,7 +271,7 @@ async fn users_that_are_on_give_way_to_none_only_when_their_root_says_so() {
     let mut cluster = start(PATIENT, &[(1, &[1]), (9, &[1])], routes(1, &[])).await;
     old_users(&cluster, 9).await;
     let nobody = restart(&mut cluster, routes(1, &[("/orders/", 9)])).await;
-    assert!(refusal(nobody.add_user("ann").await).contains("so it keeps them"));
+    assert!(refusal(nobody.add_user("ann").await).contains("with its own users"));
     assert_eq!(refusal(nobody.put("/orders/1").await), NOBODY);
 
     let named = Client { group: Some("9"), ..nobody.clone() };

@@ -187,7 +187,7 @@ fn a_pbft_group_is_restored_in_place_only_by_three_owners() {
                 &request,
             )
         };
-        assert!(post("orders").unwrap_err().to_string().contains("owner must approve"));
+        assert!(post("orders").unwrap_err().to_string().contains("own operator must approve"));
         assert_eq!(post("approvals").unwrap()["stage"], "idle");
     }
     restore_in_place(cluster);
@@ -233,10 +233,10 @@ fn what_is_wrong_is_refused_before_anything_is_written() {
     let mut flipped = whole.clone();
     flipped[whole.len() - 1000] ^= 1;
     for (content, why) in [
-        (&whole[..whole.len() - 1], "ends too early"),
+        (&whole[..whole.len() - 1], "is truncated"),
         (&flipped, "wrong checksum"),
         (b"roadstead backup 3\n", "has format 3"),
-        (b"\x1f\x8b\x08 and so on", "unpack it"),
+        (b"\x1f\x8b\x08 and so on", "decompress it"),
     ] {
         fs::write(&bad, content).unwrap();
         cluster.refuses(&format!("backup restore {bad} --to 9"), why);
@@ -264,7 +264,7 @@ fn what_is_wrong_is_refused_before_anything_is_written() {
 
     let follower = cluster.follower(1);
     cluster.node(follower).kill();
-    cluster.refuses(&format!("backup save {good}"), &format!("node {follower} does not answer"));
+    cluster.refuses(&format!("backup save {good}"), &format!("node {follower} did not respond"));
     assert_eq!(fs::read(&good).unwrap(), whole, "neither has replaced the good one");
     cluster.refuses(&format!("backup restore {good}.incomplete --to 9"), "--allow-incomplete");
     cluster.does(&format!("backup save {good} --without-node {follower}"));
@@ -284,7 +284,8 @@ fn a_schedule_keeps_the_newest_backups_and_no_empty_one_pushes_them_out() {
         good.sort();
         good
     };
-    let made = |cluster: &Cluster| cluster.nodes[0].log().matches("a backup is made").count();
+    let made =
+        |cluster: &Cluster| cluster.nodes[0].log().matches("scheduled backup completed").count();
     let before = made(&cluster);
     until("three more backups", || {
         (made(&cluster) >= before + 3 && good().len() == 2).then_some(())

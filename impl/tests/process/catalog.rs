@@ -58,7 +58,7 @@ fn adopt_needs_all_nodes_and_moves_nothing() {
     add_with_key(&cluster, 2, "3");
     assert!(cluster.does("cluster adopt").contains("would create the catalog, and pin 1"));
     cluster.node(3).kill();
-    cluster.refuses("cluster adopt --yes", "node 3 does not answer");
+    cluster.refuses("cluster adopt --yes", "node 3 does not respond");
     cluster.refuses("cluster pause", "has no catalog");
     cluster.node(3).start();
     cluster.wait_until_connected();
@@ -174,12 +174,12 @@ fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
     command.kill().and_then(|()| command.wait()).unwrap();
     cluster.does("cluster resume");
     until("the removal", || (state(&cluster) == "removed").then_some(()));
-    assert!(cluster.does("node remove 3").contains("node 3 is no peer any more"));
+    assert!(cluster.does("node remove 3").contains("node 3 is no longer a peer"));
 
     cluster.node(3).start();
     cluster.node(3).wait_until_up();
     cluster
-        .refuses("group add 2 --members 3 --consensus-protocol raft", "no node 3, or not any more");
+        .refuses("group add 2 --members 3 --consensus-protocol raft", "the cluster has no node 3;");
     assert_eq!(state(&cluster), "removed");
     assert_eq!(value(&cluster, "group show 1")["status"]["members"], json!([1, 2, 4]));
     assert!(cluster.node(3).group(1).is_some(), "its replica is not deleted");

@@ -57,7 +57,9 @@ fn an_older_copy_catches_up_and_counts_again() {
     load.acknowledged(50);
     cluster.wait_until_level();
     let node = cluster.node(follower);
-    until("the notice", || node.log().contains("this data folder is an older copy").then_some(()));
+    until("the notice", || {
+        node.log().contains("this data directory is an older copy").then_some(())
+    });
     // Two of three are a quorum again, and the restored one is needed for it.
     let other =
         [1, 2, 3].into_iter().find(|id| *id != follower && *id != cluster.leader(1)).unwrap();
@@ -108,7 +110,7 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
     let printed = roadstead(&["status", "--endpoints", &cluster.endpoints().join(",")]);
     assert_eq!(printed.status.code(), Some(1), "a group has no leader");
     let printed = String::from_utf8(printed.stdout).unwrap();
-    assert!(printed.contains("older copy of itself"), "{printed}");
+    assert!(printed.contains("is new or an older copy"), "{printed}");
     let [live, ready] = ["/livez", "/readyz"].map(|it| crate::admin::text(cluster.endpoint(3), it));
     assert!(live.is_ok() && ready.unwrap_err().to_string().starts_with("HTTP/1.1 503"));
 
@@ -161,7 +163,7 @@ fn a_copy_of_a_running_node_is_noticed_by_its_leader() {
     node.kill();
     restore(node, &backup);
     node.start();
-    until("the notice", || node.log().contains("made while the node ran").then_some(()));
+    until("the notice", || node.log().contains("made while the node was running").then_some(()));
     cluster.wait_until_level();
 }
 
@@ -247,7 +249,7 @@ fn a_lost_disk_is_replaced_by_an_empty_one() {
     let node = cluster.node(lost);
     node.kill();
     let (code, said) = node.refused_with(&["--replaces", &id]);
-    assert!(code == Some(1) && said.contains("move it away first"), "{said}");
+    assert!(code == Some(1) && said.contains("move the directory away first"), "{said}");
     fs::remove_dir_all(node.data()).unwrap();
     node.start_with(&["--replaces", &id]);
     node.wait_until_up();
@@ -278,7 +280,7 @@ fn a_damaged_group_comes_back_from_its_other_members() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
-    assert!(repair(&[]).starts_with("would give up what this folder holds of group 1"));
+    assert!(repair(&[]).starts_with("would discard this node's replica of group 1"));
     assert!(repair(&["--yes"]).contains("start the node"));
     assert!(repair(&[]).contains("entries through 0"));
     node.start();
@@ -334,7 +336,7 @@ fn add_to_the_files_after_losses(mut cluster: Cluster, lost: &[u32], protocol: &
         let node = cluster.node(id);
         node.kill();
         replace_disk(node);
-        until("the census", || node.log().contains("are accounted for").then_some(()));
+        until("the census", || node.log().contains("identified all groups").then_some(()));
     }
     let members = Vec::from_iter(1..=cluster.nodes.len());
     let group = format!("id = 9\nmembers = {members:?}\nconsensus_protocol = {protocol:?}\n");

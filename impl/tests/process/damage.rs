@@ -115,7 +115,7 @@ fn a_torn_tail_is_reported_checked_and_cut() {
     let dry = on_data("repair", node, &[]);
     assert!(
         dry.status.success()
-            && said(&dry).contains(&format!("would cut {} bytes", bytes.len() - end)),
+            && said(&dry).contains(&format!("would truncate {} bytes", bytes.len() - end)),
         "{}",
         said(&dry)
     );

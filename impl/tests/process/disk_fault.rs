@@ -36,7 +36,7 @@ fn a_peer_is_connected_only_when_its_start_is_on_the_disk() {
     cluster.fault(1, "stall commit");
     cluster.restart(3);
     let (state, _) = until("the reason", || {
-        cluster.peer(1, 3).filter(|(_, reason)| reason.contains("has not stored"))
+        cluster.peer(1, 3).filter(|(_, reason)| reason.contains("disk to record"))
     });
     assert_eq!(state, PeerState::Connecting);
     cluster.fault(1, "");
@@ -115,7 +115,7 @@ fn a_disk_that_fails_ends_its_node_and_no_other() {
     cluster.fault(old, "fail commit");
     let fatal = cluster.ended(old).unwrap_err().to_string();
     assert!(
-        fatal.contains("the fault file says so") && fatal.contains("the process must end now"),
+        fatal.contains("the fault file says so") && fatal.contains("the process must exit"),
         "{fatal}"
     );
     load.acknowledged(200);

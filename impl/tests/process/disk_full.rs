@@ -59,7 +59,7 @@ fn fill(cluster: &Cluster, load: &Load) -> usize {
             Ok(_) | Err(KvFailure::Unknown(_)) => {}
             Err(KvFailure::Rejected(reason @ Rejected::NoSpace { .. })) => {
                 assert!(
-                    reason.to_string().contains("free room there, then write again (reads go on)"),
+                    reason.to_string().contains("(reads still work); free disk space on that node"),
                     "{reason}"
                 );
                 return n;
@@ -275,8 +275,10 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     let log = cluster.nodes[follower as usize - 1].log();
     assert_eq!(status.code(), Some(1), "{log}");
     // A flush may have failed just before there was room again: then the node cannot know why.
-    let advice =
-        ["no space left on the disk; free room", "see that the disk works and has free room"];
+    let advice = [
+        "no space left on the disk; free some space",
+        "check that the disk works and has free space",
+    ];
     assert!(advice.iter().any(|advice| log.contains(advice)), "{log}");
     assert!(log.contains("(nothing acknowledged is lost)"), "{log}");
     disks.leave_nothing(&data); // its end may have freed files
@@ -284,7 +286,7 @@ fn a_disk_without_one_free_byte_ends_the_process_and_loses_nothing() {
     assert!(
         code == Some(1)
             && said.contains("no space: ")
-            && said.contains("free room, then start again"),
+            && said.contains("free some space, then start again"),
         "{code:?}: {said}"
     );
 
@@ -305,7 +307,7 @@ fn a_reserve_larger_than_half_of_the_disk_is_a_configuration_error() {
     assert!(
         code == Some(2)
             && said.contains("storage.reserve_bytes = 200000000")
-            && said.contains("write at most 134217728"),
+            && said.contains("set it to at most 134217728"),
         "{code:?}: {said}"
     );
 }

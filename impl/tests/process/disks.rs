@@ -31,9 +31,9 @@ fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_b
         let peer =
             until("the refusal", || node.peer(forgetful).filter(|peer| peer["state"] == "refused"));
         let reason = peer["reason"].as_str().unwrap();
-        assert!(reason.contains(&format!("node {forgetful} had data folder ")), "{reason}");
+        assert!(reason.contains(&format!("node {forgetful} had data directory ")), "{reason}");
         assert!(
-            reason.contains("which may have forgotten a vote") && reason.contains("--replaces "),
+            reason.contains("so it may have forgotten a vote") && reason.contains("--replaces "),
             "{reason}"
         );
         assert!(node.log().contains(reason), "the operator finds the same words in the log");
@@ -45,13 +45,13 @@ fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_b
             until("the refusal", || node.peer(*id).filter(|peer| peer["state"] == "refused"));
         let reason = peer["reason"].as_str().unwrap();
         assert!(
-            reason.contains("it remembers another data folder for our node id: bring that back"),
+            reason.contains("our node id with a different data directory: restore that"),
             "{reason}"
         );
     }
     let status = roadstead(&["status", "--endpoints", &cluster.endpoints().join(",")]);
     let status = String::from_utf8(status.stdout).unwrap();
-    assert!(status.contains("bring the old one back"), "{status}");
+    assert!(status.contains("restore the old directory"), "{status}");
     load.acknowledged(20); // the others are a quorum
     let group = cluster.nodes[forgetful as usize - 1].group(1).unwrap();
     assert_eq!(

@@ -76,7 +76,7 @@ fn a_lost_disk_an_old_one_and_a_new_key_come_back_by_one_command() {
     fs::rename(&copy, &data).unwrap();
     cluster.node(4).start();
     rekey(&mut cluster);
-    assert!(cluster.does("node rekey 4").contains("group 1: node 4 has its vote already"));
+    assert!(cluster.does("node rekey 4").contains("group 1: node 4 can already vote"));
     load.stop();
     load.check_all();
 }
@@ -90,7 +90,7 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
         let output = roadstead(&Vec::from_iter(line.split(' ')));
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
-    assert!(on(2, "approve").contains("no such change waits"));
+    assert!(on(2, "approve").contains("no matching membership change"));
     let key = on(5, "--own").split('`').nth(1).unwrap().to_owned();
     let said = on(1, &format!("replace 4 5 --own {key}"));
     assert!(said.contains("waits for the approval of 2 of the nodes 2, 3, 4"), "{said}");
@@ -102,7 +102,7 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
         until("both changes", || {
             (on(node, "--own").matches("\nchange ").count() == 2).then_some(())
         });
-        assert!(on(node, "approve").contains("several changes wait"));
+        assert!(on(node, "approve").contains("several membership changes"));
         assert!(on(node, &format!("approve --change {code}")).starts_with("group 1: 1, 2, 3, "));
     }
     until("the change", || {
@@ -123,7 +123,7 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
 fn placement_moves_members_only_to_nodes_with_keys() {
     let (mut cluster, mut load) = under_load("");
     cluster.refuses("group members 1 remove 4", "4 to 7 members, not 3");
-    cluster.refuses("group members 1 demote 4", "every member votes");
+    cluster.refuses("group members 1 demote 4", "has no learners");
     cluster.refuses("group recover 1 --lost 4", "only raft groups");
     let keyless = cluster.add_node("");
     let file = cluster.node(keyless).config();
@@ -132,7 +132,7 @@ fn placement_moves_members_only_to_nodes_with_keys() {
     cluster.node(keyless).start();
     cluster.does(&format!("node address {keyless} {}", cluster.endpoint(keyless)));
     cluster.wait_until_connected();
-    cluster.refuses("node remove 4", "not all have the `key` that pbft needs");
+    cluster.refuses("node remove 4", "nodes have no signing key");
     grow(&mut cluster);
     cluster.wait_until_connected();
     cluster.node(4).kill();
@@ -158,7 +158,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
     cluster.refuses(&format!("{restore} --members 1,2,3,5"), lacking);
     cluster.node(5).kill();
     let on_raft = format!("{restore} --members 1,2,5 --consensus-protocol raft");
-    cluster.refuses(&on_raft, "node 5 does not answer");
+    cluster.refuses(&on_raft, "node 5 does not respond");
     cluster.does(&restore);
     assert_eq!(cluster.does("kv get a --group 2 --value-only"), "b\n");
 

@@ -84,7 +84,7 @@ fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
     cluster.kill_all();
     replace_disk(cluster.node(1));
     let added = cluster.at(1, ADD).unwrap();
-    assert!(added.contains("may have had the group"), "{added}");
+    assert!(added.contains("may have hosted the group"), "{added}");
     cluster.wait_until_fenced();
 
     cluster.node(2).start();
@@ -102,7 +102,7 @@ fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
     cluster.node(1).start();
     let id = until("the advice", || {
         let log = cluster.nodes[0].log();
-        Some(log.split("start it with `--replaces ").nth(1)?.get(..32)?.to_owned())
+        Some(log.split("and start with `--replaces ").nth(1)?.get(..32)?.to_owned())
     });
     cluster.wait_until_fenced();
     cluster.node(1).terminate();
@@ -156,8 +156,7 @@ fn a_second_history_is_set_aside_in_a_backup() {
     cluster.wait_until_the_founder_agrees();
 
     let log = cluster.node(1).log();
-    let file =
-        log.split("its data is set aside in ").nth(1).unwrap().split(", and").next().unwrap();
+    let file = log.split("its data was saved to ").nth(1).unwrap().split(", and").next().unwrap();
     let file = cluster.nodes[0].folder.join(file);
     cluster.does("group add 10 --members 1,2,3 --consensus-protocol raft");
     cluster.does(&format!("kv restore {} --group 10", file.display()));

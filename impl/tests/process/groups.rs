@@ -68,7 +68,7 @@ fn groups_come_and_go_under_load_and_survive_kill_9() {
     let unknown = roadstead(&["kv", "get", "early", "--group", "9", "--endpoints", &endpoints]);
     assert!(
         unknown.status.code() == Some(1)
-            && stderr(&unknown).contains("group 9 is on none of the nodes"),
+            && stderr(&unknown).contains("group 9 was not found on any contacted node"),
         "{}",
         stderr(&unknown)
     );
@@ -218,11 +218,13 @@ fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
         let to = serde_json::json!({ "to": victim });
         let refused =
             admin::send(cluster.endpoint(leader), "POST", "/v1/groups/9/lead", &to).err()?;
-        refused.to_string().contains("has not taken over").then_some(leader)
+        refused.to_string().contains("did not become leader").then_some(leader)
     });
     let healthy = 6 - leader - victim;
-    cluster
-        .refuses(&format!("group members 9 remove {healthy}"), "remove those that are down first");
+    cluster.refuses(
+        &format!("group members 9 remove {healthy}"),
+        "remove the voters that are down first",
+    );
     load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
 }
 

@@ -40,7 +40,7 @@ impl Membership for Cluster {
     fn wait_for_equal_digests(&self) {
         until("equal digests", || {
             let (is_done, said) = self.command("group digest 1");
-            assert!(!said.contains("states differ"), "{said}");
+            assert!(!said.contains("have diverged"), "{said}");
             is_done.then_some(())
         });
     }
@@ -76,7 +76,7 @@ impl Membership for Cluster {
     }
 
     fn deletions(&mut self, node: u32) -> usize {
-        self.node(node).log().matches("the data of a removed group is deleted").count()
+        self.node(node).log().matches("deleted the data of a removed group").count()
     }
 }
 
@@ -237,7 +237,7 @@ fn a_node_that_met_the_wiped_disk_first_does_not_join_beside_it() {
     until("the refusal", || {
         cluster.head_for(&[1, 2, 4]);
         assert_eq!(cluster.node(4).group(1), None);
-        cluster.node(4).log().contains("take node 3 out of the group").then_some(())
+        cluster.node(4).log().contains("remove node 3 from the group").then_some(())
     });
     for voters in [&[1, 2, 3][..], &[1, 2], &[1, 2, 4]] {
         until("the advice to work", || cluster.head_for(voters));
@@ -256,13 +256,13 @@ fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
     assert!(cluster.does("group members 1 replace 3 4").contains("4 (catching up)"));
     until("the refusal", || (cluster.node(1).peer(4)?["state"] == "refused").then_some(()));
     cluster.does("kv put key value");
-    cluster.refuses("group members 1 remove 2", "another change is under way");
-    cluster.refuses("node forget 4", "take it out of that group first");
+    cluster.refuses("group members 1 remove 2", "another membership change is in progress");
+    cluster.refuses("node forget 4", "remove it from that group first");
     assert_eq!(cluster.shows("group members 1 cancel --wait"), "group 1: 1, 2, 3\n");
     assert_eq!(cluster.node(id).group(1), None);
     let late = json!({ "on": 0, "voters": [1, 2] });
     let refused = admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/members", &late);
-    assert!(refused.unwrap_err().to_string().contains("were changed meanwhile"));
+    assert!(refused.unwrap_err().to_string().contains("was changed concurrently"));
 }
 
 #[test]
@@ -270,11 +270,14 @@ fn changes_that_would_stop_the_group_are_refused() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
     cluster.wait_until_connected();
     cluster.refuses("group members 1 remove 1,2,3", "1 to 7 voters, not 0");
-    cluster.refuses("group remove 1 --only-on 2 --yes", "node 2 takes part");
-    cluster.refuses("group members 1 add 2 --learner", "by `demote`");
-    cluster.refuses(&format!("node address 2 {}", cluster.endpoint(3)), "node 3 answers at");
-    cluster.refuses("group members 1 remove 9", "node 9 is no member");
-    cluster.refuses("group recover 1 --lost 2,3 --yes", "it is not lost");
+    cluster.refuses("group remove 1 --only-on 2 --yes", "node 2 is still a member");
+    cluster.refuses("group members 1 add 2 --learner", "use `demote`");
+    cluster.refuses(
+        &format!("node address 2 {}", cluster.endpoint(3)),
+        "node 3 is already running at",
+    );
+    cluster.refuses("group members 1 remove 9", "node 9 is not a member");
+    cluster.refuses("group recover 1 --lost 2,3 --yes", "is still running this group");
     let id = cluster.add_node("");
     cluster.node(id).set_header("legacy");
     cluster.node(id).start();
@@ -287,14 +290,14 @@ fn changes_that_would_stop_the_group_are_refused() {
     cluster.refuses("group members 1 add 4", "upgrade it");
     [3, 4].into_iter().for_each(|id| cluster.node(id).kill());
     cluster.leader(1);
-    cluster.refuses("group members 1 remove 2", "remove those that are down first");
-    cluster.refuses("group recover 1 --lost 3", "a quorum of its voters runs");
+    cluster.refuses("group members 1 remove 2", "remove the voters that are down first");
+    cluster.refuses("group recover 1 --lost 3", "a quorum of the group's voters is running");
     let forced = admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/recover", &json!(null));
-    assert!(forced.unwrap_err().to_string().contains("a quorum of its voters runs"));
+    assert!(forced.unwrap_err().to_string().contains("a quorum of the group's voters is running"));
     cluster.node(2).kill();
     until("no leader", || cluster.node(1).group(1)?["leader"].is_null().then_some(()));
     cluster.refuses("group members 1 remove 2,3", "roadstead group recover");
-    cluster.refuses("group recover 1 --lost 3", "member 2 does not answer");
+    cluster.refuses("group recover 1 --lost 3", "member 2 does not respond");
 }
 
 #[test]
@@ -411,7 +414,7 @@ fn the_wait_for_a_node_that_cannot_join_ends() {
     until("node 1 to lead", || cluster.command("group lead 1 --to 1").0.then_some(()));
     cluster.does("group remove 1 --only-on 3 --even-healthy --yes");
     cluster.does("group members 1 remove 3 --wait");
-    cluster.refuses("group members 1 add 3 --wait", "node 3 does not join");
+    cluster.refuses("group members 1 add 3 --wait", "node 3 has not joined");
     assert_eq!(cluster.shows("group members 1 cancel --wait"), "group 1: 1, 2\n");
 }
 
@@ -531,7 +534,7 @@ fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
     [1, 2].into_iter().for_each(|id| crate::copies::replace_disk(cluster.node(id)));
     until("the survivor to hear of it", || {
         let why = cluster.node(3).group(1)?["unavailable"].as_str()?.to_owned();
-        (why.matches("takes no part").count() == 2).then_some(())
+        (why.matches("not participating").count() == 2).then_some(())
     });
     assert!(cluster.does("group recover 1 --yes").ends_with("the voters are 1, 2, 3\n"));
     cluster.node(3).kill();
@@ -553,5 +556,5 @@ fn of_two_changes_at_once_one_is_made() {
     });
     let (done, refused): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(Result::is_ok);
     assert_eq!(done.len(), 1, "{done:?} {refused:?}");
-    assert!(format!("{refused:?}").contains("were changed meanwhile"), "{refused:?}");
+    assert!(format!("{refused:?}").contains("was changed concurrently"), "{refused:?}");
 }

@@ -222,7 +222,7 @@ async fn an_oversized_read_is_refused_without_being_built() {
     for node in [1, 2] {
         site.expect(node, json_range(160), 0, "too large").await;
     }
-    site.expect(2, grpc(RANGE, &first(160)), 0, "ask for less").await;
+    site.expect(2, grpc(RANGE, &first(160)), 0, "narrow the range").await;
     let ranges = vec![pb::request_op::Request::RequestRange(first(160)); 4];
     site.expect(1, txn(ranges), 0, "too large").await;
     site.expect(1, graphql_range(100), 0, "too large").await;
@@ -231,7 +231,7 @@ async fn an_oversized_read_is_refused_without_being_built() {
         let last = |limit| RangeRequest { limit, sort_order: SortOrder::Descend, ..all.clone() };
         for range in [all.clone(), last(150)] {
             let refused = kv.range(range, Consistency::Stale).await.map(drop).unwrap_err();
-            assert!(refused.to_string().contains("ask for less"), "{refused}");
+            assert!(refused.to_string().contains("narrow the range"), "{refused}");
         }
         assert_eq!(kv.range(last(1), Consistency::Stale).await.unwrap().kvs[0].key, key(159));
     })

@@ -78,7 +78,7 @@ fn clients_that_take_all_connections_take_no_file_of_the_databases() {
         assert_eq!(status["node"], id);
         let log = cluster.node(id).log();
         assert!(
-            log.contains("leaves room for") && log.contains("too many connections"),
+            log.contains("allows only") && log.contains("too many connections"),
             "the log says how many clients there may be"
         );
     }
@@ -91,7 +91,7 @@ fn a_limit_without_room_for_clients_ends_the_start() {
     let (code, said) = cluster.node(1).refused();
     assert!(
         code == Some(1)
-            && said.contains("this process may open 256 files, and the node needs")
+            && said.contains("the open file limit is 256, but the node needs")
             && said.contains("LimitNOFILE="),
         "{said}"
     );

@@ -51,7 +51,7 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
         json!([[2, "follower", "running"], [3, "follower", "down"], [1, "learner", "running"]]);
     assert!(replicas == expected || replicas[0][1] == "leader", "{detail}");
     let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap_err().to_string();
-    assert!(unknown.contains("no answer from node 3"), "{unknown}");
+    assert!(unknown.contains("no response from node 3"), "{unknown}");
 }
 
 #[test]
@@ -64,7 +64,10 @@ fn status_metrics_and_probes_agree_on_a_missing_group() {
 
     cluster.node(3).kill();
     let refusal = admin::text(&node, "/readyz/can_stop").unwrap_err().to_string();
-    assert!(refusal.contains("group 1 and 1 more would have no caught-up quorum"), "{refusal}");
+    assert!(
+        refusal.contains("group 1 and 1 more would have no quorum of up-to-date members"),
+        "{refusal}"
+    );
     let status = until("a missing group", || {
         let output = roadstead(&["status", "--json", "--user", "a:b", "--endpoints", &node]);
         let report: Value = serde_json::from_slice(&output.stdout).ok()?;

@@ -122,20 +122,20 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
         (good.replace(third, &second), "nodes 2 and 3 have the same key"),
         (
             good.replace(&second, &neutral_point),
-            "a key of small order, under which anybody could sign",
+            "key of small order, for which anyone can forge signatures",
         ),
-        (good.replace("key = \"node.key\"\n", ""), "this node has no key (`roadstead keys new"),
         (
-            good.replacen(&second, "", 1),
-            "member 2 has no key (add the line that `roadstead keys show",
+            good.replace("key = \"node.key\"\n", ""),
+            "this node has no key for signing (create one with `roadstead keys new",
         ),
+        (good.replacen(&second, "", 1), "member 2 has no key configured (run `roadstead keys show"),
         (good.replace("[1, 2, 3, 4]", "[1, 2, 3]"), "pbft needs at least 4 members and this group"),
         (good.replace("\"pbft\"", "\"paxos\""), "allowed: \"raft\" or \"pbft\""),
         (good.replace("node.key", "other.key"), "other.key: cannot be read"),
-        (format!("header = \"legacy\"\n{good}"), "the legacy header does not carry pbft"),
+        (format!("header = \"legacy\"\n{good}"), "the legacy header does not support PBFT"),
         (
             format!("{good}\n[[peer]]\nid = 1\naddr = \"127.0.0.1:1\"\n{second}\n"),
-            "holds the secret of ed25519:",
+            "contains the private key for ed25519:",
         ),
     ];
     for (text, expected) in cases {
@@ -153,7 +153,7 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
     cluster.kill_all();
     fs::write(&file, good.replace("\"pbft\"", "\"raft\"")).unwrap();
     let (code, said) = cluster.node(1).refused();
-    let recorded = "consensus_protocol is \"raft\" here, but the data folder records \"pbft\"";
+    let recorded = "consensus_protocol is \"raft\", but the data directory records \"pbft\"";
     assert!(code == Some(2) && said.contains(recorded), "{code:?} {said}");
 }
 

@@ -95,14 +95,14 @@ fn grow_and_shrink(groups: usize) {
     does(&cluster, "group balance --moves 16");
     assert_even(&cluster, groups, 5);
     load.acknowledged(50);
-    assert_eq!(does(&cluster, "group balance"), "no leader has to move\n");
+    assert_eq!(does(&cluster, "group balance"), "no leadership transfer is needed\n");
     assert!(does(&cluster, &add).contains(&format!("0 added, {groups} there already")));
     assert!(
         does(&cluster, "status").starts_with(&format!("{groups} of {groups} groups healthy\n"))
     );
 
     // One leaves in order, and the other one is lost.
-    assert!(does(&cluster, "node remove 5").contains("node 5 is no peer any more\n"));
+    assert!(does(&cluster, "node remove 5").contains("node 5 is no longer a peer\n"));
     let left = admin::get(cluster.endpoint(5), "/v1/groups").unwrap();
     assert_eq!(left["groups"], Value::Array(Vec::new()));
     cluster.node(4).kill();
@@ -150,7 +150,7 @@ fn members_go_to_different_zones_and_no_move_costs_a_quorum() {
     assert!(placed.len() == 6 && placed.iter().all(|it| it.contains(&3)), "{placed:?}");
 
     does(&cluster, "group add 7 --replicas 3");
-    refuses(&cluster, "node remove 2", "group 7 has 3 voters, and no node is left");
+    refuses(&cluster, "node remove 2", "group 7 has 3 voters, and no other node can host");
     join(&mut cluster, 4);
     does(&cluster, "group balance");
     let balanced = members(&cluster);
@@ -158,7 +158,7 @@ fn members_go_to_different_zones_and_no_move_costs_a_quorum() {
 
     // A group of two has no quorum without node 4.
     cluster.node(4).kill();
-    refuses(&cluster, "node remove 4", "too few of its voters run");
+    refuses(&cluster, "node remove 4", "too few of its voters are running");
     refuses(&cluster, "node remove 9", "no node 9");
     assert_eq!(members_of(&cluster, 7).len(), 3, "the group that had a quorum has moved");
     assert!(!members_of(&cluster, 7).contains(&4.into()));
@@ -209,7 +209,7 @@ fn a_group_that_may_be_on_a_silent_node_is_not_placed_again() {
     let mut cluster = nodes(&[""; 3]);
     does(&cluster, "group add 1..3 --replicas 1");
     cluster.node(3).kill();
-    refuses(&cluster, "group add 1..3 --replicas 1", "no answer from node 3, where group");
+    refuses(&cluster, "group add 1..3 --replicas 1", "no response from node 3, where group");
     does(&cluster, "group add 4 --replicas 2");
 }
 
@@ -237,9 +237,9 @@ fn one_endpoint_finds_a_group_that_it_lacks_and_names_who_does_not_answer() {
     refuses(&cluster, "kv get key --group 8", "group 8");
     cluster.node(3).kill();
     let silent = cluster.endpoint(3).to_owned();
-    refuses(&cluster, "log show --group 8", &format!("no answer from {silent}"));
+    refuses(&cluster, "log show --group 8", &format!("no response from {silent}"));
     refuses(&cluster, "status", &format!("! {silent}"));
-    assert!(does(&cluster, "group list").contains("no answer from node 3"));
+    assert!(does(&cluster, "group list").contains("no response from node 3"));
     let options = ["--endpoints", cluster.endpoint(1), "--timeout", "1"];
     let output = roadstead(&[&["kv", "get", "key", "--group", "8"][..], &options].concat());
     assert!(String::from_utf8_lossy(&output.stderr).contains(&silent), "{output:?}");

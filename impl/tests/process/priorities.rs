@@ -27,12 +27,14 @@ fn leaders_follow_the_priorities_of_files_and_commands() {
     let status = cluster.does("status");
     assert!(status.contains("node 2 has priority 5\n"), "{status}");
     assert!(status.contains("node 3 has priority 1; 9 in group 1\n"), "{status}");
-    assert!(cluster.does("group balance --leaders-only").contains("no leader has to move"));
+    assert!(
+        cluster.does("group balance --leaders-only").contains("no leadership transfer is needed")
+    );
 
     cluster.does("node priority 1 7 --group 2");
     wait_for_leaders(&cluster, [3, 1]);
     cluster.refuses("node priority 1 7 --group 9", "group 9");
-    cluster.refuses("node priority 4 7", "node 4 does not answer");
+    cluster.refuses("node priority 4 7", "node 4 does not respond");
     let drained = cluster.does("node drain 3");
     assert!(drained.contains("group 1: node 2 leads"), "{drained}");
 

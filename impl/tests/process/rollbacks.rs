@@ -92,7 +92,7 @@ fn giving_up_a_committed_write_raises_an_alarm_until_it_is_cleared() {
         cluster.node(2).start();
         cluster.node(2).wait_until_up();
         assert_eq!(has_alarm(&cluster), is_raised);
-        assert_eq!(cluster.does("node clear-alarm 2").contains("is cleared"), is_raised);
+        assert_eq!(cluster.does("node clear-alarm 2").contains("cleared the set_aside"), is_raised);
         assert!(!has_alarm(&cluster));
     }
     let kept = std::fs::read(cluster.node(2).data().join("set-aside/cleared/group-1.1.backup"));

@@ -57,7 +57,7 @@ fn a_group_is_led_by_whom_the_operator_names() {
         assert_eq!(cluster.leader(1), to);
     }
     let (code, text) = lead(9, cluster.endpoint(1));
-    assert!(code == Some(1) && text.contains("node 9 is no member of the group"), "{text}");
+    assert!(code == Some(1) && text.contains("node 9 cannot become leader"), "{text}");
 }
 
 /// Until their election timeout, the followers name the dead leader.

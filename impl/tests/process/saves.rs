@@ -71,19 +71,19 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
     let mut cluster = Cluster::start(&[], SCHEDULE);
     add(&cluster, 1, "1");
     add(&cluster, 2, "2");
-    let lacks_2 = |it: &Source| it.gaps == ["it lacks groups that other nodes host: 2"];
+    let lacks_2 = |it: &Source| it.gaps == ["the backup lacks groups that other nodes host: 2"];
     let first = wait_for_backup(&cluster, 1, ".backup", lacks_2);
     assert!(verify(&[&first]).unwrap_err().contains("incomplete"));
 
     cluster.node(2).terminate();
-    wait_for_backup(&cluster, 1, ".backup", |it| it.gaps.concat().contains("node 2 does not"));
+    wait_for_backup(&cluster, 1, ".backup", |it| it.gaps.concat().contains("node 2 did not"));
     let second = file(&cluster, "second");
     let save = |node: usize| {
         format!("backup save {second} --data-dir {}", cluster.nodes[node - 1].data().display())
     };
     assert!(!cluster.command(&save(1)).0, "node 1 is running");
     cluster.does(&save(2));
-    assert!(verify(&[&second]).unwrap_err().contains("may have other groups"));
+    assert!(verify(&[&second]).unwrap_err().contains("may host groups that are not"));
     assert!(verify(&[&first, &second]).unwrap().contains("intact and complete; groups: 2"));
 }
 
@@ -143,7 +143,7 @@ fn a_killed_save_keeps_the_old_file_and_a_lone_survivor_replaces_it() {
     save.kill().unwrap();
     save.wait().unwrap();
     assert!(fs::read(&good).unwrap() == before);
-    assert!(verify(&[&part]).unwrap_err().contains("ends too early"));
+    assert!(verify(&[&part]).unwrap_err().contains("is truncated"));
 
     cluster.does(&format!("backup save {good} --consistency stale --without-node 2,3"));
     assert!(verify(&[&good]).unwrap().contains("intact and complete; groups: 2"));

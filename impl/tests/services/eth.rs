@@ -95,7 +95,7 @@ fn every_method_answers() {
     };
     assert_eq!(batch(1_000).unwrap()[999]["result"]["hash"], *block);
     says(batch(1_001).unwrap(), "1 to 1000");
-    says(node.post("graphql", &json!({})).unwrap_err(), "contract groups have /eth");
+    says(node.post("graphql", &json!({})).unwrap_err(), "contract groups serve /eth");
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn what_does_not_fit_one_poll_comes_with_the_next() {
         // LOG0 of 96 KiB.
         post(&node.endpoint, &send(nonce, program(bytes!("62018000" "5f" "a0"))));
     }
-    says(ask("eth_getFilterLogs", id.clone()), "ask through block 20");
+    says(ask("eth_getFilterLogs", id.clone()), "query up to block 20");
     let polls = [(); 3].map(|()| ask("eth_getFilterChanges", id.clone())["result"].take());
     assert_eq!(polls.map(|it| it.as_array().unwrap().len()), [20, 1, 0]);
 }

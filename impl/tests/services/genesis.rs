@@ -31,7 +31,7 @@ fn a_genesis_that_differs_is_refused_before_the_port_opens() {
     // With the hash changed as well, a folder remembers; and a new member is one of another group.
     let (code, said) = cluster.node(1).refused();
     assert_eq!(code, Some(2));
-    says(said, "the data folder records");
+    says(said, "the data directory records");
     cluster.node(2).start();
     cluster.node(2).wait_until_up();
     assert_ne!(cluster.node(2).group(1).unwrap()["incarnation"], incarnation);
@@ -63,16 +63,20 @@ fn a_group_is_added_only_with_a_genesis_that_its_service_takes() {
         |lines| format!("{}[contracts.{}]\n{lines}", contract::genesis(), contract::BOB);
     let rich = (1..=3).map(|user| format!("\"{}\" = {}\n", ledger::owner(user), i64::MAX));
     for (service, genesis, why) in [
-        ("kv", ledger::genesis(), "takes none"),
+        ("kv", ledger::genesis(), "does not use a genesis"),
         ("utxo", "[balances]".to_owned(), "needs a genesis"),
-        ("utxo", "[balances]\nalice = 1".to_owned(), "no public key"),
+        ("utxo", "[balances]\nalice = 1".to_owned(), "invalid public key"),
         ("utxo", format!("[balances]\n{}", String::from_iter(rich)), "their sum at most"),
         ("utxo", ledger::genesis() + &" ".repeat(32 << 10), "at most 32768 bytes"),
         ("contract", contract::genesis().replace("osaka", "london"), "cancun"),
-        ("contract", format!("gas_limit = 30000000\n{}", contract::genesis()), "gas_limit is"),
+        ("contract", format!("gas_limit = 30000000\n{}", contract::genesis()), "gas_limit must be"),
         ("contract", with_contract("code = \"0xzz\""), "not hexadecimal"),
-        ("contract", with_contract("code = \"00\"\nstorage = { 1 = \"0010\" }"), "0x and a word"),
-        ("contract", with_contract("code = \"00\"\nstorage = { 1 = 5, 0x01 = 6 }"), "named twice"),
+        ("contract", with_contract("code = \"00\"\nstorage = { 1 = \"0010\" }"), "0x followed by"),
+        (
+            "contract",
+            with_contract("code = \"00\"\nstorage = { 1 = 5, 0x01 = 6 }"),
+            "duplicate entry",
+        ),
     ] {
         says(add(service, genesis).unwrap_err(), why);
     }

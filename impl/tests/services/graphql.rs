@@ -94,7 +94,7 @@ fn keys_are_set_compared_and_read() {
 fn assets_are_submitted_and_found() {
     let node = Node::start("ledger", String::new());
     says(node.create("gold", "6"), "invalid signature");
-    says(node.create("gold", "-5"), "each amount is at least 1");
+    says(node.create("gold", "-5"), "each amount must be at least 1");
     let id = &node.create("gold", "5")["data"]["submit"]["id"];
     let query = format!(
         "{{ transaction(id: {id}) {{ data }} transactions(asset: {id}) {{ operation }} \
@@ -143,11 +143,11 @@ fn greedy_queries_are_refused_by_name() {
             "Invalid value",
         ),
         (format!("{{ range {{ {} }} }}", aliases(1000)), "at most 900 fields"),
-        (format!("{{ range {{ {} }} }}", aliases(800)), "the answer is too large"),
+        (format!("{{ range {{ {} }} }}", aliases(800)), "the response is too large"),
         (format!("{{ ...f0 }} {}", String::from_iter(doubling)), "at most 900 fields"),
         ("{ ...f } fragment f on Query { ...f }".to_owned(), "at most 900 fields"),
-        ("query @skip(if: [$a $a]) { __typename }".to_owned(), "no directives"),
-        ("query($a: [Nope] = [1]) { __typename }".to_owned(), "no default"),
+        ("query @skip(if: [$a $a]) { __typename }".to_owned(), "directives on"),
+        ("query($a: [Nope] = [1]) { __typename }".to_owned(), "default values for list"),
         (format!("{{ x({}) x }}", "a: 1 ".repeat(3000)), "at most 4 arguments"),
         (format!("{{ {}: range {{ key }} }}", "a".repeat(65)), "64 bytes"),
         ("{ range(limit: 0) { key } }".to_owned(), "greater than or equal to 1"),

@@ -63,7 +63,7 @@ const ROWS: &[Row] = &[
         change: "utxo transfer bob.key=1 --from alice.key",
         read: "utxo wallet bob.key",
         entry: "in 2 outputs",
-        wrong: ("ledger create coins --from alice.key", "only its genesis makes the coins"),
+        wrong: ("ledger create coins --from alice.key", "cannot create an asset in a utxo group"),
     },
     Row {
         service: "ledger",
@@ -315,7 +315,7 @@ impl Life {
 
     fn ask_what_is_wrong(&mut self) {
         let other = if self.user.row.service == "kv" { "ledger list" } else { "kv put a b" };
-        for (command, why) in [self.user.row.wrong, (other, "has another service")] {
+        for (command, why) in [self.user.row.wrong, (other, "runs another service")] {
             let refused = self.user.runs(command);
             assert_eq!(refused.status.code(), Some(1), "{refused:?}");
             says(String::from_utf8_lossy(&refused.stderr), why);

@@ -54,7 +54,8 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     fixture.does("tenant backup acme good.db");
     let group = field(fixture, "acme", "group");
     for native in ["kv get key", "kv put key value", "kv save native.db"] {
-        fixture.refuses(&format!("{native} --group {group}"), "is on none of the nodes");
+        fixture
+            .refuses(&format!("{native} --group {group}"), "was not found on any contacted node");
     }
     write(&acme, "oops");
     fill(&acme);

@@ -38,7 +38,7 @@ fn create_converges_and_overwrites_nothing() {
     let (nobody, node) = (free_endpoint(), fixture.cluster.endpoint(1));
     fixture.refuses(
         &format!("{create} --endpoints {nobody} --client-endpoints {node}"),
-        "no endpoint",
+        "failed to reach any endpoint",
     );
     assert_eq!(Vec::from_iter(files(&dir).into_keys()), [".pending.pem"]);
     let pending = fs::read_to_string(dir.join(".pending.pem")).unwrap();
@@ -86,7 +86,7 @@ fn create_converges_and_overwrites_nothing() {
         ("set acme --rate 0", "or `unlimited`"),
         ("set acme --quota 1,5G", "such as 512MiB"),
         ("create Acme_1", "DNS label"),
-        ("delete acme --yes --grace 30", "with its unit"),
+        ("delete acme --yes --grace 30", "with a unit"),
     ] {
         fixture.refuses(&format!("tenant {line}"), why);
     }

@@ -354,7 +354,7 @@ async fn p521_and_sha512_serve_authorities_nodes_and_clients() {
         assert!(!forger.is_served(&node, "1.3"), "{ca} {hash}");
         let with_other_key = (&*made.file("ada.pem"), &*forger.file("ada.key"));
         let refused = ClientTls::load(&made.file("ca.pem"), Some(with_other_key)).unwrap_err();
-        assert!(refused.to_string().contains("does not fit"), "{refused}");
+        assert!(refused.to_string().contains("does not match"), "{refused}");
     }
 }
 
@@ -366,10 +366,10 @@ fn what_is_not_supported_is_refused_with_its_cause() {
     let (k256, short) =
         ("ecparam -genkey -name secp256k1", "genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024");
     for (ca, hash, key, cause) in [
-        (P256, "sha1", P256, "such as with SHA-1"),
-        (k256, "sha256", P256, "a kind of key that is not supported"),
-        (P256, "sha256", k256, "of a kind that is not supported"),
-        (P256, "sha256", short, "its RSA key has fewer than 2,048 bits"),
+        (P256, "sha1", P256, "such as SHA-1"),
+        (k256, "sha256", P256, "a key type that is not supported"),
+        (P256, "sha256", k256, "of an unsupported type"),
+        (P256, "sha256", short, "the certificate's RSA key has fewer than 2,048 bits"),
     ] {
         let made = Openssl::new(ca);
         made.sign("node", key, hash);

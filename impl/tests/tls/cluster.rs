@@ -73,6 +73,36 @@ async fn three_nodes_elect_write_and_lose_their_leader() {
     assert_eq!(kv.get("large").await.unwrap().unwrap(), large);
 }
 
+/// A command that waited for its timeout would fail this test.
+#[tokio::test]
+async fn commands_diagnose_wrong_tls_flags_promptly() {
+    let (certificates, others, mut nodes) =
+        (Certificates::new(), Certificates::new(), Nodes::new(2));
+    let required = Protection::Certificate;
+    let demands = Demands { clients: required, peers: required, admin: required };
+    for (node, tls) in [(1, Some(TlsOptions { demands, ..certificates.options(1) })), (2, None)] {
+        let options =
+            NodeOptions { keys: None, groups: Vec::new(), tls, ..nodes.options(NodeId(node)) };
+        nodes.launch(options).await;
+    }
+    let (endpoints, started) = (nodes.endpoints(), std::time::Instant::now());
+    for (node, ca, expected) in [
+        (0, None, "with --cacert FILE"),
+        (0, Some(others.ca()), "check that --cacert is"),
+        (0, Some(certificates.ca()), "client certificate"),
+        (1, Some(certificates.ca()), "does not accept TLS"),
+    ] {
+        for command in ["status", "kv get a", "kv get a --group 1"] {
+            let mut args = vec!["--timeout", "30", "--endpoints", &endpoints[node]];
+            args.extend(ca.iter().flat_map(|it| ["--cacert", it.to_str().unwrap()]));
+            args.extend(command.split(' '));
+            let output = roadstead(&args);
+            let explains = String::from_utf8_lossy(&output.stderr).contains(expected);
+            assert!(explains && started.elapsed() < PATIENCE, "{args:?}: {output:?}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn commands_speak_tls() {
     let cluster = Cluster::start().await;
@@ -94,7 +124,7 @@ async fn commands_speak_tls() {
     let refused = roadstead(&[&add[..], &trust].concat());
     let words = String::from_utf8_lossy(&refused.stdout).into_owned()
         + &String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && words.contains("need a client certificate"), "{words}");
+    assert!(!refused.status.success() && words.contains("require a client certificate"), "{words}");
     done(&add, &own);
 }
 
@@ -204,10 +234,10 @@ fn half_of_the_options_is_an_error() {
     for (options, expected) in [
         (&["--endpoints", "https://127.0.0.1:1"][..], "--cacert FILE"),
         (&["--cert", ca, "--key", ca], "--cacert FILE"),
-        (&["--cacert", ca, "--cert", ca], "--cert and --key belong together"),
-        (&["--cacert", ca, "--endpoints", "http://127.0.0.1:1"], "write https://"),
+        (&["--cacert", ca, "--cert", ca], "--cert and --key must be used together"),
+        (&["--cacert", ca, "--endpoints", "http://127.0.0.1:1"], "use https://"),
         (&["--cacert", "/nonexistent"], "tls.ca: /nonexistent: No such file"),
-        (&["--cacert", "/dev/null"], "no certificate is in it"),
+        (&["--cacert", "/dev/null"], "contains no certificate"),
     ] {
         let output = roadstead(&[&["status"], options].concat());
         let words = String::from_utf8_lossy(&output.stderr);
@@ -228,9 +258,9 @@ async fn a_node_does_not_start_with_wrong_files() {
     let mut cases = Vec::new();
     for (change, expected) in [
         (0, "missing.pem: No such file"),
-        (1, "it does not fit the certificate of `cert`"),
+        (1, "does not match the certificate in `cert`"),
         (2, "lacks the DNS name node-1.roadstead.internal and has node-2.roadstead.internal"),
-        (3, "other nodes will refuse it: UnknownIssuer; see that an authority"),
+        (3, "other nodes will reject this certificate: UnknownIssuer; check that"),
     ] {
         let mut options = good.clone();
         match change {

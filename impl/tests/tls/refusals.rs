@@ -135,7 +135,7 @@ fn certificates_of_another_authority_are_refused_on_both_sides() {
     run(async {
         let (certificates, others) = (Certificates::new(), Certificates::new());
         let node = Node::start(secured(1, certificates.node(1, Demands::STRICT)));
-        refused(node.address(), Some(others.nobody()), "certificate is refused").await;
+        refused(node.address(), Some(others.nobody()), "certificate was rejected").await;
         node.closed("own_certificate", 1).await;
         let (cert, key) = others.write("ada", &others.authority.client("ada", 1).unwrap());
         let intruder = ClientTls::load(&certificates.ca(), Some((&cert, &key))).unwrap();

@@ -9,9 +9,7 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Error)]
 pub enum WireError {
     /// Fewer bytes than the layout needs.
-    #[error(
-        "a {what} needs {needed} more bytes and {left} are left; the frame is truncated"
-    )]
+    #[error("a {what} needs {needed} more bytes and {left} are left; the frame is truncated")]
     Truncated {
         /// What was being read.
         what: &'static str,

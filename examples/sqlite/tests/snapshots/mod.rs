@@ -77,29 +77,62 @@ const ACCEPTED: &[&str] = &[
 
 /// With a part of the error.
 const REJECTED: &[(&str, &str)] = &[
-    ("CREATE TABLE t (x) | INSERT INTO t VALUES ('{') | ALTER TABLE t ADD y AS (json(x))", "malformed JSON"),
-    ("CREATE TABLE t (x, y AS (json(x))) | ALTER TABLE t DROP y | INSERT INTO t VALUES ('{') \
-         | ALTER TABLE t ADD y AS (json(x))", "malformed JSON"),
-    ("CREATE TABLE t (x) | INSERT INTO t VALUES (1 << 63) | ALTER TABLE t ADD y AS (abs(x))", "integer overflow"),
+    (
+        "CREATE TABLE t (x) | INSERT INTO t VALUES ('{') | ALTER TABLE t ADD y AS (json(x))",
+        "malformed JSON",
+    ),
+    (
+        "CREATE TABLE t (x, y AS (json(x))) | ALTER TABLE t DROP y | INSERT INTO t VALUES ('{') \
+         | ALTER TABLE t ADD y AS (json(x))",
+        "malformed JSON",
+    ),
+    (
+        "CREATE TABLE t (x) | INSERT INTO t VALUES (1 << 63) | ALTER TABLE t ADD y AS (abs(x))",
+        "integer overflow",
+    ),
     ("CREATE TABLE t (x) | ALTER TABLE t ADD y AS (missing(x))", "no such function"),
-    ("CREATE TABLE t (x) | INSERT INTO t VALUES (1) | ALTER TABLE t ADD y AS (y)", "generated column loop"),
-    ("CREATE TABLE t (x, y AS (\"z\") STORED) | INSERT INTO t VALUES (1) \
-         | ALTER TABLE t ADD z", "rows would change"),
-    ("CREATE TABLE t (x) | CREATE INDEX i ON t (x) WHERE \"z\" = 'z' \
-         | INSERT INTO t VALUES (1) | ALTER TABLE t ADD z", "would not match"),
-    ("CREATE TABLE t (x CHECK (\"z\" = 'z')) | INSERT INTO t VALUES (1) \
-         | ALTER TABLE t ADD z DEFAULT 1", "would not match"),
+    (
+        "CREATE TABLE t (x) | INSERT INTO t VALUES (1) | ALTER TABLE t ADD y AS (y)",
+        "generated column loop",
+    ),
+    (
+        "CREATE TABLE t (x, y AS (\"z\") STORED) | INSERT INTO t VALUES (1) \
+         | ALTER TABLE t ADD z",
+        "rows would change",
+    ),
+    (
+        "CREATE TABLE t (x) | CREATE INDEX i ON t (x) WHERE \"z\" = 'z' \
+         | INSERT INTO t VALUES (1) | ALTER TABLE t ADD z",
+        "would not match",
+    ),
+    (
+        "CREATE TABLE t (x CHECK (\"z\" = 'z')) | INSERT INTO t VALUES (1) \
+         | ALTER TABLE t ADD z DEFAULT 1",
+        "would not match",
+    ),
     ("CREATE TABLE t (x) | ALTER TABLE t ADD y AS (date(x))", "non-deterministic"),
     ("CREATE TABLE t (x, y AS (json_quote(x)) STORED)", "non-deterministic"),
     ("CREATE TABLE t (x, y AS (subtype(x)) STORED)", "non-deterministic"),
     ("CREATE TABLE t (x) | CREATE UNIQUE INDEX i ON t (json_array(x))", "non-deterministic"),
-    ("CREATE TABLE t (rowid, oid, _rowid_) | INSERT INTO t (oid) VALUES (1), (2) \
-         | DELETE FROM t WHERE oid = 1 | ALTER TABLE t RENAME oid TO x", "rowid alias"),
+    (
+        "CREATE TABLE t (rowid, oid, _rowid_) | INSERT INTO t (oid) VALUES (1), (2) \
+         | DELETE FROM t WHERE oid = 1 | ALTER TABLE t RENAME oid TO x",
+        "rowid alias",
+    ),
     ("CREATE TABLE t (rowid, oid, _rowid_) | ALTER TABLE t DROP oid", "rowid alias"),
-    ("CREATE TABLE t (x) | INSERT INTO t VALUES (0) | ALTER TABLE t ADD CHECK (x > 0)", "constraint failed"),
+    (
+        "CREATE TABLE t (x) | INSERT INTO t VALUES (0) | ALTER TABLE t ADD CHECK (x > 0)",
+        "constraint failed",
+    ),
     ("CREATE TABLE t (x) | ALTER TABLE t ADD y CHECK (y > 0)", "not authorized"),
-    ("CREATE TABLE t (x) | CREATE TEMP TRIGGER a AFTER INSERT ON t BEGIN SELECT 1; END", "not authorized"),
-    ("CREATE TABLE t (x) | CREATE TRIGGER temp.a AFTER INSERT ON t BEGIN SELECT 1; END", "not authorized"),
+    (
+        "CREATE TABLE t (x) | CREATE TEMP TRIGGER a AFTER INSERT ON t BEGIN SELECT 1; END",
+        "not authorized",
+    ),
+    (
+        "CREATE TABLE t (x) | CREATE TRIGGER temp.a AFTER INSERT ON t BEGIN SELECT 1; END",
+        "not authorized",
+    ),
     ("CREATE VIRTUAL TABLE t USING fts5 (x)", "not authorized"),
     ("CREATE TABLE t (x) | ANALYZE", "not authorized"),
 ];

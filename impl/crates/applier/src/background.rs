@@ -239,8 +239,10 @@ impl Applier {
             if let Some(watchdog) = watchdog
                 && watchdog.gives_up(self.now)
             {
-                let text = format!("a `Database` call exceeded its timeout of {:?}", watchdog.timeout);
-                hanging.push((*key, Failure::Machine { doing: "respond", applied: *applied, text }));
+                let text =
+                    format!("a `Database` call exceeded its timeout of {:?}", watchdog.timeout);
+                hanging
+                    .push((*key, Failure::Machine { doing: "respond", applied: *applied, text }));
             }
         }
         hanging.into_iter().try_for_each(|(key, reason)| {

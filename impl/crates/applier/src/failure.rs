@@ -1,8 +1,8 @@
 //! The errors that stop one group. The text is shown in the group's status; the applier and the
 //! other groups go on.
 
-use roadstead_store::RESET;
 use roadstead_spec::{EntryId, Index};
+use roadstead_store::RESET;
 
 use super::job::StateEpoch;
 use roadstead_base::state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
@@ -100,9 +100,7 @@ pub enum Failure {
         applied: EntryId,
     },
     /// The stored applied index cannot be read.
-    #[error(
-        "the stored applied index (state epoch {epoch}) is damaged: {what}; {RESET}"
-    )]
+    #[error("the stored applied index (state epoch {epoch}) is damaged: {what}; {RESET}")]
     AppliedRecord {
         /// The state epoch: the version of the group's data, which changes with each installed
         /// snapshot.

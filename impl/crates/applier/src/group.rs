@@ -225,7 +225,9 @@ impl Group {
     /// Notes that the data is marked as corrupt; what the group is to fail with.
     pub(super) fn corrupt(&mut self, at: Index) -> Failure {
         self.corrupt_at = Some(at);
-        Failure::Unreadable(format!("this replica's data differs from that of a quorum after entry {at}"))
+        Failure::Unreadable(format!(
+            "this replica's data differs from that of a quorum after entry {at}"
+        ))
     }
 
     /// Stops the group: the machine goes, the data stays as it was committed.

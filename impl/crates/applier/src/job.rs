@@ -363,8 +363,10 @@ pub enum Gone {
     #[error("the state database cannot be read; check the disk of the sender")]
     Unreadable,
     /// The sequence lies before the ones that can be repeated, or was never reached.
-    #[error("snapshot chunk {wanted} is not available (the next chunk is {next}); start a new \
-         transfer")]
+    #[error(
+        "snapshot chunk {wanted} is not available (the next chunk is {next}); start a new \
+         transfer"
+    )]
     OutOfReach {
         /// What was asked for.
         wanted: u64,
@@ -383,12 +385,16 @@ pub enum Refusal {
     #[error("unknown incoming snapshot; start a new transfer")]
     Unknown,
     /// A complete snapshot waits for its installation.
-    #[error("the snapshot of transfer {0} is waiting to be installed; install or abort that snapshot \
-         first")]
+    #[error(
+        "the snapshot of transfer {0} is waiting to be installed; install or abort that snapshot \
+         first"
+    )]
     Installing(TransferId),
     /// The snapshot is not newer than what is applied.
-    #[error("the snapshot ends at index {at}, but index {applied} is already applied; send log \
-         entries instead")]
+    #[error(
+        "the snapshot ends at index {at}, but index {applied} is already applied; send log \
+         entries instead"
+    )]
     Stale {
         /// Where the snapshot ends.
         at: EntryId,

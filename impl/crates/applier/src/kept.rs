@@ -40,7 +40,9 @@ impl Pages {
         let intact =
             page.split_last_chunk().filter(|(it, crc)| crc32fast::hash(it).to_be_bytes() == **crc);
         intact.and_then(|(it, _)| postcard::from_bytes(it).ok()).ok_or_else(|| {
-            Failure::Unreadable(format!("page {number} of the data saved for undoing a restore is damaged"))
+            Failure::Unreadable(format!(
+                "page {number} of the data saved for undoing a restore is damaged"
+            ))
         })
     }
 

@@ -87,7 +87,9 @@ pub enum HarnessError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// The harness got an unexpected internal result. This is a bug in Roadstead.
-    #[error("the test harness got the unexpected result {0}; please report this as a bug in Roadstead")]
+    #[error(
+        "the test harness got the unexpected result {0}; please report this as a bug in Roadstead"
+    )]
     Unexpected(String),
 }
 

@@ -150,7 +150,9 @@ impl Drop for ApplierThread {
         let _ = self.inbox.send(Input::Stop);
         for thread in self.threads.drain(..) {
             if !thread.join() {
-                tracing::error!("an apply thread panicked; please report this as a bug in Roadstead");
+                tracing::error!(
+                    "an apply thread panicked; please report this as a bug in Roadstead"
+                );
             }
         }
     }

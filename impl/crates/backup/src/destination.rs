@@ -50,8 +50,9 @@ impl Destination {
         let part = with_suffix(&name, ".part");
         // What a killed command has left may be open to others, so it is not used again.
         if let Ok(left) = fs::open(&part, Mode::Read) {
-            left.try_lock()
-                .map_err(|_| io::Error::other("another backup is being written to the same file"))?;
+            left.try_lock().map_err(|_| {
+                io::Error::other("another backup is being written to the same file")
+            })?;
             fs::remove_file(&part)?;
         }
         let file = fs::open(&part, Mode::CreateNew(0o600))?;

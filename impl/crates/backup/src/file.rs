@@ -245,7 +245,9 @@ impl<R: Read> Reader<R> {
                 Ok(Self { from, position: line.len() as u64, sum: None, checks_digests: true })
             }
             Some(later) if later > FORMAT => Err(Error::Later(later)),
-            _ => Err(damaged("the header has no valid format version (was the file transferred in text mode?)")),
+            _ => Err(damaged(
+                "the header has no valid format version (was the file transferred in text mode?)",
+            )),
         }
     }
 
@@ -337,7 +339,8 @@ impl Contents {
         }
         if !json.is_empty() {
             let manifest = serde_json::from_slice(&json);
-            contents.manifest = Some(manifest.map_err(|_| damaged("the manifest cannot be decoded"))?);
+            contents.manifest =
+                Some(manifest.map_err(|_| damaged("the manifest cannot be decoded"))?);
         }
         Ok(contents)
     }

@@ -122,7 +122,8 @@ impl Plan {
         let must_wait = |it: &Piece| {
             last == Some(it.part) && it.number + 1 == self.chains[it.part].next.len() as u64
         };
-        let unread = |error: Error| Fault::Final(format!("failed to reread the backup file: {error}"));
+        let unread =
+            |error: Error| Fault::Final(format!("failed to reread the backup file: {error}"));
         let mut pieces = self.read_ahead(last).map_err(|error| unread(error.into()))?;
         let mut read = Vec::new();
         while pieces.recv_many(&mut read, PIECES_AT_ONCE).await > 0 {

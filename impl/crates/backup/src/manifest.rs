@@ -114,9 +114,9 @@ impl Manifest {
             gaps.push(format!("the backup lacks groups that other nodes host: {}", ids.join(", ")));
         }
         let silent = self.silent.iter();
-        gaps.extend(
-            silent.map(|it| format!("node {it} did not respond, and may host groups that are not in the backup")),
-        );
+        gaps.extend(silent.map(|it| {
+            format!("node {it} did not respond, and may host groups that are not in the backup")
+        }));
         gaps
     }
 

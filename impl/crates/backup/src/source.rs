@@ -257,7 +257,8 @@ impl Source {
     pub fn etcd_cluster(&self) -> Result<(crate::EtcdMembership, [u8; 32]), Error> {
         let other = || {
             Error::Unfit(
-                "not an etcd snapshot; restore this file with `roadstead backup restore`".to_owned(),
+                "not an etcd snapshot; restore this file with `roadstead backup restore`"
+                    .to_owned(),
             )
         };
         let etcd = self.etcd.as_ref().ok_or_else(other)?;
@@ -311,7 +312,8 @@ impl Source {
                 (Record::Items(mut items), Some(part)) => {
                     while !items.is_empty() {
                         let item = file::split_item(&mut items);
-                        let (key, value) = item.ok_or_else(|| damaged("a key-value record cannot be decoded"))?;
+                        let (key, value) =
+                            item.ok_or_else(|| damaged("a key-value record cannot be decoded"))?;
                         let is_data =
                             opening.as_mut().map_or(Ok(true), |it| it.filter(&key, &value));
                         if is_data.map_err(|_| damaged("the users and roles cannot be decoded"))? {

@@ -34,10 +34,10 @@ impl Undo {
             Self::Revert => Ok(true),
             Self::Redo if has_both => Ok(status.is_undone),
             Self::Redo => Err("has no undone restore to redo"),
-            Self::Discard if status.stage.is_closed() => Err(
-                "has an unfinished restore or undo, which needs the retained previous data; \
-                 finish that operation first",
-            ),
+            Self::Discard if status.stage.is_closed() => {
+                Err("has an unfinished restore or undo, which needs the retained previous data; \
+                 finish that operation first")
+            }
             Self::Discard => Ok(!keeps_nothing),
         }
     }

@@ -185,9 +185,8 @@ mod tests {
     #[test]
     fn a_few_groups_are_always_logged_and_others_again_after_a_burst() {
         let (mut burst, start) = (Burst::default(), Instant::now());
-        let mut admit = |id, after| {
-            burst.admit(GroupId::new(id).unwrap(), start.checked_add(after).unwrap())
-        };
+        let mut admit =
+            |id, after| burst.admit(GroupId::new(id).unwrap(), start.checked_add(after).unwrap());
         assert!((0..1_000).all(|line| admit(line % 16, Duration::ZERO)));
         assert!(!admit(16, LOGGED_FOR / 2));
         assert!(admit(16, LOGGED_FOR));

@@ -111,7 +111,9 @@ pub fn path(folder: &Path, text: &str) -> Result<PathBuf, String> {
         None => return Ok(folder.join(text.trim())),
     };
     let value = env::var_os(name).filter(|value| !value.is_empty());
-    let value = value.ok_or_else(|| format!("{name} is not set; set the environment variable, or use the full path"))?;
+    let value = value.ok_or_else(|| {
+        format!("{name} is not set; set the environment variable, or use the full path")
+    })?;
     Ok(folder.join(value).join(rest.trim_start_matches('/')))
 }
 

@@ -20,6 +20,7 @@ pub mod env;
 pub mod epochs;
 pub mod flow;
 pub mod frame;
+pub mod group_log;
 pub mod health;
 pub mod hex;
 pub mod histogram;

@@ -14,6 +14,7 @@ pub use roadstead_spec::wire::body::Reason;
 
 /// See the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use = "the request may have failed"]
 pub enum Outcome {
     /// The response says all there is to know.
     Plain(Response),

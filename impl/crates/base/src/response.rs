@@ -79,8 +79,10 @@ pub enum Rejection {
         leader: Option<NodeId>,
     },
     /// The group is not on this node.
-    #[error("the group is not on this node; list the node's groups with `roadstead group list` or \
-         `Launcher::groups`")]
+    #[error(
+        "the group is not on this node; list the node's groups with `roadstead group list` or \
+         `Launcher::groups`"
+    )]
     NoSuchGroup,
     /// A queue is full.
     #[error("busy: {0}; try again")]
@@ -128,8 +130,10 @@ pub enum Rejection {
     #[error("{0}")]
     PeerIsLegacy(String),
     /// A member's release does not support exactly-once writes.
-    #[error("a member runs a release that does not support exactly-once writes; upgrade that member, \
-         or use a plain write")]
+    #[error(
+        "a member runs a release that does not support exactly-once writes; upgrade that member, \
+         or use a plain write"
+    )]
     Unnumbered,
 }
 
@@ -210,9 +214,9 @@ impl Response {
             body::ClientResponse::Committed { index, term, bytes } => {
                 Self::Committed { index, term, answer: body.slice_ref(bytes) }
             }
-            body::ClientResponse::QueryResult { .. } => {
-                Self::Unknown { why: "protocol error: the leader sent a query response to a write".into() }
-            }
+            body::ClientResponse::QueryResult { .. } => Self::Unknown {
+                why: "protocol error: the leader sent a query response to a write".into(),
+            },
             body::ClientResponse::Rejected(rejection) => {
                 Self::Rejected(Rejection::from_wire(rejection))
             }
@@ -271,7 +275,9 @@ impl Rejection {
             body::Rejection::NoLeader => Self::NotLeader { leader: None },
             body::Rejection::Unnumbered => Self::Unnumbered,
             body::Rejection::NoSuchGroup => Self::NoSuchGroup,
-            body::Rejection::Busy => Self::Busy("the peer that handles the request is overloaded or not ready"),
+            body::Rejection::Busy => {
+                Self::Busy("the peer that handles the request is overloaded or not ready")
+            }
             body::Rejection::TooLarge { limit } => Self::TooLarge { limit },
             body::Rejection::GroupFailed(reason) => Self::GroupFailed(reason.into()),
             body::Rejection::ShuttingDown => Self::ShuttingDown,

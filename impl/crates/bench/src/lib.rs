@@ -38,7 +38,7 @@ use self::{
     run::{Settings, Subject},
     target::{NamedTarget, Target},
 };
-use roadstead_command::{block_on, endpoints::Endpoints, failure::Failure, output::Output};
+use roadstead_command::{block_on, endpoints::Writer, failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "A write counts when it is acknowledged: committed on a quorum of disks \
 and applied. Each run reports whether the machine was quiet (otherwise \
@@ -110,7 +110,7 @@ pub struct Args {
     #[arg(long, value_name = "FOLDER", default_value = ".")]
     disk: PathBuf,
     #[command(flatten)]
-    endpoints: Endpoints,
+    connection: Writer,
 }
 
 #[derive(Debug, Subcommand)]
@@ -124,7 +124,7 @@ pub fn run(args: &Args, output: Output) -> Result<(), Failure> {
         return plot::run(args, output);
     }
     let settings = Settings {
-        endpoints: args.endpoints.clone(),
+        connection: args.connection.clone(),
         disk: args.disk.clone(),
         quiet_wait: Duration::from_secs(args.quiet_wait),
         before: args.before.clone(),

@@ -28,13 +28,13 @@ use super::{
     watch::Watch,
     workload::Workload,
 };
-use roadstead_command::{admin::Admin, endpoints::Endpoints, failure::Failure};
+use roadstead_command::{admin::Admin, endpoints::Writer, failure::Failure, tls};
 
 /// What is the same for all runs of a command.
 #[derive(Debug)]
 pub(super) struct Settings {
     /// The endpoints of targets that name none, and how long a request may take.
-    pub(super) endpoints: Endpoints,
+    pub(super) connection: Writer,
     /// Folder on the disk whose raw syncs are measured.
     pub(super) disk: PathBuf,
     /// How long to wait before each run for the load average to fall.
@@ -69,13 +69,13 @@ impl Subject {
     ) -> Result<Self, Failure> {
         let options = options.with(name, &target.overrides)?;
         let endpoints = if target.endpoints.is_empty() {
-            settings.endpoints.nodes()
+            settings.connection.endpoints.nodes()
         } else {
             target.endpoints.clone()
         };
         let tls = match options.tls {
             Some(false) => None,
-            _ => settings.endpoints.with_nodes(&endpoints).tls()?,
+            _ => settings.connection.endpoints.with_nodes(&endpoints).tls()?,
         };
         if options.tls == Some(true) && tls.is_none() {
             let text = "tls=true requires the CA certificate that signed the nodes' certificates; \
@@ -113,8 +113,10 @@ impl Subject {
         if let Some(command) = &settings.before {
             prepare(command, &self.name)?;
         }
-        let timeout = settings.endpoints.timeout;
-        let admin = Admin::with(timeout, None, self.tls.clone())?;
+        let timeout = settings.connection.endpoints.timeout;
+        let user = settings.connection.user.credentials()?;
+        let authorization = settings.connection.authorization()?;
+        let admin = Admin::with(timeout, authorization.as_deref(), self.tls.clone())?;
         let mut machine = quiet_machine(settings, is_first).await?;
         let run = Run {
             format: FORMAT,
@@ -136,14 +138,27 @@ impl Subject {
         let (run, (result, cost)) = match self.protocol {
             Protocol::Native => {
                 let verify = self.verify.as_deref();
-                let sessions =
-                    NativeSessions::new(&self.endpoints, workload, timeout, tls, verify)?;
+                if verify.is_none() {
+                    tls::check(&self.endpoints, tls)?;
+                }
+                let sessions = NativeSessions::new(
+                    &self.endpoints,
+                    workload,
+                    timeout,
+                    tls,
+                    verify,
+                    user.as_ref(),
+                )?;
                 announce(&run)?;
                 (run, self.natively(&sessions, workload, &watch, settings).await?)
             }
             #[cfg(feature = "etcd")]
             Protocol::Etcd => {
-                let sessions = EtcdSessions::open(&self.endpoints, workload, timeout, tls).await?;
+                let sessions =
+                    EtcdSessions::open(&self.endpoints, workload, timeout, tls, user.as_ref())
+                        .await;
+                let sessions = sessions
+                    .or_else(|failure| tls::check(&self.endpoints, tls).and(Err(failure)))?;
                 let used = sessions.used().map(ToString::to_string).collect();
                 let version = Some(match &run.target.version {
                     Some(program) => format!("{program}, speaks etcd {}", sessions.version()),

@@ -55,11 +55,8 @@ pub(super) fn outcome(run: &Run) -> String {
     );
     match (&run.workload.pace, &result.latency_corrected) {
         (Pace::Closed { .. }, Some(corrected)) => {
-            let _ = writeln!(
-                text,
-                "  corrected for coordinated omission: {}",
-                latencies(corrected)
-            );
+            let _ =
+                writeln!(text, "  corrected for coordinated omission: {}", latencies(corrected));
         }
         (Pace::Closed { .. }, None) => {
             text += "  closed loop: latencies are not corrected for coordinated omission\n"
@@ -124,8 +121,7 @@ fn costs(run: &Run) -> String {
         let _ = writeln!(text, "  {}", disk.join(", "));
     }
     if let Some(cpu) = cost.cpu_seconds_per_operation {
-        let _ =
-            writeln!(text, "  CPU time {:.1} µs per request over all processes:", cpu * 1e6);
+        let _ = writeln!(text, "  CPU time {:.1} µs per request over all processes:", cpu * 1e6);
         for process in &cost.processes {
             let threads = process
                 .by_thread

@@ -294,7 +294,10 @@ mod tests {
         };
         assert!(refusal(&uneven, Protocol::Native).contains("2 values for 3 runs"));
         let closed = Options { in_flight_max: Some(3), ..Options::default() };
-        assert!(refusal(&closed, Protocol::Native).contains("--in-flight-max applies only to an open loop"));
+        assert!(
+            refusal(&closed, Protocol::Native)
+                .contains("--in-flight-max applies only to an open loop")
+        );
         let far = Options { group: Some(i32::MAX), groups: Some(2), ..Options::default() };
         assert!(refusal(&far, Protocol::Etcd).contains("2147483647"));
         let mode = Options { endpoint_mode: Some(super::EndpointMode::All), ..Options::default() };

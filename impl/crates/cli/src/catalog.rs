@@ -46,7 +46,8 @@ pub(crate) enum Command {
 
 fn millis(text: &str) -> Result<u64, &'static str> {
     let time = input::duration(text, Duration::from_secs(1)).filter(|it| it.as_secs() >= 1);
-    time.and_then(|it| it.as_millis().try_into().ok()).ok_or("expected a duration of at least 1s, such as 10m")
+    time.and_then(|it| it.as_millis().try_into().ok())
+        .ok_or("expected a duration of at least 1s, such as 10m")
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -65,7 +66,8 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         let find = async || nodes.catalog(Ids::ALL).await.ok_or_else(Catalog::absent);
         find().await?.submit(&Request::Set { is_paused, replace_after_ms, moves }).await?;
         output.value(find().await?.intent.settings(), |it| {
-            let mut text = format!("replica moves are {}", if it.is_paused { "paused" } else { "enabled" });
+            let mut text =
+                format!("replica moves are {}", if it.is_paused { "paused" } else { "enabled" });
             let time =
                 it.replace_after_ms.map(Duration::from_millis).map(humantime::format_duration);
             text.extend(it.moves.map(|count| format!(", {count} at a time")));
@@ -83,8 +85,12 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
     let (groups, mut catalog) = (Vec::from_iter(ids), before.map(|it| it.group));
     let verb = if rebuild { "rebuild" } else { catalog.map_or("create", |_| "keep") };
     let count = groups.len();
-    let mut text = format!("would {verb} the catalog, and pin {count} new groups; add --yes to apply");
-    output.warn_of_silent(&nodes.silent, "groups that exist only on unreachable nodes cannot be added to the catalog");
+    let mut text =
+        format!("would {verb} the catalog, and pin {count} new groups; add --yes to apply");
+    output.warn_of_silent(
+        &nodes.silent,
+        "groups that exist only on unreachable nodes cannot be added to the catalog",
+    );
     if yes {
         let (node, _) =
             nodes.admin.get_any::<serde_json::Value>(&writer.endpoints, "/v1/status").await?;

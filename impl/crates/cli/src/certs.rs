@@ -100,7 +100,8 @@ fn add(Add { dir, node, client, hosts, days }: &Add) -> Result<PathBuf, Failure>
         _ => {
             return Err(Failure::Usage(
                 "--client must not be empty or contain a slash, because it is also used as a \
-                 file name".to_owned(),
+                 file name"
+                    .to_owned(),
             ));
         }
     };

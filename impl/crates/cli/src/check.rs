@@ -116,7 +116,9 @@ fn text(report: &Report) -> String {
     if report.problems.is_empty() {
         if let Some(torn) = &report.journal.damage {
             let (offset, file) = (torn.offset, torn.file.display());
-            text.push_str(&format!("the next start discards the torn write at byte {offset} of {file}\n"));
+            text.push_str(&format!(
+                "the next start discards the torn write at byte {offset} of {file}\n"
+            ));
         }
         text.push_str("sound\n");
     }

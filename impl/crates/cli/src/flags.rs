@@ -59,7 +59,8 @@ mod tests {
         bench plot,completions,man";
 
     fn runnable<'a>(command: &'a Command, path: &str) -> Vec<(String, &'a Command)> {
-        let own = (!command.is_subcommand_required_set()).then(|| (path.trim().to_owned(), command));
+        let own =
+            (!command.is_subcommand_required_set()).then(|| (path.trim().to_owned(), command));
         let below = |it: &'a Command| runnable(it, &format!("{path} {}", it.get_name()));
         command.get_subcommands().flat_map(below).chain(own).collect()
     }
@@ -73,7 +74,8 @@ mod tests {
         let root = crate::command();
         root.clone().debug_assert();
         for (path, command) in runnable(&root, "") {
-            if LOCAL.split(',').any(|it| path == it || (it.ends_with(' ') && path.starts_with(it))) {
+            if LOCAL.split(',').any(|it| path == it || (it.ends_with(' ') && path.starts_with(it)))
+            {
                 continue;
             }
             for flag in connection_flags() {

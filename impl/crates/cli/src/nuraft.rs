@@ -62,7 +62,9 @@ async fn learner(nodes: &Nodes, writer: &Writer) -> Result<(HostPort, NuRaftStat
     }
     let rank = |it: &NuRaftStatus| (it.leader.is_some(), it.applied, it.problem.is_some());
     found.into_iter().max_by_key(|(_, status)| rank(status)).ok_or_else(|| {
-        Failure::refused("no reachable node is replicating from NuRaft; see docs/use/from-nuraft.md")
+        Failure::refused(
+            "no reachable node is replicating from NuRaft; see docs/use/from-nuraft.md",
+        )
     })
 }
 

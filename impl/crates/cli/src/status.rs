@@ -315,7 +315,8 @@ fn problems(report: &Report<'_>, all: bool) -> impl Iterator<Item = String> {
             format!("node {}, peer {} at {}: {reason}", status.node, peer.id, peer.addr)
         })
     });
-    let inconclusive = "no reachable node has a group; the groups on the unreachable nodes may be down";
+    let inconclusive =
+        "no reachable node has a group; the groups on the unreachable nodes may be down";
     let mut seen = BTreeSet::new();
     (report.problems.iter().map(ToString::to_string))
         .chain(report.errors().flatten())

@@ -5,10 +5,11 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_kv::{
-    Asker, AuthError, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse,
-    ExportRequest, ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse,
-    KeyValue, KvError, LeaseRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, Request,
-    Response, SweepResponse, TxnRequest, TxnResponse, history,
+    Asker, AuthError, ChangesRequest, ChangesResponse, CompactRequest, CompactResponse,
+    DeleteRangeRequest, DeleteRangeResponse, ExportRequest, ExportResponse, HashKvRequest,
+    HashKvResponse, ImportRequest, ImportResponse, KeyValue, KvError, LeaseRequest, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, Request, Response, SweepResponse, TxnRequest,
+    TxnResponse, history,
 };
 use roadstead_net::access::Credentials;
 use std::sync::{Arc, OnceLock};
@@ -130,6 +131,13 @@ impl KvClient {
         consistency: Consistency,
     ) -> Result<RangeResponse, KvFailure> {
         expect!(self, self.ask(&Request::Range(request), consistency).await?, Range)
+    }
+
+    /// Reads a page of the changes since a revision, linearizably.
+    #[doc(hidden)]
+    pub async fn changes(&self, request: ChangesRequest) -> Result<ChangesResponse, KvFailure> {
+        let request = Request::Changes(request);
+        expect!(self, self.ask(&request, Consistency::Linearizable).await?, Changes)
     }
 
     /// Hashes all data visible at a revision. [`Consistency::Stale`] reads from an arbitrary

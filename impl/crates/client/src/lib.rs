@@ -50,7 +50,7 @@ mod verifying;
 pub use kv::{KvClient, KvFailure};
 pub use once::Ticket;
 pub use options::ClientOptions;
-pub use outcome::{Answer, Outcome, Rejected, Unknown};
+pub use outcome::{Answer, Outcome, Rejected, Unknown, WriteFailure};
 pub use roadstead_spec::wire::body::Consistency;
 pub use service::{CallFailure, ServiceClient};
 pub use verifying::{BadMembers, Members, VerifyingClient};
@@ -179,11 +179,9 @@ impl GroupClient {
             _ => None,
         };
         let Ok(_room) = timeout_at(deadline, self.room(bytes.len())).await else {
-            return End::Rejected(
-                self.timed_out(
-                    "waiting for capacity under this client's limit on in-flight requests".to_owned(),
-                ),
-            );
+            return End::Rejected(self.timed_out(
+                "waiting for capacity under this client's limit on in-flight requests".to_owned(),
+            ));
         };
         match operation {
             Operation::Write(command) => self.write_once(command, deadline).await,

@@ -184,7 +184,9 @@ impl Link {
         let id = state.next_id;
         let before = state.out.len();
         if before >= QUEUED_BYTES_MAX {
-            return Err(NotBegun::Gone("the node is not reading requests from the connection".to_owned()));
+            return Err(NotBegun::Gone(
+                "the node is not reading requests from the connection".to_owned(),
+            ));
         }
         let needs_numbers = matches!(request.operation, Operation::Numbered(_) | Operation::Floor);
         if needs_numbers && self.features & FEATURE_NUMBERS == 0 {
@@ -498,9 +500,9 @@ async fn negotiate(
                     Ok((identity.node, Version::Extended, identity.features))
                 }
                 Negotiated::Legacy => Ok((answerer, Version::Legacy, 0)),
-                Negotiated::Client { .. } => {
-                    Err(refused(Refusal::Contradiction("the remote end identified itself as a client, not a node")))
-                }
+                Negotiated::Client { .. } => Err(refused(Refusal::Contradiction(
+                    "the remote end identified itself as a client, not a node",
+                ))),
             };
         }
         if stream.read_buf(&mut buffer).await.map_err(|error| failed(error.into()))? == 0 {

@@ -211,7 +211,8 @@ impl Nodes {
         let tcp = to.dial(limit).await.map_err(|error| failed(error.to_string()))?;
         tune(&*tcp).map_err(|error| failed(error.to_string()))?;
         let secured = timeout(limit, self.secure(address, tcp)).await;
-        let stream = secured.unwrap_or_else(|_| Err(format!("the TLS handshake timed out after {limit:?}")));
+        let stream =
+            secured.unwrap_or_else(|_| Err(format!("the TLS handshake timed out after {limit:?}")));
         Link::open(
             stream.map_err(failed)?,
             address,

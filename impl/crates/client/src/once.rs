@@ -18,6 +18,7 @@ const NUMBERS_MAX: usize = 3;
 /// A command with a sequence number. It is applied at most once, however often it is
 /// [sent](GroupClient::send).
 #[derive(Debug)]
+#[must_use = "the command is not written until the ticket is sent"]
 pub struct Ticket {
     /// `None` once it was executed.
     slot: Option<Slot>,
@@ -45,8 +46,11 @@ impl GroupClient {
     /// future, send the same ticket again to get the result of its single execution. If the group
     /// has evicted this client's session, the outcome remains unknown.
     pub async fn send(&self, ticket: &mut Ticket) -> Outcome {
-        let expired =
-            || End::Rejected(self.timed_out("the ticket has expired; get a new one with `GroupClient::ticket`".to_owned()));
+        let expired = || {
+            End::Rejected(self.timed_out(
+                "the ticket has expired; get a new one with `GroupClient::ticket`".to_owned(),
+            ))
+        };
         self.write_numbered(ticket, Instant::now() + self.timeout)
             .await
             .unwrap_or_else(expired)

@@ -46,9 +46,7 @@ pub struct Answer {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Rejected {
     /// The request timed out while no attempt was in flight.
-    #[error(
-        "group {group}: the request timed out and was not applied; last attempt: {last}"
-    )]
+    #[error("group {group}: the request timed out and was not applied; last attempt: {last}")]
     TimedOut {
         /// The target group.
         group: GroupId,
@@ -134,6 +132,32 @@ pub enum Rejected {
          one node"
     )]
     NoEndpoints,
+}
+
+/// The error of [`Outcome::answer`].
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum WriteFailure {
+    /// The write had no effect, so it is safe to retry.
+    #[error(transparent)]
+    Rejected(Rejected),
+    /// The write may have been applied, or may still be applied.
+    #[error(transparent)]
+    Unknown(Unknown),
+}
+
+impl Outcome {
+    /// Returns the state machine's response as a `Result`, for use with `?`.
+    ///
+    /// # Errors
+    /// Fails if the write was rejected, or its outcome is unknown.
+    pub fn answer(self) -> Result<Bytes, WriteFailure> {
+        match self {
+            Self::Committed { answer, .. } => Ok(answer),
+            Self::Rejected { reason } => Err(WriteFailure::Rejected(reason)),
+            Self::Unknown { why } => Err(WriteFailure::Unknown(why)),
+        }
+    }
 }
 
 impl Rejected {

@@ -89,12 +89,12 @@ impl From<End> for Outcome {
             End::Committed { index, term, answer } => Self::Committed { index, term, answer },
             End::Rejected(reason) => Self::Rejected { reason },
             End::Unknown(why) => Self::Unknown { why },
-            End::Unnumbered => {
-                Self::Unknown { why: Unknown::Node("the group does not support exactly-once writes".to_owned()) }
-            }
-            End::Answered(_) => {
-                Self::Unknown { why: Unknown::Malformed("received a query response to a write".to_owned()) }
-            }
+            End::Unnumbered => Self::Unknown {
+                why: Unknown::Node("the group does not support exactly-once writes".to_owned()),
+            },
+            End::Answered(_) => Self::Unknown {
+                why: Unknown::Malformed("received a query response to a write".to_owned()),
+            },
         }
     }
 }

@@ -54,7 +54,9 @@ fn encode(head: &[u8], inputs: &[Param], arguments: &[String]) -> Result<Data, F
     }
     let values = inputs.iter().zip(arguments).map(|(input, text)| {
         let value = input.resolve().and_then(|kind| kind.coerce_str(text));
-        value.map_err(|_| Failure::Usage(format!("{text:?} is not a valid {}", input.selector_type())))
+        value.map_err(|_| {
+            Failure::Usage(format!("{text:?} is not a valid {}", input.selector_type()))
+        })
     });
     let values = DynSolValue::Tuple(values.collect::<Result<_, _>>()?);
     Ok([head, &values.abi_encode_params()].concat().into())

@@ -240,8 +240,9 @@ impl Admin {
         if !status.is_success() {
             return Err(unreachable(endpoint, format!("{path} returned HTTP status {status}")));
         }
-        String::from_utf8(bytes.into())
-            .map_err(|_| unreachable(endpoint, format!("the response to {path} is not valid UTF-8")))
+        String::from_utf8(bytes.into()).map_err(|_| {
+            unreachable(endpoint, format!("the response to {path} is not valid UTF-8"))
+        })
     }
 
     /// `GET path` of one node, whose answer is read as it comes.
@@ -263,7 +264,8 @@ impl Admin {
         work: impl Future<Output = Result<T, AdminError>>,
     ) -> Result<T, AdminError> {
         let answer = tokio::time::timeout(self.timeout, work).await;
-        answer.map_err(|_| unreachable(endpoint, format!("no response within {:?}", self.timeout)))?
+        answer
+            .map_err(|_| unreachable(endpoint, format!("no response within {:?}", self.timeout)))?
     }
 
     async fn answer(
@@ -328,7 +330,9 @@ impl Admin {
     /// A node that requires TLS has not looked at the request, so it counts as unreachable.
     fn diagnosed(&self, error: AdminError) -> AdminError {
         match &error {
-            AdminError::Refused { endpoint, body } if self.has_tls_flags && body.error == TLS_ONLY => {
+            AdminError::Refused { endpoint, body }
+                if self.has_tls_flags && body.error == TLS_ONLY =>
+            {
                 unreachable(endpoint, tls::REQUIRED.to_owned())
             }
             _ => error,
@@ -358,8 +362,8 @@ async fn whole(
 ) -> Result<(StatusCode, Bytes), AdminError> {
     let status = response.status();
     let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-    let body =
-        body.map_err(|error| unreachable(endpoint, format!("failed to read the response: {error}")))?;
+    let body = body
+        .map_err(|error| unreachable(endpoint, format!("failed to read the response: {error}")))?;
     Ok((status, body.to_bytes()))
 }
 

@@ -22,8 +22,9 @@ impl Output {
         text: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
         if self.json {
-            let line = serde_json::to_string(value)
-                .map_err(|error| Failure::failed(format!("failed to encode the output as JSON: {error}")))?;
+            let line = serde_json::to_string(value).map_err(|error| {
+                Failure::failed(format!("failed to encode the output as JSON: {error}"))
+            })?;
             self.line(&line)
         } else {
             self.line(text(value).trim_end())

@@ -48,7 +48,8 @@ fn terminal() -> io::Result<File> {
 /// Reads a line without echo. Ctrl-C only ends the line, so that echo is always restored.
 fn read_hidden(mut terminal: &File, show_prompt: impl FnOnce()) -> io::Result<String> {
     let original = tcgetattr(terminal)?;
-    let (mut hidden, interrupt) = (original.clone(), original.special_codes[SpecialCodeIndex::VINTR]);
+    let (mut hidden, interrupt) =
+        (original.clone(), original.special_codes[SpecialCodeIndex::VINTR]);
     hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     hidden.local_modes.insert(LocalModes::ICANON);
     hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
@@ -79,7 +80,8 @@ mod tests {
         grantpt(&keyboard).unwrap();
         unlockpt(&keyboard).unwrap();
         let name = ptsname(&keyboard, Vec::new()).unwrap();
-        let terminal = File::from(open(name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap());
+        let terminal =
+            File::from(open(name, OFlags::RDWR | OFlags::NOCTTY, Mode::empty()).unwrap());
         let echoes = || tcgetattr(&terminal).unwrap().local_modes.contains(LocalModes::ECHO);
         for (typed, expected) in [
             ("a: b\n", Ok("a: b")),

@@ -42,7 +42,10 @@ pub fn name(word: &str) -> Result<&'static str, String> {
 }
 
 fn group(text: &str) -> Result<GroupId, &'static str> {
-    text.parse().ok().and_then(GroupId::new).ok_or("a group id must be in the range 0 to 2147483647")
+    text.parse()
+        .ok()
+        .and_then(GroupId::new)
+        .ok_or("a group id must be in the range 0 to 2147483647")
 }
 
 pub fn client(

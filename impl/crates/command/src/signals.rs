@@ -16,8 +16,9 @@ impl Stop {
     /// Begins to listen; inside a runtime.
     pub fn listen() -> Result<Self, Failure> {
         let listen = |kind| {
-            signal(kind)
-                .map_err(|error| Failure::failed(format!("failed to install signal handlers: {error}")))
+            signal(kind).map_err(|error| {
+                Failure::failed(format!("failed to install signal handlers: {error}"))
+            })
         };
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,

@@ -18,8 +18,9 @@ pub async fn pay(
     metadata: &str,
 ) -> Result<(u64, Id), Failure> {
     let About { group, coin, .. } = client.call(calls::about()).await?;
-    let asset =
-        asset.or(coin).ok_or_else(|| Failure::Usage("no asset specified; pass --asset ID".into()))?;
+    let asset = asset
+        .or(coin)
+        .ok_or_else(|| Failure::Usage("no asset specified; pass --asset ID".into()))?;
     let mut owned = Vec::new();
     for (owner, key) in
         keys.iter().map(|key| (key.public().into(), key)).collect::<BTreeMap<Owner, _>>()

@@ -63,10 +63,13 @@ impl CatalogOptions {
         {
             format!("node {id} has no address; add a [[peer]] with id = {id}")
         } else if config.header == HeaderPolicy::Legacy {
-            "the legacy header does not support the cluster catalog; remove `founders` or `header`".to_owned()
+            "the legacy header does not support the cluster catalog; remove `founders` or `header`"
+                .to_owned()
         } else if config.groups.iter().any(|it| it.id.get() == GROUP) {
-            format!("group id {GROUP} is reserved for the cluster catalog; give that [[group]] \
-                 another id")
+            format!(
+                "group id {GROUP} is reserved for the cluster catalog; give that [[group]] \
+                 another id"
+            )
         } else {
             return Ok(options);
         };

@@ -108,7 +108,8 @@ fn read_routes(top: &Section<'_>) -> Result<Vec<Route>, ConfigError> {
     let mut routes = Vec::new();
     let mut seen = BTreeSet::new();
     for mut section in top.tables("route", &keys_of("route"))? {
-        let allowed = "a non-empty key prefix (keys that match no route go to [etcd] default_group)";
+        let allowed =
+            "a non-empty key prefix (keys that match no route go to [etcd] default_group)";
         let prefix = section.string("prefix", allowed)?;
         let prefix = section.required("prefix", "\"/orders/\"", prefix)?;
         if prefix.is_empty() {

@@ -46,10 +46,12 @@ pub(super) fn of_group(group: &Section<'_>) -> Result<String, ConfigError> {
     let refuse = |rule| {
         group.refuse("genesis", Problem::Conflict { value: file.display().to_string(), rule })
     };
-    let text =
-        read_genesis(&file).map_err(|error| refuse(format!("the genesis file cannot be read: {error}")))?;
+    let text = read_genesis(&file)
+        .map_err(|error| refuse(format!("the genesis file cannot be read: {error}")))?;
     if text.len() > GENESIS_BYTES_MAX {
-        return Err(refuse(format!("the genesis file is too large: at most {GENESIS_BYTES_MAX} bytes are allowed")));
+        return Err(refuse(format!(
+            "the genesis file is too large: at most {GENESIS_BYTES_MAX} bytes are allowed"
+        )));
     }
     let found = genesis_sha256(&text);
     let expected =

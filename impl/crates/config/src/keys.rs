@@ -28,7 +28,8 @@ pub(super) fn read(
     (cluster, node): (ClusterId, NodeId),
     mut nodes: BTreeMap<NodeId, PublicKey>,
 ) -> Result<Option<Arc<Keyring>>, ConfigError> {
-    let Some(file) = top.path("key", "the path of a key file created by `roadstead keys new`")? else {
+    let Some(file) = top.path("key", "the path of a key file created by `roadstead keys new`")?
+    else {
         return Ok(None);
     };
     let own = SecretKey::load(&file)

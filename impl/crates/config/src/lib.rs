@@ -203,7 +203,7 @@ pub enum LogLevel {
     Info,
     /// Details for troubleshooting.
     Debug,
-    /// The most detail. In a release build it is the same as debug.
+    /// The most detail.
     Trace,
 }
 

@@ -238,7 +238,7 @@ impl Etcd {
             return Err(error::too_many_requests());
         }
         if needs_key(version) {
-            tracing::info!(%group, "rotated the signing key for auth tokens; clients must authenticate again");
+            roadstead_base::group_info!(%group, "rotated the signing key for auth tokens; clients must authenticate again");
         }
         Ok(())
     }

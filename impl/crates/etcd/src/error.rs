@@ -180,9 +180,12 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
 
 /// A routed group that was looked for on the peers, too.
 pub(super) fn nowhere(group: GroupId) -> Status {
-    Cause::Absent.status(Code::Unavailable, format!(
-        "roadstead: group {group} is neither on this node nor on a reachable peer; {ABSENT}"
-    ))
+    Cause::Absent.status(
+        Code::Unavailable,
+        format!(
+            "roadstead: group {group} is neither on this node nor on a reachable peer; {ABSENT}"
+        ),
+    )
 }
 
 /// Whether a request has failed because its group is not there.
@@ -377,8 +380,8 @@ mod tests {
             (
                 of_service(KvError::AnswerTooLarge),
                 ResourceExhausted,
-                "roadstead: the answer is too large; ask for less, with a limit and from the last \
-                 key on",
+                "roadstead: the response is too large; narrow the range, or paginate by setting a \
+                 limit and continuing after the last key",
             ),
             (
                 of_service(KvError::TooManyKeys),

@@ -205,8 +205,10 @@ async fn call(
     if method.is_server_streaming() {
         return Ok(stream(answers, text));
     }
-    let answer =
-        answers.next(["", ""]).await.unwrap_or_else(|| Err(Status::internal("the gRPC call returned no response")))?;
+    let answer = answers
+        .next(["", ""])
+        .await
+        .unwrap_or_else(|| Err(Status::internal("the gRPC call returned no response")))?;
     Ok((json_head(), answer).into_response())
 }
 

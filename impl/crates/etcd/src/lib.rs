@@ -149,7 +149,7 @@ impl Etcd {
             .groups()
             .filter(|group| !options.groups.iter().any(|here| here.group == *group))
         {
-            tracing::info!(
+            roadstead_base::group_info!(
                 %group,
                 "keys are routed to a group that is not in this node's configuration; requests \
                  for those keys fail unless some node hosts the group"

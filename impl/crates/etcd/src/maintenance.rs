@@ -148,10 +148,12 @@ impl Etcd {
             let quota = tenancy.with_policy(|it| it.limits.quota_bytes).flatten();
             return Ok(Sizes { bytes, in_use: bytes, quota });
         }
-        let bytes =
-            self.0.handle.data_bytes().await.ok_or_else(|| {
-                Status::unavailable("the node's disk queue is full; try again")
-            })?;
+        let bytes = self
+            .0
+            .handle
+            .data_bytes()
+            .await
+            .ok_or_else(|| Status::unavailable("the node's disk queue is full; try again"))?;
         // Compression can make the directory smaller than its data, and tools subtract the two.
         let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
         Ok(Sizes { bytes, in_use, quota: self.0.quota_bytes })

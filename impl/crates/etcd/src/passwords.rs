@@ -101,7 +101,9 @@ impl Passwords {
             return Err(Status::unknown("bcrypt: password length exceeds 72 bytes"));
         }
         if password.contains('\0') {
-            return Err(Status::invalid_argument("roadstead: a password must not contain a NUL byte"));
+            return Err(Status::invalid_argument(
+                "roadstead: a password must not contain a NUL byte",
+            ));
         }
         self.hash(by, password).await
     }

@@ -31,7 +31,8 @@ pub(super) async fn route(
             ))
         }
         Err(NoGroup::Unrouted(_) | NoGroup::NoDefault) => {
-            let error = ApiError::new(ErrorCode::NoSuchGroup, "no group is configured for the request");
+            let error =
+                ApiError::new(ErrorCode::NoSuchGroup, "no group is configured for the request");
             Err(error.with_hint(
                 "specify a group, set default_group under [etcd] in the nodes' configuration, or \
                  add a [[route]]",

@@ -136,7 +136,7 @@ impl Etcd {
             Err(why) if may_be_stale && why.code() == Code::Unavailable => {
                 let local = &self.0.without_detour(asked, group);
                 self.0.query(local, group, root_only, true).await?.response()?;
-                tracing::warn!(%group, "the snapshot may be stale: no quorum has confirmed that this replica is up \
+                roadstead_base::group_warn!(%group, "the snapshot may be stale: no quorum has confirmed that this replica is up \
                      to date");
                 Ok((group, Consistency::Stale))
             }

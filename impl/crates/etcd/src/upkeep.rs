@@ -61,7 +61,7 @@ async fn keep_users(shared: Weak<Shared>, group: GroupId) {
                 Ok(()) => fine_at = Instant::now(),
                 Err(why) if fine_at.elapsed() >= WARNING_INTERVAL => {
                     let why = why.message();
-                    tracing::warn!(%group, is_open, why, "the group's copy of the users and roles is not up to date");
+                    roadstead_base::group_warn!(%group, is_open, why, "the group's copy of the users and roles is not up to date");
                     fine_at = Instant::now();
                 }
                 Err(_) => {}

@@ -66,7 +66,9 @@ impl AuditLog {
         match window.1 {
             _ if !self.handle.has_catalog() => {}
             ..ENTRIES_MAX => self.handle.audit(caller, change),
-            ENTRIES_MAX => self.handle.audit(caller, "more changes were omitted from the audit log; see the nodes' logs"),
+            ENTRIES_MAX => self
+                .handle
+                .audit(caller, "more changes were omitted from the audit log; see the nodes' logs"),
             _ => {}
         }
     }

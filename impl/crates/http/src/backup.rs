@@ -110,7 +110,9 @@ pub(super) async fn export(
 }
 
 fn download(saving: Saving, format: u32) -> Result<impl IntoResponse, ApiError> {
-    let no_thread = |error| ApiError::new(ErrorCode::Busy, format!("failed to start the backup thread: {error}"));
+    let no_thread = |error| {
+        ApiError::new(ErrorCode::Busy, format!("failed to start the backup thread: {error}"))
+    };
     let mut chunks = saving.stream(format).map_err(no_thread)?;
     let chunks = futures_util::stream::poll_fn(move |cx| {
         chunks.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))

@@ -88,7 +88,10 @@ pub(super) fn router(admin: Admin) -> Router {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
                     let names = Vec::from_iter(checks.iter().map(|check| check.0)).join(", ");
-                    return (StatusCode::NOT_FOUND, format!("no such check; the available health checks are {names}\n"));
+                    return (
+                        StatusCode::NOT_FOUND,
+                        format!("no such check; the available health checks are {names}\n"),
+                    );
                 };
                 probe(&admin, &[check], query, &caller).await
             },
@@ -117,7 +120,8 @@ async fn probe(
     let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
     let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
     let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
-        let error = format!("`wait` must be an integer number of seconds, at most {WAIT_SECONDS_MAX}\n");
+        let error =
+            format!("`wait` must be an integer number of seconds, at most {WAIT_SECONDS_MAX}\n");
         return (StatusCode::BAD_REQUEST, error);
     };
     let is_liveness = checks.iter().all(|it| it.0 == "ping");
@@ -175,8 +179,10 @@ fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
 fn leader(node: &Node) -> Option<String> {
     let GroupCounts { total, leaderless, failed, .. } = node.groups;
     (total > 0 && leaderless + failed == total).then(|| {
-        format!("none of the node's {total} groups has a known leader; run `roadstead status` for the \
-             cause")
+        format!(
+            "none of the node's {total} groups has a known leader; run `roadstead status` for the \
+             cause"
+        )
     })
 }
 

@@ -60,7 +60,8 @@ pub(super) async fn join(
     let mut admission = template.admission.clone();
     if let Some(other) = request.cluster.as_ref().filter(|it| **it != admission.cluster) {
         let own = &admission.cluster;
-        let error = format!("the joining node belongs to another cluster, {other}; this cluster is {own}");
+        let error =
+            format!("the joining node belongs to another cluster, {other}; this cluster is {own}");
         return Err(ApiError::new(ErrorCode::AlreadyRegistered, error).with_hint(
             "join through a node of the same cluster, or use an empty data directory and omit the \
              `cluster` setting",
@@ -132,7 +133,8 @@ impl Nodes {
         let next = NodeId(self.highest.map_or(1, |it| it.0.saturating_add(1)));
         let node = node.or_else(|| self.at(address)).unwrap_or(next);
         if !node.is_valid() {
-            Err(bad(format!("{node} is not a node id")).with_hint("set --id to an integer from 1 to 2147483647"))
+            Err(bad(format!("{node} is not a node id"))
+                .with_hint("set --id to an integer from 1 to 2147483647"))
         } else if self.removed.contains(&node) {
             let hint = format!(
                 "join with a new id and an empty data directory, or readmit it with `roadstead \
@@ -177,7 +179,10 @@ impl Nodes {
         if address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
             || (self.at(text).is_none() && is_local(&address) && others.any(|it| !is_local(&it)))
         {
-            return Err(bad(format!("other machines cannot connect to the advertised address {address}")).with_hint(hint));
+            return Err(bad(format!(
+                "other machines cannot connect to the advertised address {address}"
+            ))
+            .with_hint(hint));
         }
         let why = match joining::probe(address.to_string()).await {
             Ok(nonce) if nonce == Some(request.nonce) => return Ok(()),

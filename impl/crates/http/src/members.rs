@@ -98,8 +98,11 @@ pub(super) async fn address(
         )));
     }
     if !admin.handle.set_address(NodeId(asked.node), address).await {
-        return Err(ApiError::new(ErrorCode::Busy, "failed to store the address: the node's address table is full, or the node is \
-             shutting down"));
+        return Err(ApiError::new(
+            ErrorCode::Busy,
+            "failed to store the address: the node's address table is full, or the node is \
+             shutting down",
+        ));
     }
     Ok(asked)
 }

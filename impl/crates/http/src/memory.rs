@@ -23,7 +23,10 @@ pub(super) async fn charge(
     let acquire = |bytes: usize| {
         let permit = (bytes > UNCHARGED_BYTES).then(|| quota.account().acquire(bytes));
         permit.transpose().map_err(|_| {
-            ApiError::new(ErrorCode::Busy, "the admin API has reached its memory limit for concurrent requests; try again")
+            ApiError::new(
+                ErrorCode::Busy,
+                "the admin API has reached its memory limit for concurrent requests; try again",
+            )
         })
     };
     if !request.method().is_safe() {

@@ -82,11 +82,13 @@ impl From<Refusal> for ApiError {
             Refusal::NoGrpcMethod(path) => {
                 Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
             }
-            Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path")
-                .with_hint("valid paths include /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz"),
-            Refusal::OtherMethod(_) => {
-                Self::new(ErrorCode::MethodNotAllowed, "this HTTP method is not allowed for this path")
-            }
+            Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path").with_hint(
+                "valid paths include /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz",
+            ),
+            Refusal::OtherMethod(_) => Self::new(
+                ErrorCode::MethodNotAllowed,
+                "this HTTP method is not allowed for this path",
+            ),
             Refusal::Malformed(error) => error,
             Refusal::ForeignOrigin => forbidden(
                 "cross-origin requests from this origin are not allowed",
@@ -109,7 +111,9 @@ impl From<Refusal> for ApiError {
                 ),
             ),
             Refusal::NotRoot(why) => forbidden(
-                &format!("authentication is enabled, and this request requires the root role ({why})"),
+                &format!(
+                    "authentication is enabled, and this request requires the root role ({why})"
+                ),
                 "authenticate as a user with the root role or as an operator (--user \
                  NAME:PASSWORD, or that user's certificate), or present the admin token (--token) \
                  or a node's certificate (--cert and --key)",

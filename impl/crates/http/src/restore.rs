@@ -49,7 +49,8 @@ pub(super) async fn step(
     Path(id): Path<String>,
     body: axum::body::Body,
 ) -> Result<impl IntoResponse, ApiError> {
-    let malformed = || ApiError::new(ErrorCode::BadRequest, "the request body is not a valid restore command");
+    let malformed =
+        || ApiError::new(ErrorCode::BadRequest, "the request body is not a valid restore command");
     let bytes = to_bytes(body, STEP_BYTES_MAX).await.map_err(|_| malformed())?;
     let group = group_id(&id)?;
     let service = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?.service;
@@ -75,7 +76,9 @@ pub(super) async fn order(
     if Protocol::parse(&status.consensus_protocol) != Some(Protocol::Raft)
         && !matches!(request.order, Order::Begin(_))
     {
-        let why = format!("group {group} runs PBFT, so this node's own operator must approve the restore");
+        let why = format!(
+            "group {group} runs PBFT, so this node's own operator must approve the restore"
+        );
         return Err(ApiError::new(ErrorCode::Forbidden, why)
             .with_hint(&format!("use /v1/groups/{group}/restore/approvals")));
     }

@@ -123,7 +123,9 @@ async fn in_time(request: Request, next: Next) -> Response {
                  disk is slow or stalled",
             );
             error
-                .with_hint("check the current state with `roadstead status` and `roadstead group list`")
+                .with_hint(
+                    "check the current state with `roadstead status` and `roadstead group list`",
+                )
                 .into_response()
         }
     }

@@ -131,7 +131,8 @@ pub(super) async fn create(
 ) -> Answer<TenantResponse> {
     let Json(settings) = body.map_err(|it| bad(it.body_text()))?;
     if call.hosts.is_reserved(&call.name) {
-        let error = format!("tenant {}: its host name would conflict with a node's host name", call.name);
+        let error =
+            format!("tenant {}: its host name would conflict with a node's host name", call.name);
         return Err(bad(error).with_hint("choose another name"));
     }
     let mut response = call.change(&caller, call.query.id, TenantChange::Create(settings)).await?;

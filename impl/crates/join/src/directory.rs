@@ -14,8 +14,10 @@ pub(crate) fn read(dir: &Path) -> Result<Option<Admission>, Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(Failure::of_file(&file, &error)),
         Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-            let why = format!("{error}; delete this file, and start this node while the rest of the cluster is \
-                 running");
+            let why = format!(
+                "{error}; delete this file, and start this node while the rest of the cluster is \
+                 running"
+            );
             Failure::of_file(&file, &why)
         }),
     }

@@ -72,8 +72,10 @@ fn complete(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Fa
         warn!("unlike its peers, this node has no admin token; pass --token-file");
     }
     if admission.has_jwt && config.etcd.jwt.is_none() {
-        warn!("unlike its peers, this node has no [jwt] configuration, so it rejects their users' \
-             tokens");
+        warn!(
+            "unlike its peers, this node has no [jwt] configuration, so it rejects their users' \
+             tokens"
+        );
     }
     Ok((NodeConfig { listen: joiner.config.listen, ..config }, extras))
 }

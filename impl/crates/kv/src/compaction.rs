@@ -116,7 +116,9 @@ impl Compaction {
                 "the compaction state has unsupported format {} (expected 1)",
                 compaction.format
             ))),
-            Err(error) => Err(corrupt(format_args!("the compaction state cannot be decoded: {error}"))),
+            Err(error) => {
+                Err(corrupt(format_args!("the compaction state cannot be decoded: {error}")))
+            }
         }
     }
 

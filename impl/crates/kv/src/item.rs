@@ -60,7 +60,9 @@ impl Revision {
             };
             (tag == ITEMS && revision.main > 1).then_some(revision)
         };
-        parse().ok_or_else(|| corrupt(format_args!("the stored key {key:02x?} is not a valid revision")))
+        parse().ok_or_else(|| {
+            corrupt(format_args!("the stored key {key:02x?} is not a valid revision"))
+        })
     }
 }
 

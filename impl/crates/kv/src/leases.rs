@@ -175,7 +175,9 @@ impl Leases {
         state.scan(LENDERS..LENDERS_END, &mut |key, value| {
             let id = key.strip_prefix(LENDERS).and_then(|id| id.try_into().ok());
             let (Some(id), Ok(lender)) = (id, value[..].try_into()) else {
-                return Err(corrupt(format_args!("the record {key:02x?} of a lease granted by another group cannot be decoded")));
+                return Err(corrupt(format_args!(
+                    "the record {key:02x?} of a lease granted by another group cannot be decoded"
+                )));
             };
             leases.lenders.insert(i64::from_be_bytes(id), i32::from_be_bytes(lender));
             Ok(ControlFlow::Continue(()))

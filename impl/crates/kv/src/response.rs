@@ -252,9 +252,7 @@ pub enum KvError {
     #[error(transparent)]
     Auth(#[from] AuthError),
     /// An import does not continue from the group's existing data.
-    #[error(
-        "roadstead: the group already contains other data; restore into a new, empty group"
-    )]
+    #[error("roadstead: the group already contains other data; restore into a new, empty group")]
     NotEmpty,
     /// [`super::Alarm::NoSpace`] is raised.
     #[error("etcdserver: mvcc: database space exceeded")]

@@ -268,7 +268,9 @@ fn decode_put(revision: Revision, stored: &Bytes) -> Result<KeyValue, StateMachi
 }
 
 fn gone(Revision { main, sub }: Revision) -> StateMachineError {
-    corrupt(format_args!("revision {main}.{sub} is indexed, but its record is missing from storage"))
+    corrupt(format_args!(
+        "revision {main}.{sub} is indexed, but its record is missing from storage"
+    ))
 }
 
 /// A count as etcd's signed number.

@@ -68,7 +68,9 @@ impl FlushWatch {
                 Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
                     tracing::error!(%node, "alarm {kind}: {reason}");
                 }
-                None if was_raised => tracing::info!(%node, "the databases are flushing to disk again"),
+                None if was_raised => {
+                    tracing::info!(%node, "the databases are flushing to disk again")
+                }
                 _ => {}
             }
             was_raised = alarm.is_some();

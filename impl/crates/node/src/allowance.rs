@@ -26,9 +26,12 @@ pub(crate) fn admit(account: Option<&Account>, outcome: Outcome) -> (Outcome, Op
     let refusal = match (account.acquire(bytes), response) {
         (Ok(permit), _) => return (outcome, Some(permit)),
         (Err(_), Response::Committed { .. }) => Response::Unknown {
-            why: "the write was committed, but its response was dropped because of a memory limit".to_owned(),
+            why: "the write was committed, but its response was dropped because of a memory limit"
+                .to_owned(),
         },
-        (Err(_), _) => Response::Rejected(Rejection::Busy("not enough memory is available for the response")),
+        (Err(_), _) => {
+            Response::Rejected(Rejection::Busy("not enough memory is available for the response"))
+        }
     };
     (refusal.into(), None)
 }

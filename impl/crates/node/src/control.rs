@@ -34,7 +34,13 @@ impl EventLoop {
             Command::Add { options, machine, reply } => {
                 self.group_handler().add(options, machine, reply)
             }
-            Command::Remove { group, reply } => self.group_handler().remove(group, reply),
+            Command::Open { attempt, reply } => drop(reply.send(self.try_open(*attempt))),
+            Command::Remove { group, reply } => {
+                self.group_handler().remove(group, reply);
+                if self.registry.group(group).is_none() {
+                    self.options.services.unset_for(group);
+                }
+            }
             Command::Closure { group, reply } => _ = reply.send(self.shard.closure(group)),
             Command::Group { group, reply } => drop(reply.send(self.shard.status(group))),
             Command::Groups { reply } => drop(reply.send(self.shard.statuses())),

@@ -71,7 +71,9 @@ impl FenceHandler<'_> {
                 "this data directory is an older copy of the one that the peer last saw: votes \
                  and acknowledged entries may be missing"
             }
-            (_, Loss::OtherFolder { .. }) => "this node's data directory was wiped or replaced since the peer last saw it",
+            (_, Loss::OtherFolder { .. }) => {
+                "this node's data directory was wiped or replaced since the peer last saw it"
+            }
         };
         tracing::error!(
             %peer, boot,

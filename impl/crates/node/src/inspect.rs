@@ -41,7 +41,8 @@ impl ReadHandler<'_> {
         let from = from.max(first);
         let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
         let record = self.registry.group(group);
-        let machine = record.and_then(|record| self.options.services.make(&record.service));
+        let machine =
+            record.and_then(|record| self.options.services.make_for(group, &record.service));
         let describes = machine.map(|machine| machine.describes());
         let is_secret: Predicate = match record {
             Some(record) if record.service == service::DEFAULT => kv::holds_secrets,

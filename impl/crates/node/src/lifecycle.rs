@@ -44,7 +44,7 @@ impl GroupHandler<'_> {
             self.open_group(group, None);
         } else {
             let (id, service) = (group.record.group, &group.record.service);
-            tracing::info!(
+            roadstead_base::group_info!(
                 group = %id,
                 %service,
                 "the group stays closed until the program supplies its state machine with \
@@ -91,7 +91,8 @@ impl GroupHandler<'_> {
             return drop(reply.send(Err(error)));
         }
         options.is_new &= options.protocol == Protocol::Pbft || self.can_know_that_a_group_is_new();
-        let machine = machine.or_else(|| self.options.services.make_for(options.group, &options.service));
+        let machine =
+            machine.or_else(|| self.options.services.make_for(options.group, &options.service));
         let Some(mut machine) = machine else {
             let known = self.options.services.names();
             let _ = reply.send(Err(GroupError::Service {

@@ -73,7 +73,7 @@ impl GroupHandler<'_> {
                 warn_if_in_the_way(here, incarnation, invitation.generation);
             }
         } else if let Err(error) = self.join(group, incarnation, invitation) {
-            tracing::warn!(%error, "this node was added to a group, but cannot join it");
+            roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it");
         }
     }
 
@@ -103,7 +103,7 @@ impl GroupHandler<'_> {
         let planned = self.registry.plan_join(new, floor, &stores);
         let (record, hard, changes) =
             planned.map_err(|reason| GroupError::Registry { group, reason })?;
-        tracing::info!(%group, "joining the group");
+        roadstead_base::group_info!(%group, "joining the group");
         self.waiting.opening.insert(group);
         stores.iter().for_each(|(node, _)| use_store(self.registry, self.port, self.shard, *node));
         // Changes of the registry are small, so they keep their order: the group is the last.
@@ -126,12 +126,14 @@ impl GroupHandler<'_> {
         });
         match planned {
             Ok((change, opened)) => {
-                tracing::info!(%group, "joining the group");
+                roadstead_base::group_info!(%group, "joining the group");
                 self.waiting.opening.insert(group);
                 let ticket = self.workers.submit_change(change);
                 self.waiting.changes.insert(ticket, Change::Open(Box::new(opened)));
             }
-            Err(error) => tracing::warn!(%error, "this node was added to a group, but cannot join it"),
+            Err(error) => {
+                roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it")
+            }
         }
     }
 
@@ -206,7 +208,7 @@ impl GroupHandler<'_> {
 /// Whoever invites to an older generation has missed its removal, and the group here is the good one.
 fn warn_if_in_the_way(here: &GroupRecord, invited: Incarnation, generation: u64) {
     if here.incarnation != invited && here.generation <= generation {
-        tracing::warn!(
+        roadstead_base::group_warn!(
             group = %here.group,
             "cannot join the group, because this node has another group with this id; if \
              `roadstead status` shows that the local one is obsolete, delete it with `roadstead \

@@ -78,7 +78,11 @@ pub(crate) enum Step {
     Busy,
     Opening(oneshot::Receiver<Result<Incarnation, GroupError>>),
     /// These peers must be asked first. The flag says whether the peer has to respond.
-    Ask { node: NodeId, founded: Founded, peers: Vec<(NodeId, bool)> },
+    Ask {
+        node: NodeId,
+        founded: Founded,
+        peers: Vec<(NodeId, bool)>,
+    },
 }
 
 impl Handle {
@@ -205,7 +209,8 @@ impl EventLoop {
         plan::check_member_list(&options)?;
         // The replica then starts fenced, so there is no need to wait for peers.
         let has_lost_data = registry.boots().may_have_held(new.protocol);
-        let has_retired_founder = new.members.iter().any(|it| *it != node && !peers.contains_key(it));
+        let has_retired_founder =
+            new.members.iter().any(|it| *it != node && !peers.contains_key(it));
         if !new.members.contains(&node) || (has_lost_data && has_retired_founder) {
             return Ok(Step::Joining);
         }

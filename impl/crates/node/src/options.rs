@@ -74,7 +74,9 @@ impl Services {
 
     /// Whether [`Self::make_for`] would succeed.
     pub(crate) fn has(&self, group: GroupId, name: &str) -> bool {
-        matches!(name, CATALOG | TENANT) || self.factory_of(group, name).is_some() || self.by_name.contains_key(name)
+        matches!(name, CATALOG | TENANT)
+            || self.factory_of(group, name).is_some()
+            || self.by_name.contains_key(name)
     }
 
     /// The names, for error messages.
@@ -466,8 +468,10 @@ pub enum GroupError {
         limit: usize,
     },
     /// The group does not exist on this node.
-    #[error("group {0} is not on this node; list the node's groups with `roadstead group list` or \
-         `Launcher::groups`")]
+    #[error(
+        "group {0} is not on this node; list the node's groups with `roadstead group list` or \
+         `Launcher::groups`"
+    )]
     NoSuchGroup(GroupId),
     /// The group's replica on this node has failed.
     #[error("group {group} has stopped: {reason}")]

@@ -25,7 +25,7 @@ pub(super) fn plan_groups(
             continue;
         }
         if registry.has_left(group.group, group.incarnation(options.cluster)) {
-            tracing::info!(
+            roadstead_base::group_info!(
                 group = %group.group,
                 "this node is no longer a member of the group; you can delete the group's \
                  [[group]] section from this node's configuration"
@@ -33,7 +33,7 @@ pub(super) fn plan_groups(
             continue;
         }
         if registry.is_removed(group.group, group.incarnation(options.cluster)) {
-            tracing::warn!(
+            roadstead_base::group_warn!(
                 group = %group.group, generation = group.generation,
                 "this group was permanently removed from this node, but the configuration still \
                  names it; delete its [[group]] from the files of all members, or raise its \
@@ -136,10 +136,10 @@ pub(crate) fn check_members(options: &NodeOptions, group: &GroupOptions) -> Resu
         .iter()
         .find(|member| **member != options.node && !options.peers.contains_key(member))
     {
-        Some(member) => {
-            refuse(format!("member {member} has no address; add a [[peer]] with id = {member}, or an entry \
-                 in `NodeOptions::peers`"))
-        }
+        Some(member) => refuse(format!(
+            "member {member} has no address; add a [[peer]] with id = {member}, or an entry \
+                 in `NodeOptions::peers`"
+        )),
         None => Ok(()),
     }
 }
@@ -153,7 +153,8 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
     if options.header == HeaderPolicy::Legacy {
         return refuse(
             "the legacy header does not support PBFT; set `header = \"auto\"` \
-             (`NodeOptions::header`) on this node".into(),
+             (`NodeOptions::header`) on this node"
+                .into(),
         );
     }
     let has_key = |member: &&NodeId| {

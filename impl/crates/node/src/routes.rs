@@ -64,7 +64,9 @@ impl RouteBoard {
         }
         match &reason {
             Some(reason) => tracing::error!("alarm {}: {reason}", NamedAlarm::ROUTES),
-            None => tracing::info!("all key routes are confirmed; requests for their keys are served again"),
+            None => tracing::info!(
+                "all key routes are confirmed; requests for their keys are served again"
+            ),
         }
         let since = alarm.as_ref().map_or_else(Instant::now, |(since, _)| *since);
         *alarm = reason.map(|reason| (since, reason));

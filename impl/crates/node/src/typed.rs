@@ -123,7 +123,9 @@ impl<M> fmt::Debug for TypedGroup<M> {
 
 fn encode(value: &impl Serialize) -> Result<Bytes, String> {
     let encoded = postcard::to_allocvec(value);
-    encoded.map(Bytes::from).map_err(|error| format!("failed to serialize a value with postcard: {error}"))
+    encoded
+        .map(Bytes::from)
+        .map_err(|error| format!("failed to serialize a value with postcard: {error}"))
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
@@ -136,11 +138,16 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 fn answer<T: DeserializeOwned>(response: Response) -> Result<T, NoAnswer> {
     match decode::<Option<T>>(&response.answer()?) {
         Some(Some(answer)) => Ok(answer),
-        Some(None) => {
-            Err(Rejection::Malformed("the state machine failed to decode the request; check the type passed to \
-                 `Group::typed`".into()).into())
-        }
-        None => Err(NoAnswer::Unknown("failed to decode the state machine's response; check the type passed to \
-             `Group::typed`".into())),
+        Some(None) => Err(Rejection::Malformed(
+            "the state machine failed to decode the request; check the type passed to \
+                 `Group::typed`"
+                .into(),
+        )
+        .into()),
+        None => Err(NoAnswer::Unknown(
+            "failed to decode the state machine's response; check the type passed to \
+             `Group::typed`"
+                .into(),
+        )),
     }
 }

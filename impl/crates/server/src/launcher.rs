@@ -12,7 +12,8 @@ use roadstead_base::{
 use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{
-    Factory, GroupError, GroupOptions, Handle, NodeOptions, Opened, StartError, nuraft::NuRaft, probe::Probe,
+    Factory, GroupError, GroupOptions, Handle, NodeOptions, Opened, StartError, nuraft::NuRaft,
+    probe::Probe,
 };
 use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation, NodeId, tenant::Domain};
@@ -57,7 +58,13 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder { options, extras: Extras::default(), nuraft: None, probe: None, replaces: None }
+        LauncherBuilder {
+            options,
+            extras: Extras::default(),
+            nuraft: None,
+            probe: None,
+            replaces: None,
+        }
     }
 
     /// Returns the address that the node listens on.

@@ -27,8 +27,10 @@ fn fit(options: &NodeOptions, extras: &Extras) -> Option<Fitted> {
     let (memory_bytes, cgroup_limit) = (fitted.bytes, limit.map(MemoryLimit::bytes));
     match extras.memory_bytes {
         Some(_) if memory_bytes > budget => {
-            warn!("memory_bytes is {budget}, but the node needs at least {memory_bytes} bytes; \
-                 raise memory_bytes")
+            warn!(
+                "memory_bytes is {budget}, but the node needs at least {memory_bytes} bytes; \
+                 raise memory_bytes"
+            )
         }
         Some(_) if cgroup_limit.is_some_and(|limit| limit <= budget) => warn!(
             memory_bytes,

@@ -65,7 +65,9 @@ pub fn check_new_genesis(service: &str, text: &str) -> Result<(), String> {
         let (account, here) = (name.get_ref().to_lowercase(), line(text, name.span().start));
         if let Some(other) = lines.insert(account.trim_start_matches("0x").to_owned(), here) {
             let (first, second) = (other.min(here), other.max(here));
-            return Err(format!("lines {first} and {second} both set the balance of {account}; give it one balance"));
+            return Err(format!(
+                "lines {first} and {second} both set the balance of {account}; give it one balance"
+            ));
         }
     }
     Ok(())

@@ -93,8 +93,9 @@ impl Shard {
             });
             return result;
         }
-        let keys =
-            self.ctx.options.keys.as_ref().ok_or("the node has no `key` (PBFT signing key) configured; see `roadstead keys --help`")?;
+        let keys = self.ctx.options.keys.as_ref().ok_or(
+            "the node has no `key` (PBFT signing key) configured; see `roadstead keys --help`",
+        )?;
         let route = (self.ctx.options.node, group, incarnation);
         let joining = Joining::new(keys, route, invitation, self.ctx.salt)?;
         self.ctx.out.lifecycle.push(Lifecycle::Joins(Box::new(joining)));

@@ -38,7 +38,9 @@ pub enum Trouble {
     #[error("the member's disk is full; free up space on that node")]
     DiskFull,
     /// The entries are durable, and wait for the applier.
-    #[error("the member's state machine is behind on applying entries; check the node's load and disk")]
+    #[error(
+        "the member's state machine is behind on applying entries; check the node's load and disk"
+    )]
     StateMachine,
     /// It has not received the entries.
     #[error("the member lags behind the others; if this persists, check the network")]

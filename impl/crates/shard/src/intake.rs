@@ -35,7 +35,8 @@ use roadstead_spec::{
 use std::collections::VecDeque;
 
 /// Why the outcome of a write is unknown: its deadline has passed.
-pub(crate) const EXPIRED: &str = "timed out waiting for the result; the write may still be committed";
+pub(crate) const EXPIRED: &str =
+    "timed out waiting for the result; the write may still be committed";
 /// Why the outcome of a write is unknown: its group no longer runs.
 pub(crate) const STOPPED: &str = "the group stopped on this node";
 
@@ -111,7 +112,9 @@ impl Intake {
             && self.classifier.is_for_nodes(bytes)
             && !ctx.requests.certified.covers(request.reply, bytes)
         {
-            return Some(Rejection::Malformed("this request is internal: only nodes may send it, not clients".to_owned()));
+            return Some(Rejection::Malformed(
+                "this request is internal: only nodes may send it, not clients".to_owned(),
+            ));
         }
         let is_write = !matches!(request.operation, Operation::Query { .. });
         // The node that built such a command has checked it against its own request limits.

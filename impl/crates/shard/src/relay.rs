@@ -136,7 +136,11 @@ impl Shard {
 
     /// Answers one of them, with the next turn.
     pub fn answer_survey(&mut self, reply: ReplyTo, answer: Option<Bytes>) {
-        let unknown = || Response::Rejected(Rejection::Malformed("unsupported status query from a peer".to_owned()));
+        let unknown = || {
+            Response::Rejected(Rejection::Malformed(
+                "unsupported status query from a peer".to_owned(),
+            ))
+        };
         let answered = |answer| Response::Answered { applied: Index(0), term: Term(0), answer };
         self.ctx.reply(Relay::USERS, reply, answer.map_or_else(unknown, answered));
     }
@@ -210,7 +214,11 @@ impl Shard {
                 self.surveys.push((reply, request.operation.payload().clone()));
             }
             RelayKind::Survey => {
-                self.ctx.reject(header.group, reply, Rejection::Busy("too many pending status queries from peers"));
+                self.ctx.reject(
+                    header.group,
+                    reply,
+                    Rejection::Busy("too many pending status queries from peers"),
+                );
             }
         }
         Ok(())
@@ -229,7 +237,9 @@ impl Shard {
         let Some(asked) = self.ctx.requests.forwarded.remove(answer.request) else { return Ok(()) };
         let response = match answer.outcome {
             // A node that was not asked must not choose the users of a group.
-            _ if asked.to != peer => Response::Unknown { why: "the response came from a different node than the request was sent to".into() },
+            _ if asked.to != peer => Response::Unknown {
+                why: "the response came from a different node than the request was sent to".into(),
+            },
             // The peer has restarted, or is a new leader that is behind. The caller asks again.
             ClientResponse::QueryResult { applied, .. } if applied < asked.floor => {
                 Response::Rejected(Rejection::NotLeader { leader: Some(peer) })

@@ -129,7 +129,11 @@ impl Shard {
                 let done = if open == 0 && !self.clients.have_calls { done + 1 } else { 0 };
                 let is_over = done > 0 && (self.clients.are_silent() || done > SILENT_POLLS);
                 if is_over || until <= now {
-                    tracing::info!(passed_on = passed.len(), left = open, "shutting down: rejecting new requests");
+                    tracing::info!(
+                        passed_on = passed.len(),
+                        left = open,
+                        "shutting down: rejecting new requests"
+                    );
                     Shutdown::Refusing { poll_at, polls: 0 }
                 } else {
                     Shutdown::Transferring { until, poll_at, passed, done }

@@ -111,7 +111,8 @@ impl Shard {
         };
         match &slot.phase {
             Phase::Opening(..) => {
-                status.unavailable = Some("the group is still loading its data; retry shortly".into())
+                status.unavailable =
+                    Some("the group is still loading its data; retry shortly".into())
             }
             Phase::Removing => status.state = GroupState::Removing,
             Phase::Failed(reason) => {

@@ -133,7 +133,9 @@ fn shown(batch: Option<u64>) -> String {
 }
 
 fn unreadable(damage: &Damage) -> String {
-    damage.last_batch.map_or_else(|| "a write batch".to_owned(), |last| format!("write batches after {last}"))
+    damage
+        .last_batch
+        .map_or_else(|| "a write batch".to_owned(), |last| format!("write batches after {last}"))
 }
 
 fn because(damage: &Damage, witnessed: u64) -> String {

@@ -31,8 +31,10 @@ pub enum Clash {
         owner: Owner,
     },
     /// The prefix names another group than the one that claims it.
-    #[error("local replica {claimant} claims key prefix {claimed:02x?}, which belongs to local \
-         replica {named}")]
+    #[error(
+        "local replica {claimant} claims key prefix {claimed:02x?}, which belongs to local \
+         replica {named}"
+    )]
     CrossGroup {
         /// What was claimed.
         claimed: Vec<u8>,

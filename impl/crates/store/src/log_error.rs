@@ -35,8 +35,10 @@ pub enum LogError {
         found: Index,
     },
     /// Terms never decrease in a log.
-    #[error("log of local replica {local}: the term decreases from {before} to {found} at index \
-         {index}")]
+    #[error(
+        "log of local replica {local}: the term decreases from {before} to {found} at index \
+         {index}"
+    )]
     Terms {
         /// Whose log.
         local: Local,
@@ -77,8 +79,10 @@ pub enum Misuse {
         first: Index,
     },
     /// A snapshot's data must lie under an epoch of its own.
-    #[error("cannot install a snapshot with state epoch {epoch}: the group is already at state epoch \
-         {current}")]
+    #[error(
+        "cannot install a snapshot with state epoch {epoch}: the group is already at state epoch \
+         {current}"
+    )]
     Epoch {
         /// What was named.
         epoch: u64,
@@ -86,9 +90,7 @@ pub enum Misuse {
         current: u64,
     },
     /// Compacted entries cannot be deleted one by one, nor can entries behind the end be compacted.
-    #[error(
-        "index {index} is not in the log, which holds the entries after {base} through {last}"
-    )]
+    #[error("index {index} is not in the log, which holds the entries after {base} through {last}")]
     Outside {
         /// What was named.
         index: Index,

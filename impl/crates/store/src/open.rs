@@ -112,7 +112,9 @@ pub enum OpenError {
     #[error("the group registry is damaged: {0}; run `roadstead check` on the data directory")]
     Clash(#[from] Clash),
     /// The system gives no random numbers.
-    #[error("failed to get random numbers from the operating system for the store id or boot id: {0}")]
+    #[error(
+        "failed to get random numbers from the operating system for the store id or boot id: {0}"
+    )]
     Random(io::Error),
 }
 

@@ -274,8 +274,10 @@ pub enum RegistryError {
     )]
     Left(GroupId),
     /// Nothing of that number.
-    #[error("group {0} does not exist on this node; list the groups with `roadstead group list` \
-         (library: `Launcher::groups`)")]
+    #[error(
+        "group {0} does not exist on this node; list the groups with `roadstead group list` \
+         (library: `Launcher::groups`)"
+    )]
     Unknown(GroupId),
     /// Every local number was used.
     #[error(
@@ -313,8 +315,10 @@ pub enum RegistryError {
         told: u128,
     },
     /// An invitation names more nodes than are remembered.
-    #[error("too many unknown nodes: this node tracks at most {TOLD_MAX} nodes that have never \
-         connected to it")]
+    #[error(
+        "too many unknown nodes: this node tracks at most {TOLD_MAX} nodes that have never \
+         connected to it"
+    )]
     TooManyNodes,
     /// The program planned keys that overlap.
     #[error(transparent)]

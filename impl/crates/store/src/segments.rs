@@ -242,8 +242,7 @@ impl Shared {
 }
 
 fn error(what: &'static str, dir: &Path, source: io::Error) -> EngineError {
-    const FULL: &str =
-        "no space left on the disk; free some space before restarting the node (nothing \
+    const FULL: &str = "no space left on the disk; free some space before restarting the node (nothing \
          acknowledged is lost)";
     let source = match source.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FULL.into(),

@@ -151,7 +151,7 @@ fn a_snapshot_of_etcd_moves_in_whole() {
     };
     for refused in [import(&file), ours().args(member.flags(&[&member], "")).output().unwrap()] {
         assert!(
-            String::from_utf8_lossy(&refused.stderr).contains("a data folder of etcd"),
+            String::from_utf8_lossy(&refused.stderr).contains("an etcd data directory"),
             "{refused:?}"
         );
     }
@@ -170,7 +170,7 @@ fn a_snapshot_of_etcd_moves_in_whole() {
         fs::rename(member.data.join(name), dir.path().join(name)).unwrap();
         let refused = ours().args(member.flags(&[&member], "")).output().unwrap();
         let said = String::from_utf8_lossy(&refused.stderr);
-        assert!(said.contains("is not whole; repeat `roadstead etcd import`"), "{said}");
+        assert!(said.contains("is incomplete; run `roadstead etcd import` again"), "{said}");
     }
     assert!(import(&file).status.success());
     for _start in 0..2 {

@@ -44,7 +44,10 @@ fn a_quorum_starts_on_directories_that_etcd_has_restored() {
     does(&b.client, &format!("{ROOT} put only in-its-log"));
     drop(etcd);
     let refused = ours().args(b.flags(&[&b], "")).output().unwrap();
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("of etcd"), "{refused:?}");
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("an etcd data directory"),
+        "{refused:?}"
+    );
     assert_eq!(fs::read_dir(&b.data).unwrap().count(), 1);
 }
 

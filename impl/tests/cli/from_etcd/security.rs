@@ -28,7 +28,7 @@ fn put_as_json(endpoint: &str, prefix: &str) -> Result<(), String> {
 fn flags_close_the_json_gateway() {
     // The requests name the host `localhost`.
     for (flag, error) in [
-        ("--enable-grpc-gateway=false", Some("disables JSON")),
+        ("--enable-grpc-gateway=false", Some("gateway is disabled")),
         ("--host-whitelist db.example", Some("not in --host-whitelist")),
         ("--host-whitelist localhost --enable-grpc-gateway", None),
         ("--host-whitelist db.example,*", None),
@@ -60,8 +60,8 @@ fn http_urls_and_the_bcrypt_cost_take_effect() {
     let flags = format!("--listen-client-http-urls http://{http} --bcrypt-cost 5");
     let _running = member.start(ours(), &[&member], &flags);
     until("a write", || put_as_json(&http, "v3").ok());
-    assert!(put_as_json(&member.client, "v3").unwrap_err().contains("disables JSON"));
-    assert!(etcdctl(&http, "get a").unwrap_err().contains("serves no gRPC"));
+    assert!(put_as_json(&member.client, "v3").unwrap_err().contains("gateway is disabled"));
+    assert!(etcdctl(&http, "get a").unwrap_err().contains("does not serve gRPC"));
     let native = |endpoint| {
         let get = ["kv", "get", "a", "--group", "1", "--timeout", "1", "--endpoints", endpoint];
         roadstead(&get).status.success()

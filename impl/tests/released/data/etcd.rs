@@ -72,14 +72,14 @@ fn an_import_that_0_3_prepared_is_refused_if_a_file_has_changed_or_is_missing() 
             let mut members = start(&mut fixture);
             assert!(!until("the refusal", || members[0].0.try_wait().unwrap()).success());
             let log = std::fs::read_to_string(fixture.cluster.nodes[0].folder.join("log")).unwrap();
-            assert!(log.contains(why) && log.contains("repeat `roadstead etcd import`"), "{log}");
+            assert!(log.contains(why) && log.contains("`roadstead etcd import`"), "{log}");
         };
         let mut staged = std::fs::read(&file).unwrap();
         staged[30] ^= 1;
         std::fs::write(&file, staged).unwrap();
         refuses(changed);
         std::fs::remove_file(&file).unwrap();
-        refuses("is not whole");
+        refuses("is incomplete");
     }
 }
 

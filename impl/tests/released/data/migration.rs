@@ -60,7 +60,7 @@ fn a_migration_without_room_does_not_begin() {
     let ended = command.current_dir(old.home.path()).output().unwrap();
     let said = String::from_utf8_lossy(&[&ended.stderr[..], &ended.stdout].concat()).into_owned();
     assert!(ended.status.success(), "{said}");
-    for part in ["migrate", "a start needs 17", "format 1", "sound"] {
+    for part in ["migrate", "startup needs 17", "format 1", "sound"] {
         assert!(said.contains(part), "{part}: {said}");
     }
 }

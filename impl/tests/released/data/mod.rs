@@ -158,7 +158,10 @@ fn opens_whole(release: &str) -> Fixture {
     fixture.members_agree();
     for node in &fixture.cluster.nodes {
         let log = node.log();
-        assert_eq!(log.matches("migrating the data folder").count(), usize::from(format < FORMAT));
+        assert_eq!(
+            log.matches("migrating the data directory").count(),
+            usize::from(format < FORMAT)
+        );
         assert!(!log.contains("older copy"), "{log}");
     }
     fixture

@@ -19,6 +19,7 @@
 //! whole if an offered signature names them, and only by name and traits if another inner type
 //! does. The statistics in an `Observation` are read field by field, so that they can grow.
 #![allow(dead_code, reason = "compiling is the test")]
+#![allow(unused_must_use, reason = "a later release may add a warning")]
 #![allow(deprecated, reason = "a program keeps the names of its release")]
 #![allow(
     clippy::too_many_arguments,

@@ -75,7 +75,7 @@ async fn a_native_client_is_who_its_certificate_names() {
             let answer = client.query(&bytes, Consistency::Stale).await;
             assert!(matches!(answer, Err(Rejected::Malformed { .. })), "{user:?}: {answer:?}");
             let outcome = format!("{:?}", client.write(&bytes).await);
-            assert!(outcome.contains("only nodes may ask"), "{user:?}: {outcome}");
+            assert!(outcome.contains("only nodes may send"), "{user:?}: {outcome}");
         }
     }
     let (client, root) = (site.native(GROUP, Some("root")), Asker::Certificate("root".to_owned()));
@@ -100,7 +100,7 @@ async fn only_groups_of_keys_have_users() {
     assert!(said.contains("only kv groups"), "{said}");
     for malformed in [&b""[..], b"\xff", b"\x04root"] {
         let said = super::frames::log_in(site.address, malformed).await;
-        assert!(said.contains("a name and a password"), "{said}");
+        assert!(said.contains("a user name and a password"), "{said}");
     }
 }
 

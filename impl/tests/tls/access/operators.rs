@@ -259,7 +259,7 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
     refused("ann", "kv get other/secret", "permission denied");
     refused("ann:guess", "kv get mine/a", "authentication failed");
     refused("", "kv get mine/a", "add --user");
-    refused("ann", "log show", "takes the role root");
+    refused("ann", "log show", "requires the root role");
     assert!(run("root", "log show").unwrap().contains("put mine/a"));
     run("", "status").unwrap();
 
@@ -271,8 +271,8 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
     }
     assert_eq!(fs::metadata(backup).unwrap().permissions().mode() & 0o077, 0);
     let (address, recover) = (format!("node address 2 {second}"), "group recover 1 --lost 2 --yes");
-    refused("", &address, "takes the role root");
-    refused("ann", recover, "takes the role root");
+    refused("", &address, "requires the root role");
+    refused("ann", recover, "requires the root role");
     run("root", &address).unwrap();
     until("the recovery", || run("root", recover).inspect_err(|it| println!("{it}")).ok());
     assert_eq!(run("ann", "kv get mine/a --value-only").unwrap(), "1\n");

@@ -207,7 +207,10 @@ async fn a_connection_stays_with_its_tenant() {
     assert_eq!(caller.ask("GET /version").await.status, 200);
     for host in ["other.db.test", "localhost"] {
         caller.host = host.to_owned();
-        assert!(caller.ask("GET /version").await.text.contains("belongs to a tenant"), "{host}");
+        assert!(
+            caller.ask("GET /version").await.text.contains("does not match the tenant"),
+            "{host}"
+        );
     }
 }
 

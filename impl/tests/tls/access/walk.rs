@@ -186,7 +186,7 @@ async fn walk(demands: Option<Demands>) {
             let shows_secrets =
                 who < Who::Root && secrets.iter().any(|it| answer.text.contains(it));
             let is_unserved =
-                ["no such path", "does not serve"].iter().any(|it| answer.text.contains(it));
+                ["no such path", "does not implement"].iter().any(|it| answer.text.contains(it));
             if answer.is_refusal() == is_welcome || shows_secrets || is_unserved {
                 let text = String::from_iter(answer.text.chars().take(100));
                 wrong.push(format!("{who:?} {asked} ({rule}, {prefix}): {text:?}"));

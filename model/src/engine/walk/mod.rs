@@ -18,7 +18,9 @@ use self::{
     ledger::{Batch, Ledger},
     swarm::Swarm,
 };
-use super::{Cost, FirstSeen, Found, Stopwatch, Watch, caught, random::Random, threads::on_threads};
+use super::{
+    Cost, FirstSeen, Found, Stopwatch, Watch, caught, random::Random, threads::on_threads,
+};
 use crate::{Model, Seen};
 
 /// Walks between two looks at the common book.

@@ -67,12 +67,16 @@ impl fmt::Display for RefusalCode {
             Self::MalformedHello => {
                 "the peer could not decode our handshake: the message was damaged in transit"
             }
-            Self::SameNode => "the peer has the same node id as this node: give each node a unique id",
+            Self::SameNode => {
+                "the peer has the same node id as this node: give each node a unique id"
+            }
             Self::UnknownNode => {
                 "this node is not in the peer's list of nodes: add it with `roadstead node \
                  address`"
             }
-            Self::OlderCopy => "our data directory is an older copy of the one that the peer last saw",
+            Self::OlderCopy => {
+                "our data directory is an older copy of the one that the peer last saw"
+            }
             Self::Unknown => "unknown reason from a newer release: see the peer's log",
         })
     }
@@ -192,9 +196,7 @@ pub enum Refusal {
     #[error("inconsistent handshake: {0}; reconnecting")]
     Contradiction(&'static str),
     /// Bytes came before they were allowed to.
-    #[error(
-        "protocol violation: the peer sent {0} bytes before the handshake completed"
-    )]
+    #[error("protocol violation: the peer sent {0} bytes before the handshake completed")]
     Early(usize),
     /// A frame that cannot be read.
     #[error(transparent)]

@@ -45,7 +45,7 @@ pub(super) async fn run(plan: Plan) {
     let admin = Admin { plan, keys: RefCell::default() };
     let write = async {
         while think(100).await {
-            admin.put(any_node(), group_id(MOVING)).await;
+            let _ = admin.put(any_node(), group_id(MOVING)).await;
         }
     };
     join3(write, admin.move_at_random(), admin.inspect()).await;

@@ -36,7 +36,7 @@ impl Admin {
             self.verify(group, &others).await;
             let what = format!("a report of {kind:?} on node {node}");
             within(Check::Status, 10 * SECOND, &what, async || {
-                self.put(others[0], group).await;
+                let _ = self.put(others[0], group).await;
                 self.is_noticed(kind, node, group).await?;
                 let seen = overview(others[0]).await?;
                 ensure(seen.health != Health::Ok, seen)

@@ -114,7 +114,7 @@ impl Admin {
         let others = self.all_but(node);
         within(Check::Repair, 25 * SECOND, "an alarm about corruption", async || {
             // A state that does not change is not compared again.
-            self.put(others[0], group).await;
+            let _ = self.put(others[0], group).await;
             think(1000).await;
             let alarms = started(node).await.named_alarms().await;
             ensure(alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT && it.outvoted), alarms)

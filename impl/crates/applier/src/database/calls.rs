@@ -122,7 +122,9 @@ impl Group {
                 (result, Called::Export(reply, export))
             }
             Call::Close { destroys } => {
-                if destroys && let Err(error) = self.ask("delete its database", |it| it.database.destroy()) {
+                if destroys
+                    && let Err(error) = self.ask("delete its database", |it| it.database.destroy())
+                {
                     tracing::warn!(%error, "failed to delete the database of a removed group; delete the database \
                          files manually");
                 }
@@ -168,8 +170,14 @@ impl Group {
             log_base,
             log_last,
         }) {
-            Resume::Ahead => return lost(format!("is ahead of the log, which ends at index {log_last}")),
-            Resume::Behind => return lost(format!("is behind the log, which is compacted through index {log_base}")),
+            Resume::Ahead => {
+                return lost(format!("is ahead of the log, which ends at index {log_last}"));
+            }
+            Resume::Behind => {
+                return lost(format!(
+                    "is behind the log, which is compacted through index {log_base}"
+                ));
+            }
             Resume::Database => {
                 (self.applied, self.executed) =
                     (in_database, Executed::read(&records, LOCAL, EPOCH)?);

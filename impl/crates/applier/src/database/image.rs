@@ -48,7 +48,9 @@ impl Image {
             (Some(error), _) => Err(error),
             (None, Ok(Ok(()))) => (pieces.emit)(pieces.number, &pieces.piece, true).map(Ok),
             (None, Ok(Err(error))) => Ok(Err(error.to_string())),
-            (None, Err(panic)) => Ok(Err(format!("the snapshot function panicked: {}", panic_text(&*panic)))),
+            (None, Err(panic)) => {
+                Ok(Err(format!("the snapshot function panicked: {}", panic_text(&*panic))))
+            }
         }
     }
 }
@@ -143,6 +145,7 @@ impl Read for Reader<'_> {
 }
 
 /// A database's state at one entry, for a backup or a digest.
+#[doc(hidden)]
 pub struct Export {
     /// That entry.
     pub applied: Index,

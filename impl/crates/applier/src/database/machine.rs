@@ -64,6 +64,7 @@ impl Setup {
 }
 
 /// Says whether a machine runs a database. If so, it learns whose that is.
+#[doc(hidden)]
 pub fn prepare(machine: &mut dyn StateMachine, record: &GroupRecord, log_last: Index) -> bool {
     let place = Place { group: record.group, copy: record.local.0 };
     let (generation, is_pbft) = (record.generation, record.protocol == Protocol::Pbft);
@@ -99,8 +100,10 @@ impl DatabaseMachine {
 
     /// Returns the last entry of the log.
     pub(super) fn open_database(&mut self) -> Result<Index, DatabaseError> {
-        let setup = self.setup.ok_or("a `DatabaseMachine` runs only on a node; to test a `Database`, use \
-             `database::testing::check_crashes`")?;
+        let setup = self.setup.ok_or(
+            "a `DatabaseMachine` runs only on a node; to test a `Database`, use \
+             `database::testing::check_crashes`",
+        )?;
         if setup.is_pbft && !self.database.has_canonical_snapshots() {
             return Err("PBFT members compare their snapshots, so snapshots must be canonical \
                  (byte-identical for equal data); see `Database::has_canonical_snapshots`"
@@ -164,14 +167,18 @@ impl DatabaseMachine {
     }
 
     fn restore(&mut self, image: &dyn StateRead) -> Result<(), DatabaseError> {
-        self.commands = image::commands(image)?.ok_or("the snapshot or backup was not written by a `Database` state machine")?;
+        self.commands = image::commands(image)?
+            .ok_or("the snapshot or backup was not written by a `Database` state machine")?;
         self.database.restore(&mut Reader::new(image, &self.pulse), &self.records)
     }
 
     pub(super) fn image(&mut self) -> Result<Image, DatabaseError> {
         if Arc::strong_count(&self.snapshots) > SNAPSHOTS_MAX {
-            return Err(format!("{SNAPSHOTS_MAX} snapshot functions have not returned; a snapshot function must \
-                 return when a write fails").into());
+            return Err(format!(
+                "{SNAPSHOTS_MAX} snapshot functions have not returned; a snapshot function must \
+                 return when a write fails"
+            )
+            .into());
         }
         let (commands, open) = (self.commands, Arc::clone(&self.snapshots));
         Ok(Image { commands, snapshot: self.database.snapshot()?, open })

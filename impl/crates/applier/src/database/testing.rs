@@ -152,7 +152,8 @@ impl Member {
         if self.canonical_snapshot()? != life.last_snapshot {
             return Err(
                 "the snapshot differs from that of a member with the same commands, although \
-                 `has_canonical_snapshots` returns true".into()
+                 `has_canonical_snapshots` returns true"
+                    .into(),
             );
         }
         Ok(())
@@ -249,8 +250,11 @@ fn same(what: &str, got: &Bytes, expected: &Bytes) -> Result<(), DatabaseError> 
 }
 
 fn unexpected(outcome: Option<Outcome>) -> DatabaseError {
-    format!("the test harness got the unexpected result {outcome:?}; please report this as a bug in \
-         Roadstead").into()
+    format!(
+        "the test harness got the unexpected result {outcome:?}; please report this as a bug in \
+         Roadstead"
+    )
+    .into()
 }
 
 struct Crash {

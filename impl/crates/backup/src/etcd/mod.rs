@@ -173,8 +173,8 @@ impl Snapshot {
             }
             let kv = KeyValue { key, create_revision, mod_revision: main, version, value, lease };
             let item = restore::item(&kv, sub, is_deletion);
-            let (key, value) =
-                item.ok_or_else(|| damaged(format!("the record of revision {main} is inconsistent")))?;
+            let (key, value) = item
+                .ok_or_else(|| damaged(format!("the record of revision {main} is inconsistent")))?;
             if value.len() > VALUE_BYTES_MAX {
                 return Err(Error::Unfit(format!(
                     "{} is larger than {} MiB at revision {main}; delete it in etcd, compact, and \
@@ -186,7 +186,9 @@ impl Snapshot {
             sink(part, Event::Item(key, value))
         })?;
         if !has_keys {
-            return Err(Error::Unfit("not an etcd database: the `key` bucket is missing".to_owned()));
+            return Err(Error::Unfit(
+                "not an etcd database: the `key` bucket is missing".to_owned(),
+            ));
         }
 
         // A compaction that was under way is finished here, as etcd would at its start.
@@ -216,7 +218,8 @@ impl Snapshot {
     /// import must write the same; the nodes replace it at once.
     fn users(&self) -> Result<Option<Box<Users>>, Error> {
         let text = |bytes: Bytes| {
-            String::from_utf8(bytes.into()).map_err(|_| damaged("a user or role contains invalid UTF-8"))
+            String::from_utf8(bytes.into())
+                .map_err(|_| damaged("a user or role contains invalid UTF-8"))
         };
         let (mut users, mut roles) = (Vec::new(), Vec::new());
         for bytes in self.small_bucket("authUsers")?.into_values() {

@@ -52,7 +52,9 @@ pub(super) fn builder(
     let timeout = match (options.timeout, variable("ROADSTEAD_S3_TIMEOUT")) {
         (None, Some(text)) => input::duration(&text, Duration::from_secs(1))
             .filter(|it| !it.is_zero() && *it <= TIMEOUT_MAX)
-            .ok_or_else(|| invalid("ROADSTEAD_S3_TIMEOUT must be a duration such as 30s, up to 1h"))?,
+            .ok_or_else(|| {
+                invalid("ROADSTEAD_S3_TIMEOUT must be a duration such as 30s, up to 1h")
+            })?,
         (timeout, _) => timeout.unwrap_or(TIMEOUT),
     };
     let ca = options.ca.clone().or_else(|| variable("AWS_CA_BUNDLE").map(PathBuf::from));

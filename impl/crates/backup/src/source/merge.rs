@@ -16,7 +16,9 @@ impl Source {
     /// error names the files.
     pub fn merge(mut sources: Vec<Self>) -> Result<Self, Error> {
         if sources.len() < 2 {
-            return sources.pop().ok_or_else(|| Error::Unfit("no backup file was specified".to_owned()));
+            return sources
+                .pop()
+                .ok_or_else(|| Error::Unfit("no backup file was specified".to_owned()));
         }
         sources.sort_by(|a, b| a.files[0].name().cmp(b.files[0].name()));
         check_files(&sources)?;

@@ -147,6 +147,5 @@ impl GroupStatus {
 
 /// Why `group recover` is refused, by the command or by the node.
 #[doc(hidden)]
-pub const HAS_QUORUM: &str =
-    "a quorum of the group's voters is running, so recovery is not needed; remove the other \
+pub const HAS_QUORUM: &str = "a quorum of the group's voters is running, so recovery is not needed; remove the other \
      voters with `roadstead group members`";

@@ -5,9 +5,9 @@ use crate::{
     overview::Problem,
 };
 use roadstead_spec::{
-    GroupId,
+    GroupId, NodeId,
     cluster::{
-        Wait,
+        Presence, Wait,
         health::{Cause, Fault, Health, Survey, Verdict},
     },
     tenant::TenantName,
@@ -69,6 +69,10 @@ impl<'a> Explainer<'a> {
             .or_else(|| self.of_placement(cause, first, &named))
             .or_else(|| self.of_tenants(cause, first, &named))
             .unwrap_or_else(|| (cause.name().to_owned(), String::new()));
+        let advice = match cause {
+            Cause::NodeDown(id) | Cause::Pinned(id) => self.without_spare(id).unwrap_or(advice),
+            _ => advice,
+        };
         let shown = groups.iter().take(NAMED_MAX);
         let tenants = shown.clone().filter_map(|id| Some((id.get(), self.tenant(*id)?.clone())));
         let (tenants, groups) = (tenants.collect(), shown.map(|it| it.get()).collect());
@@ -112,6 +116,20 @@ impl<'a> Explainer<'a> {
             ),
             _ => return None,
         })
+    }
+
+    /// The advice for a dead node if `node remove` would be refused for lack of a target node.
+    fn without_spare(self, dead: NodeId) -> Option<String> {
+        let (group, _) = self.verdict.groups.iter().find(|(_, group)| {
+            let votes = |node: NodeId| group.members.iter().any(|it| it.node == node);
+            let mut nodes = self.survey.nodes.iter();
+            votes(dead) && nodes.all(|(id, it)| it.presence == Presence::Down || votes(*id))
+        })?;
+        Some(format!(
+            "start the node; if it is permanently lost, start a new node and run `roadstead node \
+             replace {dead} NEW`, because no running node can take over its replica of group \
+             {group}"
+        ))
     }
 
     fn of_node(self, cause: Cause) -> Option<(String, String)> {
@@ -213,7 +231,8 @@ impl<'a> Explainer<'a> {
         let reason = |fault, node: Option<_>| {
             let mut all = self.survey.replicas.get(&first).into_iter().flatten();
             let it = all.find(|it| it.fault == Some(fault) && node.is_none_or(|id| it.node == id));
-            let unknown = "the replica is behind; if this persists, check the node's disk and network";
+            let unknown =
+                "the replica is behind; if this persists, check the node's disk and network";
             it.and_then(|it| it.reason.as_deref()).unwrap_or(unknown).to_owned()
         };
         let restores = if self.tenant(first).is_some() { "tenant" } else { "backup" };
@@ -260,12 +279,14 @@ impl<'a> Explainer<'a> {
                  nodes from the same backup; otherwise delete the replicas of one with \
                  `roadstead group remove {first} --only-on NODE --even-healthy`",
             ),
-            Cause::Equivocation => {
-                (format!("a member sent conflicting proposals in {groups}"), Equivocation::ADVICE.to_owned())
-            }
-            Cause::Member(node, it) => {
-                (format!("node {node} has stopped applying entries in {groups}"), reason(it, Some(node)))
-            }
+            Cause::Equivocation => (
+                format!("a member sent conflicting proposals in {groups}"),
+                Equivocation::ADVICE.to_owned(),
+            ),
+            Cause::Member(node, it) => (
+                format!("node {node} has stopped applying entries in {groups}"),
+                reason(it, Some(node)),
+            ),
             Cause::Absent(node) => {
                 let advice = match self.survey.catalog {
                     Some(_) => {
@@ -317,7 +338,8 @@ impl<'a> Explainer<'a> {
             ),
             Cause::Stuck => {
                 let error = self.survey.tasks.get(&first).and_then(|it| it.error.as_deref());
-                let advice = error.unwrap_or("check that the new members are running and catching up");
+                let advice =
+                    error.unwrap_or("check that the new members are running and catching up");
                 say!(
                     "a change is stuck in {groups}",
                     "{advice}; see `roadstead group show {first}`"

@@ -227,7 +227,8 @@ pub(crate) const FRAME_OVERHEAD: usize = 64 * 1024;
 impl Timers {
     /// Keys of `[timers]` that are not numbers.
     pub(super) const PROFILE: &'static str = "profile";
-    const PROFILES: &'static str = "\"default\" (election timeout 1 s) or \"fast\" (failover within about 1 s)";
+    const PROFILES: &'static str =
+        "\"default\" (election timeout 1 s) or \"fast\" (failover within about 1 s)";
 
     /// Timers for networks and disks with latencies up to tens of milliseconds. Failover takes at
     /// most about one second.

@@ -66,7 +66,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     })?;
     if figure.cases.is_empty() {
         return Err(Failure::Usage(
-            "the files contain no results; save results with `roadstead bench --save FILE`".to_owned(),
+            "the files contain no results; save results with `roadstead bench --save FILE`"
+                .to_owned(),
         ));
     }
     let svg =

@@ -17,7 +17,7 @@ use tonic::{
 };
 
 use roadstead_base::settings::HostPort;
-use roadstead_net::tls::ClientTls;
+use roadstead_net::{access::Credentials, tls::ClientTls};
 
 use super::{
     super::{options::ReadConsistency, workload::Workload},
@@ -36,6 +36,7 @@ pub(in super::super) struct EtcdSessions {
     used: Vec<(HostPort, Vec<Channel>)>,
     /// By group: the indices into `used` that take its requests in turn, and its metadata.
     groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
+    tokens: Vec<Option<MetadataValue<Ascii>>>,
     version: String,
     timeout: Duration,
     page: Option<u32>,
@@ -49,8 +50,9 @@ impl EtcdSessions {
         workload: &Workload,
         timeout: Duration,
         tls: Option<&ClientTls>,
+        user: Option<&Credentials>,
     ) -> Result<Self, Failure> {
-        let leaders = Leaders::find(endpoints, workload, timeout, tls).await?;
+        let leaders = Leaders::find(endpoints, workload, timeout, tls, user).await?;
         let share = workload.connections.div_ceil(leaders.used.len().max(1) as u32).max(1);
         let mut used = Vec::with_capacity(leaders.used.len());
         for endpoint in leaders.used {
@@ -64,6 +66,7 @@ impl EtcdSessions {
         Ok(Self {
             used,
             groups: leaders.groups,
+            tokens: leaders.tokens,
             version: leaders.version,
             timeout,
             page,
@@ -95,6 +98,7 @@ impl Sessions for EtcdSessions {
         EtcdSession {
             kv: KvClient::new(channel.clone()),
             group: group.clone(),
+            token: self.tokens[(number % self.groups.len() as u64) as usize].clone(),
             timeout: self.timeout,
             page: self.page,
             conditional: self.conditional,
@@ -125,6 +129,7 @@ pub(super) async fn connect(
 #[derive(Clone, Debug)]
 pub(in super::super) struct EtcdSession {
     kv: KvClient<Channel>,
+    token: Option<MetadataValue<Ascii>>,
     group: Option<MetadataValue<Ascii>>,
     timeout: Duration,
     page: Option<u32>,
@@ -134,6 +139,9 @@ pub(in super::super) struct EtcdSession {
 impl EtcdSession {
     fn request<T>(&self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
+        if let Some(token) = &self.token {
+            request.metadata_mut().insert("token", token.clone());
+        }
         if let Some(group) = &self.group {
             request.metadata_mut().insert(GROUP, group.clone());
         }

@@ -13,7 +13,7 @@ use tonic::{
 };
 
 use roadstead_base::settings::HostPort;
-use roadstead_net::tls::ClientTls;
+use roadstead_net::{access::Credentials, tls::ClientTls};
 
 use super::{
     super::{options::EndpointMode, workload::Workload},
@@ -32,6 +32,8 @@ pub(super) struct Leaders {
     pub(super) groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
     /// What the first endpoint that answers says it is.
     pub(super) version: String,
+    /// By group: the token of its requests.
+    pub(super) tokens: Vec<Option<MetadataValue<Ascii>>>,
 }
 
 impl Leaders {
@@ -42,16 +44,13 @@ impl Leaders {
         workload: &Workload,
         timeout: Duration,
         tls: Option<&ClientTls>,
+        user: Option<&Credentials>,
     ) -> Result<Self, Failure> {
         let mut nodes = Vec::new();
         let mut reasons = Vec::new();
         for endpoint in endpoints {
             match connect(endpoint, timeout, tls).await {
-                Ok(channel) => nodes.push(Node {
-                    endpoint,
-                    maintenance: MaintenanceClient::new(channel),
-                    timeout,
-                }),
+                Ok(channel) => nodes.push(Node { endpoint, channel, timeout }),
                 Err(failure) => reasons.push(failure),
             }
         }
@@ -67,10 +66,17 @@ impl Leaders {
             let group = workload
                 .group
                 .map(|first| MetadataValue::from(i64::from(first) + i64::from(number)));
+            let token = match user {
+                Some(user) => {
+                    super::login::token(&nodes[0].channel, user, group.as_ref(), timeout).await?
+                }
+                None => None,
+            };
+            leaders.tokens.push(token.clone());
             if number == 0 || mode == EndpointMode::Leader {
                 let deadline = Instant::now() + timeout;
                 loop {
-                    let statuses = statuses(&mut nodes, group.as_ref()).await;
+                    let statuses = statuses(&nodes, group.as_ref(), token.as_ref()).await;
                     match leaders.add(mode, endpoints, &nodes, statuses) {
                         Err(_) if Instant::now() < deadline => sleep(LOOK_AGAIN).await,
                         added => break added?,
@@ -151,13 +157,14 @@ impl Leaders {
 
 struct Node<'a> {
     endpoint: &'a HostPort,
-    maintenance: MaintenanceClient<Channel>,
+    channel: Channel,
     timeout: Duration,
 }
 
 async fn statuses(
-    nodes: &mut [Node<'_>],
+    nodes: &[Node<'_>],
     group: Option<&MetadataValue<Ascii>>,
+    token: Option<&MetadataValue<Ascii>>,
 ) -> Vec<Result<StatusResponse, String>> {
     let mut statuses = Vec::with_capacity(nodes.len());
     for node in nodes {
@@ -165,7 +172,11 @@ async fn statuses(
         if let Some(group) = group {
             request.metadata_mut().insert(GROUP, group.clone());
         }
-        let answer = tokio::time::timeout(node.timeout, node.maintenance.status(request)).await;
+        if let Some(token) = token {
+            request.metadata_mut().insert("token", token.clone());
+        }
+        let mut maintenance = MaintenanceClient::new(node.channel.clone());
+        let answer = tokio::time::timeout(node.timeout, maintenance.status(request)).await;
         statuses.push(match answer {
             Ok(Ok(status)) => Ok(status.into_inner()),
             Ok(Err(status)) => Err(format!("{}: {}", node.endpoint, status.message())),

@@ -4,6 +4,8 @@
 mod etcd;
 #[cfg(feature = "etcd")]
 mod leader;
+#[cfg(feature = "etcd")]
+mod login;
 mod native;
 mod signed;
 #[cfg(feature = "evm")]

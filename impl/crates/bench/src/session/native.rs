@@ -1,6 +1,6 @@
 //! Sends benchmark requests through the native client.
 
-use std::{path::Path, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, path::Path, time::Duration};
 
 use roadstead_base::settings::HostPort;
 use roadstead_client::{
@@ -9,7 +9,7 @@ use roadstead_client::{
 };
 use roadstead_command::{endpoints::members, failure::Failure};
 use roadstead_kv::{PutRequest, RangeRequest};
-use roadstead_net::tls::ClientTls;
+use roadstead_net::{access::Credentials, tls::ClientTls};
 use roadstead_spec::GroupId;
 
 use super::{
@@ -24,6 +24,9 @@ pub(in super::super) struct NativeSessions {
     groups: Vec<GroupId>,
     /// In the place of the clients, one for each group.
     verifying: Vec<VerifyingClient>,
+    user: Option<Credentials>,
+    /// By connection and group. Clones share a login, and checking a password is slow.
+    logins: RefCell<BTreeMap<[u64; 2], KvClient>>,
 }
 
 impl NativeSessions {
@@ -34,6 +37,7 @@ impl NativeSessions {
         timeout: Duration,
         tls: Option<&ClientTls>,
         verify: Option<&Path>,
+        user: Option<&Credentials>,
     ) -> Result<Self, Failure> {
         let endpoints = endpoints.iter().map(ToString::to_string);
         let options = ClientOptions { timeout, tls: tls.cloned(), ..ClientOptions::of(endpoints) };
@@ -43,7 +47,13 @@ impl NativeSessions {
         let verifying = verify.into_iter().cycle().zip(&groups).map(|(file, group)| {
             members(file, *group).map(|members| VerifyingClient::new(*group, members, &options))
         });
-        Ok(Self { clients, verifying: verifying.collect::<Result<_, _>>()?, groups })
+        Ok(Self {
+            clients,
+            verifying: verifying.collect::<Result<_, _>>()?,
+            groups,
+            user: user.cloned(),
+            logins: RefCell::default(),
+        })
     }
 
     /// The client of this number, for any service.
@@ -61,7 +71,14 @@ impl Sessions for NativeSessions {
     type Session = KvClient;
 
     fn session(&self, number: u64) -> KvClient {
-        self.client(number).into()
+        let kv = KvClient::from(self.client(number));
+        let Some(Credentials { user, password }) = &self.user else { return kv };
+        let place = [self.clients.len(), self.groups.len()].map(|count| number % count as u64);
+        self.logins
+            .borrow_mut()
+            .entry(place)
+            .or_insert_with(|| kv.with_user(user, password))
+            .clone()
     }
 }
 

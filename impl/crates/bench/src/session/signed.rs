@@ -21,7 +21,9 @@ impl<S> Signers<S> {
         open: impl AsyncFn(ServiceClient) -> Result<S, Failure>,
     ) -> Result<Self, Failure> {
         let (Pace::Closed { clients }, 0.0) = (workload.pace, workload.read_share) else {
-            return Err(Failure::Usage("--rate and --read-share work only with the kv service".into()));
+            return Err(Failure::Usage(
+                "--rate and --read-share work only with the kv service".into(),
+            ));
         };
         if workload.random_group {
             return Err(Failure::Usage("--random-group works only with the kv service".into()));
@@ -63,9 +65,13 @@ impl Spender {
         let (about, key) = (client.call(calls::about()).await?, SecretKey::generate()?);
         let outputs = vec![Output { owner: key.public().into(), amount: 1 }];
         let (_, first) = if about.coin.is_some() {
-            let from = from
-                .ok_or_else(|| Failure::Usage("a utxo benchmark needs an account that has coins; pass its private key file \
-                     with --from FILE".into()))?;
+            let from = from.ok_or_else(|| {
+                Failure::Usage(
+                    "a utxo benchmark needs an account that has coins; pass its private key file \
+                     with --from FILE"
+                        .into(),
+                )
+            })?;
             pay(&client, &[SecretKey::load(from)?], None, outputs, "").await?
         } else {
             let operation = Operation::Create { issuer: key.public().into(), data: "bench".into() };

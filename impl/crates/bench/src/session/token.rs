@@ -23,7 +23,9 @@ impl Holder {
         let data = abi::deployment(TOKEN, &["bench".to_owned(), u64::MAX.to_string()])?;
         let deploy = wallet.sign(&about, 0, Message { data, ..Message::default() });
         if !client.call(calls::send(deploy)).await?.1 {
-            return Err(Failure::refused("the group's gas_limit is too low for the benchmark's token contract"));
+            return Err(Failure::refused(
+                "the group's gas_limit is too low for the benchmark's token contract",
+            ));
         }
         let function = abi::function("transfer(address,uint256)").map_err(Failure::failed)?;
         let data =
@@ -38,8 +40,11 @@ impl Ask for Rc<Holder> {
         let signed = self.wallet.sign(&self.about, self.nonce.get(), self.transfer.clone());
         let (hash, succeeded) = self.client.call(calls::send(signed)).await?;
         self.nonce.update(|nonce| nonce + 1);
-        let failed =
-            || Failed { kind: "reverted", unknown: false, text: format!("transaction {hash} failed") };
+        let failed = || Failed {
+            kind: "reverted",
+            unknown: false,
+            text: format!("transaction {hash} failed"),
+        };
         succeeded.then_some(()).ok_or_else(failed)
     }
 }

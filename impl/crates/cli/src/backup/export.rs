@@ -86,7 +86,10 @@ pub(crate) fn write(
 fn open(from: &Path, args: &Args) -> Result<Source, Failure> {
     let resolved = |path: &Path| std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if resolved(from) == resolved(&args.file) {
-        return Err(Failure::Usage("the output file would overwrite the --from backup; choose another file name".to_owned()));
+        return Err(Failure::Usage(
+            "the output file would overwrite the --from backup; choose another file name"
+                .to_owned(),
+        ));
     }
     let mut source = Source::open(from, true).map_err(|error| Failure::of_file(from, &error))?;
     let groups = source.parts.iter().filter(|it| it.service() == "kv").map(|it| it.group);

@@ -165,7 +165,11 @@ impl<'a> Loader<'a> {
         // No key is empty, so the first part may as well begin there.
         let first = starts.next().flatten().map(|(_, group)| Some((Bytes::new(), group)));
         let routes = first.into_iter().chain(starts).collect::<Option<Routes>>();
-        Ok((group, routes.ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?))
+        Ok((
+            group,
+            routes
+                .ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?,
+        ))
     }
 
     fn client(&self) -> Result<Client, Failure> {
@@ -293,8 +297,8 @@ impl<'a> Loader<'a> {
         output: Output,
     ) -> Result<Remote, Failure> {
         let (id, unchanged) = (part.group, NewGroups::default());
-        let group =
-            GroupId::new(id).ok_or_else(|| Failure::refused(format!("{id} is not a valid group id")))?;
+        let group = GroupId::new(id)
+            .ok_or_else(|| Failure::refused(format!("{id} is not a valid group id")))?;
         let (saved, new) = (new.and(part.saved.as_ref()), new.unwrap_or(&unchanged));
         let spec = saved.map(|(header, _)| GroupSpec {
             id: id.into(),
@@ -357,9 +361,10 @@ impl<'a> Loader<'a> {
             .map_err(group::refuse)
             .and_then(|_| nodes::pick(&self.inventory.nodes, &spec.members));
         picked.map_err(|failure| match failure {
-            Failure::Usage(why) => {
-                Failure::Usage(format!("group {}: {why}; choose other members with --members", spec.id))
-            }
+            Failure::Usage(why) => Failure::Usage(format!(
+                "group {}: {why}; choose other members with --members",
+                spec.id
+            )),
             other => other,
         })
     }

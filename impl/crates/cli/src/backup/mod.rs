@@ -53,7 +53,8 @@ pub(crate) fn destination(file: &Path) -> Result<Destination, Failure> {
     if destination.is_terminal() {
         return Err(Failure::Usage(
             "refusing to write a binary backup to a terminal; specify a file, or redirect the \
-             output".to_owned(),
+             output"
+                .to_owned(),
         ));
     }
     Ok(destination)

@@ -169,7 +169,8 @@ fn assign_groups(source: &mut Source, to: Option<i32>, node: &NodeOptions) -> Re
             default.or(node.etcd.routes.iter().map(|it| it.group).min()).ok_or_else(|| {
                 Failure::Usage(
                     "cannot determine which group to restore the etcd snapshot into; set `[etcd] \
-                     default_group`, or pass --to".to_owned(),
+                     default_group`, or pass --to"
+                        .to_owned(),
                 )
             })?;
         source.split(first.get(), &routes(&node.etcd, default));

@@ -110,8 +110,11 @@ impl Remote {
     }
 
     fn too_old(&self) -> Fault {
-        Fault::Unsupported(format!("group {}: a member runs an earlier release that does not support this restore; \
-             upgrade all members", self.group()))
+        Fault::Unsupported(format!(
+            "group {}: a member runs an earlier release that does not support this restore; \
+             upgrade all members",
+            self.group()
+        ))
     }
 }
 

@@ -103,16 +103,21 @@ pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure>
     }
     if args.to.is_some() && source.parts.iter().any(|it| it.tenant.is_some()) {
         return Err(Failure::Usage(
-            "--to: the group belongs to a tenant; use `roadstead tenant restore NAME FILE`".to_owned(),
+            "--to: the group belongs to a tenant; use `roadstead tenant restore NAME FILE`"
+                .to_owned(),
         ));
     }
     Ok(source)
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    if args.offline.is_set() {
-        return super::offline::run(args, output);
-    }
+    let restore = if args.offline.is_set() { super::offline::run } else { run_online };
+    restore(args, output)?;
+    let Some(protocol) = &args.consensus_protocol else { return Ok(()) };
+    output.note(&format!("consensus protocol: {}", protocol.to_lowercase()))
+}
+
+fn run_online(args: &Args, output: Output) -> Result<(), Failure> {
     let sources = args.files.iter().map(|it| args.reading.open(it)).collect::<Result<_, _>>()?;
     let source = select(args, Source::merge(sources).map_err(Failure::refused)?)?;
     let new = NewGroups {

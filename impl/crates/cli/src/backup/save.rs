@@ -300,7 +300,8 @@ impl<'a> Backup<'a> {
             }
             return Ok(());
         }
-        let kept = kept.map_or_else(String::new, |it| format!("; the partial backup is in {}", it.display()));
+        let kept = kept
+            .map_or_else(String::new, |it| format!("; the partial backup is in {}", it.display()));
         let hint = if args.data_dir.is_some() {
             "save the missing groups from another node, and restore the files together"
         } else {

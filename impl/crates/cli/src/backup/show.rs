@@ -186,11 +186,16 @@ pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
         (Format::State, _) => "readable, but its format has no checksum",
         (_, Scope::Cluster) => "intact and complete",
         (_, Scope::Selection) => "intact, with the groups that were selected",
-        (_, Scope::Unknown) => "intact, but the file does not record whether the cluster had other groups",
+        (_, Scope::Unknown) => {
+            "intact, but the file does not record whether the cluster had other groups"
+        }
     };
     Plan::new(source, 0).map_err(|error| failed(&error))?;
     if !listing.gaps.is_empty() {
-        return Err(failed(&format!("the backup is intact, but incomplete: {}", listing.gaps.join("; "))));
+        return Err(failed(&format!(
+            "the backup is intact, but incomplete: {}",
+            listing.gaps.join("; ")
+        )));
     }
     output.value(&listing, |it| format!("{names}: {verdict}; groups: {}", it.groups.len()))
 }

@@ -45,7 +45,8 @@ pub(crate) struct Args {
 pub(crate) fn confirm(what: Undo, yes: bool) -> Result<&'static str, Failure> {
     match what {
         Undo::Discard if !yes => Err(Failure::Usage(
-            "this permanently deletes the data that was kept for undo; add --yes to confirm".to_owned(),
+            "this permanently deletes the data that was kept for undo; add --yes to confirm"
+                .to_owned(),
         )),
         Undo::Discard => Ok("no longer keeps data for undo"),
         Undo::Redo => Ok("has the restored data"),

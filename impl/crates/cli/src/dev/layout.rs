@@ -46,6 +46,8 @@ pub(super) struct Layout {
     pub(super) groups: Vec<i32>,
     /// What they replicate.
     pub(super) service: String,
+    /// Their consensus protocol.
+    pub(super) protocol: Protocol,
     /// The cluster that the nodes belong to.
     pub(super) cluster: ClusterId,
     /// The folder with their certificates, if they speak TLS.
@@ -162,6 +164,7 @@ impl Layout {
             dir: args.dir.clone(),
             nodes: places,
             groups: groups.into_keys().collect(),
+            protocol,
             service,
             cluster,
             tls,

@@ -78,8 +78,9 @@ pub(super) fn protocol(word: &str) -> Result<Protocol, String> {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let program = std::env::current_exe()
-        .map_err(|error| Failure::failed(format!("failed to find the path of the roadstead executable: {error}")))?;
+    let program = std::env::current_exe().map_err(|error| {
+        Failure::failed(format!("failed to find the path of the roadstead executable: {error}"))
+    })?;
     let layout = Layout::prepare(args)?;
     let live = !output.json && std::io::stdout().is_terminal();
     let screen = Screen::new(output, live, &program, &layout);

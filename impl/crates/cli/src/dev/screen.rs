@@ -36,6 +36,7 @@ pub(super) struct Screen {
     /// The folder with the certificates, if the nodes speak TLS.
     tls: Option<PathBuf>,
     groups: usize,
+    protocol: roadstead_config::Protocol,
     to_try: [&'static str; 2],
     /// Lines of the table that is on the terminal now.
     drawn: u16,
@@ -52,6 +53,7 @@ impl Screen {
             dir: layout.dir.clone(),
             tls: layout.tls.clone(),
             groups: layout.groups.len(),
+            protocol: layout.protocol,
             to_try: super::users::to_try(&layout.service),
             drawn: 0,
         }
@@ -83,6 +85,7 @@ impl Screen {
             self.groups,
             quoted(&self.dir)
         ))?;
+        out.line(&format!("consensus protocol: {}", self.protocol))?;
         for (place, pid) in self.places.iter().zip(pids) {
             out.line(&format!(
                 "  node {}  {}  pid {pid}  log {}",
@@ -96,8 +99,10 @@ impl Screen {
             out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
         }
         if self.tls.is_some() {
-            out.line("  once there are tenants, the console needs a login; `roadstead operator add` \
-                 creates one")?;
+            out.line(
+                "  once there are tenants, the console needs a login; `roadstead operator add` \
+                 creates one",
+            )?;
         }
         if cfg!(debug_assertions) {
             out.line(

@@ -83,9 +83,9 @@ impl Flags {
             (own, overridden) = settings
                 .into_iter()
                 .partition(|it| ["config-file", "replaces"].contains(&&*it.flag));
-            flags
-                .unused
-                .extend(overridden.iter().map(|it| format!("{} (overridden by --config-file)", it.named)));
+            flags.unused.extend(
+                overridden.iter().map(|it| format!("{} (overridden by --config-file)", it.named)),
+            );
             settings = file::read(Path::new(&file)).map_err(|why| format!("{file}: {why}"))?;
             settings.extend(own);
             flags.file = Some(file);
@@ -101,7 +101,8 @@ impl Flags {
             let why = match last.get(&lost.flag) {
                 Some(kept) if kept.value == lost.value => continue,
                 Some(kept) => format!("{} sets a different value; remove one of them", kept.named),
-                None => "this setting is ignored when --config-file is used; move it into the file".to_owned(),
+                None => "this setting is ignored when --config-file is used; move it into the file"
+                    .to_owned(),
             };
             return Err(format!("{}: {why}", lost.named));
         }
@@ -191,8 +192,9 @@ fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, String> {
     let (mut arguments, mut settings) = (arguments.iter().peekable(), Vec::new());
     while let Some(argument) = arguments.next() {
         let written = argument.trim().strip_prefix('-').map(|it| it.trim_start_matches('-'));
-        let written = written
-            .ok_or_else(|| format!("{argument:?} is not a flag; separate list items with commas, without spaces"))?;
+        let written = written.ok_or_else(|| {
+            format!("{argument:?} is not a flag; separate list items with commas, without spaces")
+        })?;
         let is_value = |next: &&String| !next.starts_with('-') || next.parse::<i64>().is_ok();
         let (flag, value) = written.split_once('=').unwrap_or_else(|| {
             (written, arguments.next_if(is_value).map_or(SWITCH, String::as_str))
@@ -325,7 +327,9 @@ pub(super) mod tests {
             assert!(read_file(text, arguments).unwrap_err().contains(error), "{text} {arguments}");
         }
         let variable = [("ETCD_CLIENT_CERT_AUTH", "1")];
-        assert!(read("--client-cert-auth=false", &variable).unwrap_err().contains("a different value"));
+        assert!(
+            read("--client-cert-auth=false", &variable).unwrap_err().contains("a different value")
+        );
         assert!(read("--client-cert-auth", &variable).is_ok());
         assert!(read_file("name: a", "--client-cert-auth=false --cors *").is_ok());
     }

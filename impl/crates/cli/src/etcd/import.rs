@@ -109,7 +109,11 @@ pub(super) fn convert(folder: &Folder, etcd: &EtcdBootstrap) -> Result<(), Failu
     let imported = load(folder, reservation, &plan, peers, etcd.cluster.to_string())?;
     folder.finish_import(&Imported { own, ..imported }).map_err(Failure::failed)?;
     let kept = folder.set_etcd_aside().map_err(Failure::failed)?;
-    tracing::info!(items = plan.items(0), "import finished; {} is no longer needed", kept.display());
+    tracing::info!(
+        items = plan.items(0),
+        "import finished; {} is no longer needed",
+        kept.display()
+    );
     Ok(())
 }
 

@@ -94,9 +94,10 @@ pub(super) fn cluster(
 /// 0.3 took the snapshot's voters unchecked.
 fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), String> {
     let Some([file, _]) = folder.snapshot() else { return Ok(()) };
-    let (stored, _) = Source::open(&file, false)
-        .and_then(|source| source.etcd_cluster())
-        .map_err(|error| format!("{}: {error}; run `roadstead etcd import` again", file.display()))?;
+    let (stored, _) =
+        Source::open(&file, false).and_then(|source| source.etcd_cluster()).map_err(|error| {
+            format!("{}: {error}; run `roadstead etcd import` again", file.display())
+        })?;
     if voters(&stored).iter().flatten().eq(&imported.peers) {
         founders(Some(&stored), None)?;
     }

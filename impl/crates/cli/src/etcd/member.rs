@@ -105,9 +105,9 @@ pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), Stri
     };
     let refuse = |why: &str| flags.refuse("initial-cluster", why);
     let members = initial_cluster(text).map_err(|why| refuse(&why))?;
-    let own = members
-        .get(name)
-        .ok_or_else(|| refuse(&format!("the list has no member {name:?}; add it, or correct --name")))?;
+    let own = members.get(name).ok_or_else(|| {
+        refuse(&format!("the list has no member {name:?}; add it, or correct --name"))
+    })?;
     let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
     let named = flags.list("initial-advertise-peer-urls");
     if !named.is_empty() && !named.iter().any(|url| url::peer(url).as_ref() == Some(own)) {
@@ -138,7 +138,8 @@ impl Member {
     ) -> Result<(), String> {
         let damaged = || {
             "member.json is corrupt; remove this member, and add it again with an empty data \
-             directory".to_owned()
+             directory"
+                .to_owned()
         };
         let peers =
             self.peers.iter().map(|(id, address)| Some((NodeId(*id), address.parse().ok()?)));
@@ -217,7 +218,9 @@ fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<
         for answer in ask(own, cluster, connector)? {
             match answer.map(|(address, status)| (seen_by(status, &address, own), address)) {
                 Ok((Some(member), _)) => found.push(member),
-                Ok((None, address)) => reasons.push(format!("{address} has no member with the peer address {own}")),
+                Ok((None, address)) => {
+                    reasons.push(format!("{address} has no member with the peer address {own}"))
+                }
                 Err(error) => reasons.push(error.to_string()),
             }
         }

@@ -75,7 +75,10 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     // All flags are checked before the folder records anything.
     let (mut config, mut extras) = node::configure(&flags).map_err(usage)?;
     if !flags.unused.is_empty() {
-        tracing::warn!("ignoring etcd settings that have no effect in Roadstead: {}", flags.unused.join(", "));
+        tracing::warn!(
+            "ignoring etcd settings that have no effect in Roadstead: {}",
+            flags.unused.join(", ")
+        );
     }
     if !flags.unknown.is_empty() {
         tracing::warn!(
@@ -113,7 +116,9 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
 fn force_new_cluster(config: &NodeConfig) -> Result<(), Failure> {
     let forced = roadstead_node::offline::force_new_cluster(&config.clone().into());
     if forced.map_err(|error| Failure::logged(1, &format!("--force-new-cluster: {error}")))? {
-        tracing::warn!("--force-new-cluster removed all other members; writes that only they had are lost");
+        tracing::warn!(
+            "--force-new-cluster removed all other members; writes that only they had are lost"
+        );
     }
     tracing::warn!(
         "remove --force-new-cluster, or the next start removes the members that you add"

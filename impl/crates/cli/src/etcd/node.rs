@@ -68,8 +68,9 @@ pub(super) fn log(flags: &Flags) -> LogConfig {
 pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
     let mut extras = Extras::default();
     let mut listeners = peer_listeners(flags)?.into_iter();
-    let own =
-        listeners.next().ok_or_else(|| flags.refuse("listen-peer-urls", "at least one URL is required"))?;
+    let own = listeners
+        .next()
+        .ok_or_else(|| flags.refuse("listen-peer-urls", "at least one URL is required"))?;
     let (tls, policy) = own.tls.unzip();
     (extras.listeners.policy, extras.listeners.terms) =
         (policy.unwrap_or_default(), Some(own.terms));
@@ -127,7 +128,9 @@ pub(super) fn check_files(
 ) -> Result<(), String> {
     let open = |listeners: Listeners, own, whose: &str| {
         let opened = listeners.open(own, config.node).map(drop);
-        opened.map_err(|error| format!("failed to load the certificate, key and CA for {whose}: {error}"))
+        opened.map_err(|error| {
+            format!("failed to load the certificate, key and CA for {whose}: {error}")
+        })
     };
     open(
         Listeners { further: Vec::new(), ..extras.listeners.clone() },
@@ -210,14 +213,16 @@ fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
             .parsed(retention, "a number of revisions", |it| it.parse().ok())?
             .filter(|it| *it > 0);
     } else {
-        let time = flags.parsed(retention, "a number of hours, or a duration such as 30m", |it| {
-            input::duration(it, Duration::from_secs(3600))
-        })?;
+        let time =
+            flags.parsed(retention, "a number of hours, or a duration such as 30m", |it| {
+                input::duration(it, Duration::from_secs(3600))
+            })?;
         config.history = time.filter(|it| !it.is_zero()).map(|it| it.max(Duration::from_secs(1)));
     }
     for flag in ["experimental-watch-progress-notify-interval", "watch-progress-notify-interval"] {
-        let time = flags
-            .parsed(flag, "a duration such as 5s", |it| input::duration(it, Duration::from_secs(1)))?;
+        let time = flags.parsed(flag, "a duration such as 5s", |it| {
+            input::duration(it, Duration::from_secs(1))
+        })?;
         config.progress = time
             .filter(|it| !it.is_zero())
             .map(|it| it.max(Duration::from_millis(100)))
@@ -400,7 +405,10 @@ mod tests {
             ("--listen-client-urls tcp://127.0.0.1:1", "is not http://IP:PORT"),
             (&*format!("{https} --client-cert-allowed-hostname a"), "--trusted-ca-file: "),
             (&*format!("{https} --trusted-ca-file a --client-cert-allowed-hostname ,"), "is empty"),
-            (&*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"), "not be lower"),
+            (
+                &*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"),
+                "not be lower",
+            ),
             ("--auth-token-ttl 60", "do not expire"),
             ("--auth-token jwt,sign-method=none", "must be one of"),
             ("--auth-token jwt,sign-method=HS256", "shared secret"),

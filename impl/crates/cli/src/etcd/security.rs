@@ -44,9 +44,10 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
             ));
         }
         None if role == Role::Peer || needs_ca => {
-            let why =
-                format!("specify the CA that signs {side} certificates; the system's trust store is \
-                     not used");
+            let why = format!(
+                "specify the CA that signs {side} certificates; the system's trust store is \
+                     not used"
+            );
             return Err(flags.refuse(&flag("trusted-ca-file"), &why));
         }
         ca => ca.unwrap_or_default(),
@@ -104,7 +105,8 @@ pub(super) fn refuse_without_tls(
     settings: &[&str],
     urls: &str,
 ) -> Result<(), String> {
-    let why = format!("this setting has no effect without TLS; use https:// in --{urls}, or remove it");
+    let why =
+        format!("this setting has no effect without TLS; use https:// in --{urls}, or remove it");
     settings.iter().find(|it| flags.restricts(it)).map_or(Ok(()), |it| Err(flags.refuse(it, &why)))
 }
 
@@ -152,7 +154,10 @@ pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
     if has_ttl {
         tracing::warn!(
             "{}",
-            flags.refuse("auth-token-ttl", "ignored for JWTs, which use the ttl= option of --auth-token, as in etcd")
+            flags.refuse(
+                "auth-token-ttl",
+                "ignored for JWTs, which use the ttl= option of --auth-token, as in etcd"
+            )
         );
     }
     let mut options = BTreeMap::new();

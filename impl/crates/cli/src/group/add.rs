@@ -103,7 +103,11 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
 }
 
 /// Prints each member's outcome, and then the protocol.
-pub(super) fn report(output: Output, spec: &GroupSpec, outcomes: Vec<Outcome>) -> Result<(), Failure> {
+pub(super) fn report(
+    output: Output,
+    spec: &GroupSpec,
+    outcomes: Vec<Outcome>,
+) -> Result<(), Failure> {
     finish(output, &format!("group {}", spec.id), outcomes)?;
     let protocol = if is_raft(spec) { Protocol::Raft } else { Protocol::Pbft };
     output.note(&format!("consensus protocol: {protocol}"))
@@ -178,7 +182,10 @@ async fn refuse_if_elsewhere(
     nodes.retain(|_, address| members.iter().all(|(_, member)| member != address));
     let copies = ask_each::<GroupStatus>(admin, &nodes, &format!("/v1/groups/{id}")).await;
     let Some(node) = copies.said.keys().next() else {
-        output.warn_of_silent(&copies.silent, &format!("cannot check whether group {id} already exists there"));
+        output.warn_of_silent(
+            &copies.silent,
+            &format!("cannot check whether group {id} already exists there"),
+        );
         return Ok(copies.silent.is_empty());
     };
     Err(Failure::refused(format!("group {id} exists on node {node}; choose another id")))

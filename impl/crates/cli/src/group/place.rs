@@ -1,9 +1,6 @@
 //! `roadstead group add` as a request: with a catalog, for a range, or with a replica count.
 
-use super::{
-    add, check_keys,
-    outcome::Outcome,
-};
+use super::{add, check_keys, outcome::Outcome};
 use crate::{
     copies::ask_each,
     failure::Failure,
@@ -36,7 +33,10 @@ pub(super) async fn run(
     let active = job.intent.nodes().keys().filter(|it| !job.intent.is_leaving(**it));
     let unheard =
         Vec::from_iter(active.map(|it| it.0).filter(|it| !nodes.addresses.contains_key(it)));
-    output.warn_of_silent(&unheard, "no replicas are placed there, and existing groups there cannot be detected");
+    output.warn_of_silent(
+        &unheard,
+        "no replicas are placed there, and existing groups there cannot be detected",
+    );
 
     let (mut plan, mut checked) = (BTreeMap::new(), BTreeSet::new());
     for (&id, group) in job.intent.groups().range(new.first..=new.last) {
@@ -50,7 +50,10 @@ pub(super) async fn run(
         // An earlier run of this very command may have put all members of the group there.
         let may_exist = args.replicas.is_some() && unheard.len() >= new.replicas;
         if catalog.is_none() && may_exist && lacking == members {
-            let error = format!("no response from node {}, which may already host group {id}", list(&unheard));
+            let error = format!(
+                "no response from node {}, which may already host group {id}",
+                list(&unheard)
+            );
             let hint = "nothing was added; start the node, or pass --members if you are sure that the group id is unused";
             return Err(Failure::unavailable(error, hint));
         }

@@ -126,7 +126,9 @@ async fn follow(nodes: &Nodes, catalog: &Catalog, id: GroupId) -> Result<Vec<Out
         if nodes.silent.contains(&node)
             && !(is_member && matches!(record, Some(Group { is_pbft: true, .. })))
         {
-            outcomes.extend(is_member.then(|| Outcome::done(node, "will be removed when the node is back")));
+            outcomes.extend(
+                is_member.then(|| Outcome::done(node, "will be removed when the node is back")),
+            );
             continue;
         }
         match nodes.admin.delete::<GroupChanged>(address, &path).await {
@@ -213,7 +215,10 @@ async fn to_delete(
             None if silent.is_empty() => admin.get_any(&args.writer.endpoints, path).await?.1,
             None => {
                 return Err(Failure::unavailable(
-                    format!("no reachable node hosts group {id}, but unreachable node {} might", list(&silent)),
+                    format!(
+                        "no reachable node hosts group {id}, but unreachable node {} might",
+                        list(&silent)
+                    ),
                     "run the command again when those nodes are up",
                 ));
             }

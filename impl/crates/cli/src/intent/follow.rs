@@ -137,7 +137,11 @@ impl Job<'_> {
             wait => (wait, REPORT),
         };
         let error = task.error.clone().unwrap_or_else(|| wait.to_string());
-        let hint = if self.catalog.is_some() { RECORDED } else { "fix the cause, and run the command again" };
+        let hint = if self.catalog.is_some() {
+            RECORDED
+        } else {
+            "fix the cause, and run the command again"
+        };
         if waited < limit { Ok(()) } else { Err(Failure::unavailable(error, hint)) }
     }
 

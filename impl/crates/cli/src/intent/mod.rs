@@ -48,8 +48,10 @@ impl<'a> Job<'a> {
         }
         let groups = catalog.submit(&request).await?.groups;
         if std::io::stderr().is_terminal() && !groups.is_empty() {
-            terminal::report("the request is recorded in the catalog, and continues even if you interrupt \
-                 this command");
+            terminal::report(
+                "the request is recorded in the catalog, and continues even if you interrupt \
+                 this command",
+            );
         }
         let lost = || Failure::unavailable("lost contact with all nodes", follow::RECORDED);
         let catalog = nodes.catalog(ids).await.ok_or_else(lost)?;
@@ -83,8 +85,10 @@ impl<'a> Job<'a> {
             let hint = match keyless[..] {
                 _ if !why.is_about_availability() => return Failure::refused(why),
                 [] => "`roadstead node list` shows the nodes",
-                _ => "some reachable nodes have no signing key; pbft needs `key` in each member's \
-                     configuration",
+                _ => {
+                    "some reachable nodes have no signing key; pbft needs `key` in each member's \
+                     configuration"
+                }
             };
             Failure::unavailable(why.to_string(), hint)
         })?;

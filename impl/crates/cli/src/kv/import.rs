@@ -82,7 +82,9 @@ async fn import(
     let (mut compacted, mut saved) = (0, 0);
     while let Some((key, value)) = records.recv().await {
         batch.reserve(key.len() + value.len()).await?;
-        match Record::decode(&key, &value).map_err(|_| unreadable("a record in the backup is malformed"))? {
+        match Record::decode(&key, &value)
+            .map_err(|_| unreadable("a record in the backup is malformed"))?
+        {
             Record::Change { .. } => batch.next.items.push((key, Bytes::clone(&value))),
             Record::Lease { id, ttl } if batch.leases.insert(id) => {
                 batch.next.leases.push((id, ttl))

@@ -116,8 +116,9 @@ impl At<'_> {
     }
 
     pub(super) fn client(&self, group: i32) -> Result<KvClient, Failure> {
-        let group = GroupId::new(group)
-            .ok_or_else(|| Failure::Usage("--group: a group id must be in the range 0 to 2147483647".to_owned()))?;
+        let group = GroupId::new(group).ok_or_else(|| {
+            Failure::Usage("--group: a group id must be in the range 0 to 2147483647".to_owned())
+        })?;
         self.target.client(group)
     }
 

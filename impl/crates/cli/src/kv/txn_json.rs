@@ -194,9 +194,9 @@ pub(super) fn delete(
 ) -> Result<DeleteRangeRequest, Failure> {
     let first = encoding.read_key(key)?;
     match (end, prefix) {
-        (Some(_), true) => {
-            Err(Failure::Usage(format!("{key:?}: specify either a prefix or a range end, not both")))
-        }
+        (Some(_), true) => Err(Failure::Usage(format!(
+            "{key:?}: specify either a prefix or a range end, not both"
+        ))),
         (Some(end), false) => Ok(DeleteRangeRequest {
             range_end: encoding.read_key(end)?,
             ..DeleteRangeRequest::key(first)

@@ -28,11 +28,13 @@ pub(super) fn from_text(text: &str, encoding: Encoding) -> Result<TxnRequest, Fa
             0 => txn.compare.push(comparison(line, encoding).map_err(in_line)?),
             1 => txn.success.push(operation(line, encoding).map_err(in_line)?),
             2 => txn.failure.push(operation(line, encoding).map_err(in_line)?),
-            _ => return Err(at(
-                "a transaction has at most three parts: comparisons, success operations and \
+            _ => {
+                return Err(at(
+                    "a transaction has at most three parts: comparisons, success operations and \
                  failure operations"
-                    .to_owned(),
-            )),
+                        .to_owned(),
+                ));
+            }
         }
     }
     Ok(txn)
@@ -41,7 +43,9 @@ pub(super) fn from_text(text: &str, encoding: Encoding) -> Result<TxnRequest, Fa
 /// `value("key") = "x"`.
 fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
     let form = || {
-        Failure::Usage("expected a comparison such as value(\"key\") = \"x\" or mod(\"key\") > 5".to_owned())
+        Failure::Usage(
+            "expected a comparison such as value(\"key\") = \"x\" or mod(\"key\") > 5".to_owned(),
+        )
     };
     let (target, rest) = line.split_once('(').ok_or_else(form)?;
     let mut words = words(rest)?.into_iter();
@@ -85,7 +89,8 @@ fn comparison(line: &str, encoding: Encoding) -> Result<Compare, Failure> {
 
 /// `put KEY VALUE`, `get KEY [END]`, `del KEY [END]`, with options.
 fn operation(line: &str, encoding: Encoding) -> Result<RequestOp, Failure> {
-    let form = || Failure::Usage("expected put KEY VALUE, get KEY [END] or del KEY [END]".to_owned());
+    let form =
+        || Failure::Usage("expected put KEY VALUE, get KEY [END] or del KEY [END]".to_owned());
     let (mut prefix, mut prev_kv, mut arguments) = (false, false, Vec::new());
     for word in line_words(line)? {
         match word.as_str() {
@@ -172,7 +177,11 @@ fn quoted(rest: &mut impl Iterator<Item = char>) -> Result<String, Failure> {
                 Some('n') => '\n',
                 Some('t') => '\t',
                 Some(c @ ('"' | '\\')) => c,
-                _ => return Err(Failure::Usage("invalid escape: \\ must be followed by one of \" \\ n t".to_owned())),
+                _ => {
+                    return Err(Failure::Usage(
+                        "invalid escape: \\ must be followed by one of \" \\ n t".to_owned(),
+                    ));
+                }
             }),
             Some(c) => text.push(c),
             None => return Err(Failure::Usage("unterminated double quote".to_owned())),
@@ -229,7 +238,10 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         for (text, expected) in [
-            ("value(\"a\" = 1", "line 1 of the transaction, `value(\"a\" = 1`: expected a comparison such as"),
+            (
+                "value(\"a\" = 1",
+                "line 1 of the transaction, `value(\"a\" = 1`: expected a comparison such as",
+            ),
             (
                 "size(a) = 1",
                 "line 1 of the transaction, `size(a) = 1`: \"size\" cannot be compared",
@@ -240,7 +252,10 @@ mod tests {
             ("\nput a 1 --prefix", "expected put KEY VALUE"),
             ("\nget \"a", "unterminated double quote"),
             ("\ndel a b --prefix", "either a prefix or a range end"),
-            ("\n\n\n\nput a 1", "line 5 of the transaction, `put a 1`: a transaction has at most three parts"),
+            (
+                "\n\n\n\nput a 1",
+                "line 5 of the transaction, `put a 1`: a transaction has at most three parts",
+            ),
         ] {
             match from_text(text, Encoding::Text) {
                 Err(Failure::Usage(error)) => {

@@ -57,6 +57,8 @@ fn owner(text: &str) -> Result<Owner, String> {
         file if file.is_file() => {
             SecretKey::load(file).map(|key| key.public().into()).map_err(|error| error.to_string())
         }
-        _ => text.parse().map_err(|error| format!("{error}; expected a public key, or the path of a private key file")),
+        _ => text.parse().map_err(|error| {
+            format!("{error}; expected a public key, or the path of a private key file")
+        }),
     }
 }

@@ -22,7 +22,9 @@ impl Nodes {
         let address = self.addresses.get(&node).ok_or_else(|| {
             Failure::unavailable(
                 format!("group {id}: node {node} does not respond, so its public key is unknown"),
-                format!("start the node, or pass its public key with `--member-key {node}=ed25519:…`"),
+                format!(
+                    "start the node, or pass its public key with `--member-key {node}=ed25519:…`"
+                ),
             )
         })?;
         Ok(self.admin.get(address, &path(id)).await?)
@@ -160,7 +162,9 @@ impl Nodes {
         let said = ask_each::<Approvals>(&self.admin, &self.addresses, &path(id)).await.said;
         for (node, key) in wanted.keys.iter().filter(|(it, _)| self.addresses.contains_key(it)) {
             let why = match said.get(node) {
-                Some(it) if it.key != *key => "the node's key has changed, so run the command again",
+                Some(it) if it.key != *key => {
+                    "the node's key has changed, so run the command again"
+                }
                 Some(it) if self.are_own || (!it.members.is_empty() && it.index >= wanted.on) => {
                     continue;
                 }

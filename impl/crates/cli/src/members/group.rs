@@ -99,11 +99,15 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let approves = args.verb == Some(Verb::Approve);
     let takes_keys = matches!(args.verb, Some(Verb::Add | Verb::Replace | Verb::Rekey));
     if approves && (!args.nodes.is_empty() || args.learner) {
-        return Err(Failure::Usage("`approve` takes no nodes; list your own nodes in --endpoints".into()));
+        return Err(Failure::Usage(
+            "`approve` takes no nodes; list your own nodes in --endpoints".into(),
+        ));
     } else if args.change.is_some() && !approves {
         return Err(Failure::Usage("--change can only be used with `approve`".into()));
     } else if !args.member_key.is_empty() && !takes_keys {
-        return Err(Failure::Usage("--member-key can only be used with `add`, `replace` or `rekey`".into()));
+        return Err(Failure::Usage(
+            "--member-key can only be used with `add`, `replace` or `rekey`".into(),
+        ));
     }
     block_on(async {
         let nodes = Nodes::of(&args.writer, args.own || approves).await?;
@@ -117,7 +121,10 @@ async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
         (Err(failure), Some(node)) if args.own && args.verb.is_none() => {
             let own = nodes.approvals(*node, id).await.map_err(|_| failure)?;
             return output.value(&own, |it| {
-                format!("node {node} is not a member; to add it, pass `--member-key {node}={}`", it.key)
+                format!(
+                    "node {node} is not a member; to add it, pass `--member-key {node}={}`",
+                    it.key
+                )
             });
         }
         (seen, _) => seen?,
@@ -204,7 +211,8 @@ pub(super) fn edit(
 ) -> Result<MembersChange, Failure> {
     let (now, id) = (seen.configuration()?, seen.status.id);
     let is_member = |node: &u32| seen.status.everybody().contains(node);
-    let no_member = |node| Err(Failure::refused(format!("node {node} is not a member of group {id}")));
+    let no_member =
+        |node| Err(Failure::refused(format!("node {node} is not a member of group {id}")));
     let each = |edit: fn(_, _) -> _| nodes.iter().copied().fold(now.unchanged(), edit);
     let change = match (verb, nodes) {
         (verb, _) if learner && verb != Verb::Add => {
@@ -231,7 +239,8 @@ pub(super) fn edit(
         (Verb::Cancel | Verb::Replace, _) | (_, []) => {
             return Err(Failure::Usage(
                 "wrong number of nodes: `replace` takes two, `cancel` takes none, and the other \
-                 actions take one or more".into(),
+                 actions take one or more"
+                    .into(),
             ));
         }
         (Verb::Add, _) if learner && nodes.iter().any(|it| now.voters.contains(it)) => {

@@ -180,7 +180,8 @@ impl Nodes {
             return run(id).await;
         }
         let lists = ask_each::<GroupList>(&self.admin, &self.known, "/v1/groups").await;
-        output.warn_of_silent(&lists.silent, "skipping groups that exist only on unreachable nodes");
+        output
+            .warn_of_silent(&lists.silent, "skipping groups that exist only on unreachable nodes");
         let all = lists.said.values().flat_map(|it| &it.groups).map(|it| it.id);
         let found = std::collections::BTreeSet::from_iter(all.filter(|id| ids.contains(*id)));
         let (count, mut failed) = (found.len(), 0);
@@ -252,7 +253,10 @@ impl Nodes {
         };
         if let Some(Seen { node, status }) = views.iter().find(waits) {
             return Err(Failure::unavailable(
-                format!("node {node} cannot join yet: {}", status.unavailable.as_deref().unwrap_or_default()),
+                format!(
+                    "node {node} cannot join yet: {}",
+                    status.unavailable.as_deref().unwrap_or_default()
+                ),
                 format!(
                     "if the node that it is waiting for is permanently lost, run `roadstead \
                      group members {id} cancel`, `remove` the lost node, and then `add {node}`"

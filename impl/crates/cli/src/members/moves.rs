@@ -53,7 +53,10 @@ pub(crate) struct Moving {
 
 pub(crate) async fn balance(args: &Balance, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(&args.writer).await?;
-    output.warn_of_silent(&nodes.silent, "no replica or leader is moved to or from an unreachable node");
+    output.warn_of_silent(
+        &nodes.silent,
+        "no replica or leader is moved to or from an unreachable node",
+    );
     let mut request = Request::Balance { leaders_only: args.leaders_only };
     // Its release does not serve groups that are elsewhere.
     if let Some((node, _)) = nodes.statuses.iter().find(|it| it.1.data_format.is_none())
@@ -136,7 +139,12 @@ async fn follow(
             planned.and_then(|to| before.get(&id.get())?.status.leader.filter(|it| *it != to));
         let has_moved = |it: &Seen| !is_pending(it) && (old.is_none() || it.status.leader != old);
         let seen = Some(job.follow(id, &batch).await?).filter(has_moved);
-        seen.ok_or_else(|| Failure::unavailable("the move did not complete", "run `roadstead status` to see the cause"))
+        seen.ok_or_else(|| {
+            Failure::unavailable(
+                "the move did not complete",
+                "run `roadstead status` to see the cause",
+            )
+        })
     };
     let (moved, leads) = if dry_run { ("would move", "would lead") } else { ("moved", "leads") };
     let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });

@@ -278,9 +278,10 @@ async fn set_address(
         nodes.admin.post::<NodeAddress>(address, "/v1/nodes", &body).await?;
     }
     if addr.is_none() {
-        let consequence =
-            format!("if node {node} is a member of a group on an unreachable node, undo this with \
-                 `roadstead node address`");
+        let consequence = format!(
+            "if node {node} is a member of a group on an unreachable node, undo this with \
+                 `roadstead node address`"
+        );
         output.warn_of_silent(&silent, &consequence);
     }
     let again = addr.map_or(format!("forget {node}"), |addr| format!("address {node} {addr}"));
@@ -309,7 +310,8 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
         let hint = "start the new node, and pass its address with --addr";
         return Err(Failure::unavailable(format!("node {new} does not respond"), hint));
     }
-    let consequence = format!("node {old} remains a member of any groups that exist only on unreachable nodes");
+    let consequence =
+        format!("node {old} remains a member of any groups that exist only on unreachable nodes");
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
     let groups = Vec::from_iter(nodes.all().filter(|it| it.status.everybody().contains(&old)));
     if groups.is_empty() {
@@ -366,7 +368,10 @@ async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
         let connected = peers.iter().filter(|it| it.state == PeerState::Connected).count();
         match (connected, begun.elapsed() >= super::JOIN / 3) {
             (0, true) => {
-                return Err(Failure::unavailable(format!("no peer accepts connections from node {node}"), hint));
+                return Err(Failure::unavailable(
+                    format!("no peer accepts connections from node {node}"),
+                    hint,
+                ));
             }
             (_, is_late) if is_late || connected == peers.len() => return Ok(()),
             _ => sleep(LOOK_AGAIN).await,
@@ -376,7 +381,8 @@ async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
 
 async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> Result<(), Failure> {
     let mut nodes = Nodes::find(writer).await?;
-    let consequence = format!("node {node} remains a member of any groups that exist only on unreachable nodes");
+    let consequence =
+        format!("node {node} remains a member of any groups that exist only on unreachable nodes");
     output.warn_of_silent(&nodes.silent_besides(node), &consequence);
     if nodes.silent.contains(&node) {
         output.warn_of_silent(&[node], "a group that has no other member is not moved");

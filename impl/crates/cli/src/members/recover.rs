@@ -105,7 +105,10 @@ fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Fail
     if let Some(alive) =
         views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
     {
-        return refuse(format!("node {} is listed in --lost, but is still running this group", alive.node));
+        return refuse(format!(
+            "node {} is listed in --lost, but is still running this group",
+            alive.node
+        ));
     }
     let Some(best) = Seen::newest(views.iter().cloned()) else {
         return refuse("no reachable node is running this group".into());

@@ -174,7 +174,9 @@ async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'stati
         Kept { undo: true, .. } => Undo::Revert,
         Kept { redo: true, .. } => Undo::Redo,
         Kept { discard: true, .. } => Undo::Discard,
-        Kept { .. } => return Err(Failure::Usage("specify a file to restore, or pass --undo".to_owned())),
+        Kept { .. } => {
+            return Err(Failure::Usage("specify a file to restore, or pass --undo".to_owned()));
+        }
     };
     let done = crate::backup::undo::confirm(what, args.yes)?;
     let (targets, options) = (loader.existing(|id| id == group)?, loader.options().await);

@@ -148,7 +148,11 @@ async fn rotate(args: &Rotate, output: Output) -> Result<(), Failure> {
     let credentials = Credentials { tenants, name: &args.name, dir, days: args.validity.days };
     let response = credentials.rotate().await?;
     let (new, next) = (published(&credentials)?, credentials.revoke_previous_command());
-    report(&response, format!("{new}\nonce all clients have reconnected with the new certificate, run: {next}"), output)
+    report(
+        &response,
+        format!("{new}\nonce all clients have reconnected with the new certificate, run: {next}"),
+        output,
+    )
 }
 
 async fn revoke(args: &Revoke, output: Output) -> Result<(), Failure> {

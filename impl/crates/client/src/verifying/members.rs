@@ -24,9 +24,7 @@ pub enum BadMembers {
     )]
     NoGroup(GroupId),
     /// A member has no `[[peer]]` with an address and a public key.
-    #[error(
-        "member {0} of the PBFT group needs a [[peer]] with `id`, `addr` and its public `key`"
-    )]
+    #[error("member {0} of the PBFT group needs a [[peer]] with `id`, `addr` and its public `key`")]
     NoKey(u32),
     /// There are too few members to tolerate one Byzantine fault.
     #[error(

@@ -52,8 +52,11 @@ fn dispute_in(refusals: &Refusals, ranges: Ranges<'_>) -> Option<String> {
 fn explain(segment: &Segment<'_>, reason: Reason) -> Option<String> {
     let why = match reason {
         Reason::Unconfirmed => return None,
-        Reason::Changed => "their route has changed, and this node is still comparing its routes with those of \
-             its peers; retry shortly".into(),
+        Reason::Changed => {
+            "their route has changed, and this node is still comparing its routes with those of \
+             its peers; retry shortly"
+                .into()
+        }
         Reason::Differs(node, group) => format!(
             "node {node} routes them to group {group}, but this node does not; configure the same \
              default_group and routes on all nodes"

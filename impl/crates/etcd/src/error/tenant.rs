@@ -30,7 +30,9 @@ pub(crate) fn is_denial(status: &Status) -> bool {
 }
 
 pub(crate) fn not_for_tenants() -> Status {
-    Status::permission_denied("roadstead: this operation is not permitted for tenants; ask your operator")
+    Status::permission_denied(
+        "roadstead: this operation is not permitted for tenants; ask your operator",
+    )
 }
 
 /// A client without a tenant has named a tenant's group.

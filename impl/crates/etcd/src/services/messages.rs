@@ -57,7 +57,8 @@ impl Messages {
             Some(encoding) if encoding == "identity" => false,
             Some(encoding) if encoding == "gzip" => true,
             Some(encoding) => {
-                let why = format!("roadstead: {ENCODING_KEY} {encoding:?} is not supported; use gzip");
+                let why =
+                    format!("roadstead: {ENCODING_KEY} {encoding:?} is not supported; use gzip");
                 let mut status = Status::unimplemented(why);
                 status.metadata_mut().insert(ACCEPTED_KEY, MetadataValue::from_static("gzip"));
                 return Err(status);
@@ -97,7 +98,9 @@ impl Messages {
             return invalid("the message's compressed-flag does not match grpc-encoding");
         }
         if self.receive().await? {
-            return invalid("the method accepts one gRPC message, but the request contains several");
+            return invalid(
+                "the method accepts one gRPC message, but the request contains several",
+            );
         }
         message.advance(HEAD_BYTES);
         Ok((message, self.held))

@@ -26,7 +26,9 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
             }
             sleep(CHECK_INTERVAL).await;
         }
-        Status::unavailable(format!("roadstead: group {group} has moved to this node; restart the watch"))
+        Status::unavailable(format!(
+            "roadstead: group {group} has moved to this node; restart the watch"
+        ))
     };
     let ended = tokio::select! {
         biased;

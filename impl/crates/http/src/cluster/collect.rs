@@ -23,7 +23,8 @@ use std::{collections::BTreeSet, time::Duration};
 /// Why a node's state is unknown.
 const OLD: &str = "the node runs an earlier release, which does not report its status to peers";
 const LATE: &str = "the node is connected, but did not respond in time";
-const CUT_OFF: &str = "the node is reachable from other nodes, but not from the node that you queried";
+const CUT_OFF: &str =
+    "the node is reachable from other nodes, but not from the node that you queried";
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Responses {

@@ -175,7 +175,9 @@ pub(super) fn detail(
         let unavailable = member.and(reports.get(&node.0)).and_then(|it| it.unavailable.clone());
         let of_node = || survey.nodes.get(&node)?.reason.clone();
         let (state, reason) = match (survey.presence(node), member.map(|it| it.trouble)) {
-            (Presence::Up, None) => ("absent", Some("the member's node has no replica of the group".into())),
+            (Presence::Up, None) => {
+                ("absent", Some("the member's node has no replica of the group".into()))
+            }
             (Presence::Up, Some(None)) => ("running", unavailable),
             (Presence::Up, Some(Some(trouble))) => {
                 (trouble.name(), unavailable.or_else(|| Some(trouble.to_string())))

@@ -162,9 +162,10 @@ pub(super) async fn group(
         let silent = nodes.iter().filter(|it| it.state != NodeState::Up);
         let (code, why) = match Vec::from_iter(silent.map(|it| it.id.to_string())).join(", ") {
             silent if silent.is_empty() => (ErrorCode::NoSuchGroup, "no node has".to_owned()),
-            silent => {
-                (ErrorCode::Unavailable, format!("no response from node {silent}, and no other node has"))
-            }
+            silent => (
+                ErrorCode::Unavailable,
+                format!("no response from node {silent}, and no other node has"),
+            ),
         };
         ApiError::new(code, format!("{why} group {id}"))
     })

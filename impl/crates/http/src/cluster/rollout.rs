@@ -99,8 +99,10 @@ async fn check_can_stop(Admin { handle, surveys, .. }: &Admin) -> Option<String>
     let (survey, verdict) = responses.judge(handle, None);
     let needy = groups_that_need(NodeId(responses.own), &survey, &verdict, &committed);
     let why = named(&needy, survey.catalog).map(|it| {
-        format!("{it} would have no quorum of up-to-date members without this node; see `roadstead \
-             status`")
+        format!(
+            "{it} would have no quorum of up-to-date members without this node; see `roadstead \
+             status`"
+        )
     });
     last.insert((begun, why)).1.clone()
 }

@@ -62,18 +62,22 @@ fn each_fault_has_its_health_and_is_reported_once() {
         (
             |it| on(it, 2).trouble = Some(Trouble::Lag),
             Health::Degraded,
-            &["node 2 applies nothing new in group 7"],
+            &["node 2 has stopped applying entries in group 7"],
         ),
-        (|it| it[1] = up(2, Vec::new()), Health::Degraded, &["node 2 lacks its copy of group 7"]),
+        (
+            |it| it[1] = up(2, Vec::new()),
+            Health::Degraded,
+            &["node 2 is missing its replica of group 7"],
+        ),
         (
             |it| on(it, 2).incarnation = 5,
             Health::Degraded,
-            &["node 2 has another group in the place of group 7"],
+            &["node 2 has a different group under the id of group 7"],
         ),
         (
             |it| on(it, 2).leader = None,
             Health::Degraded,
-            &["node 2 does not hear the leader of group 7"],
+            &["node 2 has no contact with the leader of group 7"],
         ),
         (
             |it| (it[1], on(it, 3).trouble) = (down(2), Some(Trouble::Failed)),
@@ -161,5 +165,5 @@ fn a_node_that_others_reach_is_not_down() {
 fn a_node_that_reaches_nobody_doubts_itself_first() {
     let mut nodes = three();
     (nodes[1], nodes[2]) = (down(2), down(3));
-    assert_eq!(overview(1, &nodes).problems[0].text, "this node reaches no other");
+    assert_eq!(overview(1, &nodes).problems[0].text, "this node cannot reach any other node");
 }

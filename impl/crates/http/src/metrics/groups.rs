@@ -64,13 +64,21 @@ pub(super) fn totals(registry: &mut Registry, node: u32, all: &[Summary], export
     let has_failed = |it: &Summary| matches!(it.trouble, Some(Trouble::Failed | Trouble::NuRaft));
     let counts = [
         ("groups", "Number of groups on this node", all.len()),
-        ("groups_leading", "Number of groups that this node leads", count(&|it| it.leader == Some(node))),
+        (
+            "groups_leading",
+            "Number of groups that this node leads",
+            count(&|it| it.leader == Some(node)),
+        ),
         (
             "groups_leaderless",
             "Number of groups on this node without a known leader",
             count(&|it| it.leader.is_none() && !has_failed(it)),
         ),
-        ("groups_failed", "Number of groups that have stopped on this node after a failure", count(&has_failed)),
+        (
+            "groups_failed",
+            "Number of groups that have stopped on this node after a failure",
+            count(&has_failed),
+        ),
         ("groups_exported", "Number of groups for which per-group metrics are exported", exported),
     ];
     for (name, help, value) in counts {
@@ -87,9 +95,7 @@ pub(super) fn loads(registry: &mut Registry, groups: &[&Summary]) {
         (Kind::Counter, "group_write_seconds", "Total latency of writes", |it| {
             Some(it.writes.millis as f64 / 1e3)
         }),
-        (Kind::Counter, "group_queries", "Client reads served", |it| {
-            Some(it.reads.count as f64)
-        }),
+        (Kind::Counter, "group_queries", "Client reads served", |it| Some(it.reads.count as f64)),
         (Kind::Counter, "group_query_seconds", "Total latency of client reads", |it| {
             Some(it.reads.millis as f64 / 1e3)
         }),
@@ -121,16 +127,20 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         ("group_leader", "1 while this node leads the group", |group| {
             f64::from(u8::from(group.role == Role::Leader))
         }),
-        ("group_leader_node", "Node id of the group's leader, or 0 if no leader is known", |group| {
-            f64::from(group.leader.unwrap_or(0))
-        }),
+        (
+            "group_leader_node",
+            "Node id of the group's leader, or 0 if no leader is known",
+            |group| f64::from(group.leader.unwrap_or(0)),
+        ),
         ("group_failed", "1 if the group has stopped on this node after a failure", |group| {
             f64::from(u8::from(matches!(group.state, GroupState::Failed { .. })))
         }),
         ("group_epoch", "Current Raft term or PBFT view", |group| group.epoch as f64),
         ("group_first_index", "First index in the log", |group| group.first as f64),
         ("group_last_index", "Last index in the log", |group| group.last as f64),
-        ("group_commit_index", "Highest log index known to be committed", |group| group.commit as f64),
+        ("group_commit_index", "Highest log index known to be committed", |group| {
+            group.commit as f64
+        }),
         ("group_applied_index", "Highest log index applied to the state machine", |group| {
             group.applied as f64
         }),
@@ -141,9 +151,11 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         ("group_waiting_write_bytes", "Total size of pending writes in bytes", |group| {
             group.queues.write_bytes as f64
         }),
-        ("group_waiting_reads", "Linearizable reads waiting for confirmation by a quorum", |group| {
-            group.queues.reads as f64
-        }),
+        (
+            "group_waiting_reads",
+            "Linearizable reads waiting for confirmation by a quorum",
+            |group| group.queues.reads as f64,
+        ),
         ("group_waiting_persists", "Log writes that are not yet durable", |group| {
             group.queues.persist as f64
         }),
@@ -164,7 +176,10 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
             |group| (vec![("group", group.id.to_string())], of(group)),
         );
     }
-    let about = ("group_replication_lag_entries", "Number of log entries by which the slowest follower lags");
+    let about = (
+        "group_replication_lag_entries",
+        "Number of log entries by which the slowest follower lags",
+    );
     many(registry, Kind::Gauge, about, groups.iter().filter(|it| !it.progress.is_empty()), |it| {
         // A new leader counts from 0 until a member has answered it.
         let behind = it.progress.iter().filter(|it| it.matched > 0).map(|it| it.behind).max();
@@ -174,7 +189,10 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         .iter()
         .flat_map(|group| group.equivocations.iter().map(|it| (group.id, it.member)))
         .collect();
-    let about = ("group_equivocation", "1 for a PBFT member that is proven to have signed conflicting messages");
+    let about = (
+        "group_equivocation",
+        "1 for a PBFT member that is proven to have signed conflicting messages",
+    );
     many(registry, Kind::Gauge, about, &liars, |(group, member)| {
         (vec![("group", group.to_string()), ("member", member.to_string())], 1.0)
     });

@@ -78,7 +78,8 @@ pub(super) async fn exposition(
     tenants::usage(registry, &handle, &tenants, tenant_room);
     tenants::verdict(registry, latest.as_deref(), tenant_room);
     if let Some(age) = handle.backup_age() {
-        let help = "Age of the last successful scheduled backup, or the node's uptime if there is none";
+        let help =
+            "Age of the last successful scheduled backup, or the node's uptime if there is none";
         one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
     }
     let mut text = String::new();
@@ -97,8 +98,11 @@ fn room(query: &str, of: &str) -> Result<usize, ApiError> {
         None => Ok(groups::GROUPS_MAX),
         Some("all") => Ok(usize::MAX),
         Some(count) => count.parse().map_err(|_| {
-            ApiError::new(ErrorCode::BadRequest, format!("{of}={count:?} is not a valid number of {of}"))
-                .with_hint("for example /metrics?groups=100, /metrics?groups=all, or ?tenants=all")
+            ApiError::new(
+                ErrorCode::BadRequest,
+                format!("{of}={count:?} is not a valid number of {of}"),
+            )
+            .with_hint("for example /metrics?groups=100, /metrics?groups=all, or ?tenants=all")
         }),
     }
 }

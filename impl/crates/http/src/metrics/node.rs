@@ -53,24 +53,46 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
         observation.status.uptime_seconds,
     );
     let asleep = counters.sleeps - counters.wakes;
-    one(registry, Kind::Gauge, "groups_asleep", "Number of idle groups whose heartbeat and election timers are paused", asleep as f64);
+    one(
+        registry,
+        Kind::Gauge,
+        "groups_asleep",
+        "Number of idle groups whose heartbeat and election timers are paused",
+        asleep as f64,
+    );
     let counts = [
         ("wakes", "Number of times that an idle group became active again", counters.wakes),
         ("writes", "Writes acknowledged", counters.writes),
-        ("unknown_outcomes", "Requests that ended with an unknown outcome (they may or may not have been applied)", counters.unknown),
+        (
+            "unknown_outcomes",
+            "Requests that ended with an unknown outcome (they may or may not have been applied)",
+            counters.unknown,
+        ),
         ("queries", "Reads served", counters.queries),
         ("busy", "Requests rejected because a queue was full", counters.busy),
         ("no_space", "Writes refused for lack of disk space", counters.no_space),
         ("elections", "Elections started by groups on this node", counters.elections),
-        ("comparisons", "Ranges of data compared with other members to detect corruption", counters.comparisons),
-        ("frames_received", "Network frames received from peers and delivered to a group", counters.frames_received),
+        (
+            "comparisons",
+            "Ranges of data compared with other members to detect corruption",
+            counters.comparisons,
+        ),
+        (
+            "frames_received",
+            "Network frames received from peers and delivered to a group",
+            counters.frames_received,
+        ),
         ("messages_sent", "Consensus messages sent to peers", counters.messages_sent),
         (
             "messages_dropped",
             "Consensus messages dropped because a queue was full",
             counters.dropped,
         ),
-        ("frames_no_such_group", "Network frames received for groups that are not on this node", counters.no_such_group),
+        (
+            "frames_no_such_group",
+            "Network frames received for groups that are not on this node",
+            counters.no_such_group,
+        ),
         (
             "frames_wrong_incarnation",
             "Network frames received for another incarnation of a group (same id, created \
@@ -100,8 +122,16 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     let disk = &observation.status.storage;
     let sizes = [
         ("disk_bytes", "Size of the disk that holds the data directory, in bytes", disk.disk_bytes),
-        ("disk_free_bytes", "Free bytes on the disk that holds the data directory", disk.disk_free_bytes),
-        ("disk_reserve_bytes", "Reserved disk space in bytes; writes are rejected when less is free", disk.reserve_bytes),
+        (
+            "disk_free_bytes",
+            "Free bytes on the disk that holds the data directory",
+            disk.disk_free_bytes,
+        ),
+        (
+            "disk_reserve_bytes",
+            "Reserved disk space in bytes; writes are rejected when less is free",
+            disk.reserve_bytes,
+        ),
     ];
     for (name, help, value) in sizes {
         one(registry, Kind::Gauge, name, help, value as f64);
@@ -147,7 +177,8 @@ pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: 
         (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))
     });
     let corrupt = named.iter().filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
-    let about = ("group_corrupt", "1 for a member whose data differs from that of the other members");
+    let about =
+        ("group_corrupt", "1 for a member whose data differs from that of the other members");
     many(registry, Kind::Gauge, about, corrupt, |alarm| {
         let group = alarm.group.unwrap_or_default();
         (vec![("group", group.to_string()), ("member", alarm.node.to_string())], 1.0)
@@ -162,14 +193,20 @@ pub(super) fn identity(registry: &mut Registry, node: u32, report: &NodeReport) 
     });
     let ends = ["node", "authority"].into_iter().zip(report.certificates_end);
     let ends = Vec::from_iter(ends.filter_map(|(name, end)| Some((name, end?))));
-    let about = ("certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate, in seconds since the Unix epoch");
+    let about = (
+        "certificate_expiry_timestamp_seconds",
+        "Expiry time of a TLS certificate, in seconds since the Unix epoch",
+    );
     many(registry, Kind::Gauge, about, &ends, |(name, end)| {
         (vec![("certificate", (*name).to_owned())], *end as f64)
     });
 }
 
 pub(super) fn troubles(registry: &mut Registry, conditions: &Conditions) {
-    let about = ("groups_not_applying", "Number of replicas on this node that are not applying new entries, by cause");
+    let about = (
+        "groups_not_applying",
+        "Number of replicas on this node that are not applying new entries, by cause",
+    );
     many(registry, Kind::Gauge, about, &Trouble::ALL, |cause| {
         let count = conditions.troubles().filter(|(_, trouble)| trouble == cause).count();
         (vec![("cause", cause.name().to_owned())], count as f64)
@@ -186,13 +223,9 @@ pub(super) fn peers(registry: &mut Registry, observation: &Observation) {
         |peer| (label(peer.id), f64::from(u8::from(peer.state == PeerState::Connected))),
     );
     let peers = &observation.port.peers;
-    many(
-        registry,
-        Kind::Counter,
-        ("peer_sent_bytes", "Bytes sent to the peer"),
-        peers,
-        |peer| (label(peer.node.0), peer.traffic.bytes_out as f64),
-    );
+    many(registry, Kind::Counter, ("peer_sent_bytes", "Bytes sent to the peer"), peers, |peer| {
+        (label(peer.node.0), peer.traffic.bytes_out as f64)
+    });
     many(
         registry,
         Kind::Counter,
@@ -224,8 +257,16 @@ pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
             "Batches committed to the write-ahead log, with one fsync each",
             read(&stats.rounds),
         ),
-        ("storage_witness_syncs", "Number of fsyncs of the witness file, which detects lost log writes", read(&stats.witness_syncs)),
-        ("storage_submissions", "Per-group write operations persisted to the write-ahead log", read(&stats.submissions)),
+        (
+            "storage_witness_syncs",
+            "Number of fsyncs of the witness file, which detects lost log writes",
+            read(&stats.witness_syncs),
+        ),
+        (
+            "storage_submissions",
+            "Per-group write operations persisted to the write-ahead log",
+            read(&stats.submissions),
+        ),
         ("storage_entries", "Log entries made durable", read(&stats.entries)),
         (
             "storage_items",

@@ -93,12 +93,22 @@ pub(super) fn usage(
     let chosen = choose(handle, facts, room);
     let help = "Number of tenants for which per-tenant metrics are exported";
     one(registry, Kind::Gauge, "tenants_exported", help, chosen.len() as f64);
-    many(registry, Kind::Gauge, ("tenant_info", "Always 1; the labels map the tenant to its group"), &chosen, |it| {
-        (vec![("tenant", it.name.to_string()), ("group", it.group.to_string())], 1.0)
-    });
+    many(
+        registry,
+        Kind::Gauge,
+        ("tenant_info", "Always 1; the labels map the tenant to its group"),
+        &chosen,
+        |it| (vec![("tenant", it.name.to_string()), ("group", it.group.to_string())], 1.0),
+    );
     let resources = || chosen.iter().flat_map(|it| it.resources().map(|of| (&it.name, of)));
     let used = resources().map(|(tenant, (resource, used, _))| (tenant, resource, used));
-    labelled(registry, Kind::Gauge, ("tenant_usage", "The tenant's resource usage on this node"), "resource", used);
+    labelled(
+        registry,
+        Kind::Gauge,
+        ("tenant_usage", "The tenant's resource usage on this node"),
+        "resource",
+        used,
+    );
     let limits =
         resources().filter_map(|(tenant, (resource, _, limit))| Some((tenant, resource, limit?)));
     labelled(
@@ -120,11 +130,17 @@ fn clients(registry: &mut Registry, active: &[Usage]) {
             (vec![("tenant", it.name.to_string())], of(it) as f64)
         });
     };
-    figure(Kind::Counter, ("tenant_requests", "The tenant's requests that were admitted"), |it| it.requests);
+    figure(Kind::Counter, ("tenant_requests", "The tenant's requests that were admitted"), |it| {
+        it.requests
+    });
     figure(Kind::Counter, ("tenant_delayed", "Requests delayed by the rate limit"), |it| {
         it.delayed
     });
-    figure(Kind::Gauge, ("tenant_memory_bytes", "Bytes of memory in use for the tenant's clients"), |it| it.memory_bytes);
+    figure(
+        Kind::Gauge,
+        ("tenant_memory_bytes", "Bytes of memory in use for the tenant's clients"),
+        |it| it.memory_bytes,
+    );
     let rejected = active.iter().flat_map(|it| {
         Limit::ALL.iter().map(move |limit| (&it.name, limit.as_str(), it.rejected(*limit)))
     });

@@ -79,7 +79,8 @@ impl Socket {
     }
 
     pub(super) async fn send(&mut self, text: String) -> Result<(), Closed> {
-        let _held = self.group.hold(text.len()).map_err(|_| (1013, "the node is busy; try again"))?;
+        let _held =
+            self.group.hold(text.len()).map_err(|_| (1013, "the node is busy; try again"))?;
         self.write(Message::text(text)).await
     }
 
@@ -89,6 +90,8 @@ impl Socket {
 
     async fn write(&mut self, message: Message) -> Result<(), Closed> {
         let sent = timeout(self.group.host.read_timeout, self.socket.send(message)).await;
-        sent.ok().and_then(Result::ok).ok_or((1008, "the client is not reading messages fast enough"))
+        sent.ok()
+            .and_then(Result::ok)
+            .ok_or((1008, "the client is not reading messages fast enough"))
     }
 }

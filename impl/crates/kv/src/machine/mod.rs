@@ -129,7 +129,9 @@ impl StateMachine for Kv {
         state: &mut dyn StateWrite,
     ) -> Result<(), StateMachineError> {
         self.resume(seal, state).map_err(|failure| match failure {
-            Failure::Refused(why) => StateMachineError::Corrupt(format!("failed to resume from the data retained by an in-place restore: {why}")),
+            Failure::Refused(why) => StateMachineError::Corrupt(format!(
+                "failed to resume from the data retained by an in-place restore: {why}"
+            )),
             Failure::Broken(error) => error,
         })
     }

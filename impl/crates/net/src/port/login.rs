@@ -70,8 +70,9 @@ async fn check(inner: &Inner, header: &ExtendedHeader, body: &[u8]) -> Result<By
         }
         _ => None,
     });
-    let (consistency, credentials) =
-        asked.ok_or_else(|| malformed("malformed login request: expected a query with a user name and a password"))?;
+    let (consistency, credentials) = asked.ok_or_else(|| {
+        malformed("malformed login request: expected a query with a user name and a password")
+    })?;
     let handler = inner.login.get().ok_or_else(|| malformed(NO_PASSWORDS))?;
     handler(header.group, consistency, credentials).await
 }

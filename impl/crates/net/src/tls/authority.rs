@@ -101,8 +101,7 @@ impl Authority {
             .ok()
             .and_then(|chain| Named::by(chain.first()?).ok()?.common_name);
         let key = KeyPair::from_pem(&key).ok().filter(|key| named == Some(own_name(key)));
-        let other =
-            "this CA was not created by `roadstead certs init`, or its key does not match; issue \
+        let other = "this CA was not created by `roadstead certs init`, or its key does not match; issue \
              the certificate with the tool that created the CA";
         let key = key.ok_or_else(|| unfit(&cert_file, io::Error::other(other)))?;
         Ok(Self { cert, issuer: Issuer::new(own_params(&key)?, key) })

@@ -170,7 +170,11 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
     };
     let first = chain.iter().take(1).map(readable).collect();
     CertifiedKey::new(first, Arc::clone(&key)).keys_match().map_err(|error| {
-        malformed("key", key_file, format!("the private key does not match the certificate in `cert`: {error}"))
+        malformed(
+            "key",
+            key_file,
+            format!("the private key does not match the certificate in `cert`: {error}"),
+        )
     })?;
     Ok(Arc::new(CertifiedKey::new(chain.clone(), key).into()))
 }

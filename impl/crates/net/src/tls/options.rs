@@ -158,6 +158,7 @@ pub(crate) fn node_name(node: NodeId, domain: &str) -> String {
 }
 
 /// The node that a name stands for. Wildcards stand for none.
+#[doc(hidden)]
 pub fn node_of(name: &str, domain: &str) -> Option<NodeId> {
     let name = name.to_ascii_lowercase();
     let (host, rest) = name.split_once('.')?;

@@ -194,7 +194,9 @@ impl Revocations {
                         sender.send_replace(revoked);
                         tracing::info!(file = %file.display(), "reloaded the revocation list");
                     }
-                    Err(error) => tracing::error!(%error, "failed to reload the CRL; keeping the previous revocation list"),
+                    Err(error) => {
+                        tracing::error!(%error, "failed to reload the CRL; keeping the previous revocation list")
+                    }
                 }
             }
             POLL_INTERVAL

@@ -84,7 +84,8 @@ pub(super) fn cause(error: &CertificateError) -> String {
     match error {
         Why::UnknownIssuer => format!(
             "{error}; check that the certificate was signed by a trusted CA (`[tls] ca` on a \
-             node, --cacert on a client)"),
+             node, --cacert on a client)"
+        ),
         Why::BadSignature => format!(
             "{error}; the certificate was modified, was signed by another CA of the same name or \
              with an RSA key of fewer than 2,048 bits, or was presented without its private key"
@@ -109,7 +110,8 @@ pub(super) fn cause(error: &CertificateError) -> String {
         Why::Other(other) => match other.0.downcast_ref::<webpki::Error>() {
             Some(webpki::Error::CaUsedAsEndEntity) => {
                 "the certificate is marked `CA:true`, which is allowed only for client \
-                 certificates".to_owned()
+                 certificates"
+                    .to_owned()
             }
             Some(webpki::Error::UnsupportedCertVersion) => {
                 "the certificate or an intermediate CA is not X.509 version 3; only client \

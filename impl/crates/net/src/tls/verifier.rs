@@ -118,11 +118,15 @@ impl Verifier {
         now: UnixTime,
     ) -> Result<(), CertificateError> {
         if constraints::parse(leaf).is_ok_and(|it| is_for_tenant(&it)) {
-            return Err(other(io::Error::other("the certificate names a tenant, so it cannot identify a node")));
+            return Err(other(io::Error::other(
+                "the certificate names a tenant, so it cannot identify a node",
+            )));
         }
         // ring would only say that the signature of the handshake is wrong.
         if has_short_key(leaf) {
-            return Err(other(io::Error::other("the certificate's RSA key has fewer than 2,048 bits")));
+            return Err(other(io::Error::other(
+                "the certificate's RSA key has fewer than 2,048 bits",
+            )));
         }
         let server_may_be_ca = match self.servers {
             ServerTrust::EndEntity => false,

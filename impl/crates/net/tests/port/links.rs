@@ -293,7 +293,7 @@ fn a_peer_with_another_data_folder_stays_out() {
         // It accepts our dials, since it knows no better, and is told why by the answer to its own.
         assert_eq!((ours.traffic.frames_in, theirs.traffic.frames_in), (0, 0));
         for status in [ours, theirs] {
-            assert!(status.last_error.is_some_and(|error| error.contains("data folder")));
+            assert!(status.last_error.is_some_and(|error| error.contains("data directory")));
         }
     });
 }

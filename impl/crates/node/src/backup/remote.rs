@@ -121,7 +121,9 @@ impl Call {
                     Err(_) => break "the node sent a malformed response",
                 },
                 Response::Rejected(Rejection::Busy(_)) if retry.pause().await => {}
-                Response::Rejected(Rejection::Malformed(_)) => break "the node runs an earlier release",
+                Response::Rejected(Rejection::Malformed(_)) => {
+                    break "the node runs an earlier release";
+                }
                 _ => break "the node does not respond",
             }
         };

@@ -82,7 +82,9 @@ impl Restoring {
         match self.handle.request(self.group, operation, STEP_TIME).await {
             Response::Committed { answer, .. } | Response::Answered { answer, .. } => {
                 decode(&answer).ok_or_else(|| {
-                    Fault::Unsupported(named(&"the group's leader runs an earlier release; upgrade that node"))
+                    Fault::Unsupported(named(
+                        &"the group's leader runs an earlier release; upgrade that node",
+                    ))
                 })
             }
             Response::Rejected(why @ (Rejection::Malformed(_) | Rejection::PeerIsLegacy(_))) => {
@@ -190,20 +192,23 @@ impl ReadHandler<'_> {
         };
         let Some(origin) = origin.filter(|it| it.genesis != record.genesis) else { return Ok(own) };
         if service == TENANT {
-            return refuse("the backup has a different genesis (initial state), and a tenant's genesis \
-                 cannot be replaced; use `roadstead tenant restore`".to_owned());
+            return refuse(
+                "the backup has a different genesis (initial state), and a tenant's genesis \
+                 cannot be replaced; use `roadstead tenant restore`"
+                    .to_owned(),
+            );
         }
-        let Some(mut machine) = self.options.services.make(service) else {
+        let Some(mut machine) = self.options.services.make_for(record.group, service) else {
             return refuse(
                 "the group's genesis (initial state) differs from the backup's; create the group \
-                 with the backup's genesis".to_owned(),
+                 with the backup's genesis"
+                    .to_owned(),
             );
         };
         let genesis =
             Genesis { incarnation: Incarnation(origin.incarnation), text: &origin.genesis };
-        machine
-            .genesis(&genesis)
-            .map(|()| own)
-            .or_else(|why| refuse(format!("the backup's genesis (initial state) is invalid: {why}")))
+        machine.genesis(&genesis).map(|()| own).or_else(|why| {
+            refuse(format!("the backup's genesis (initial state) is invalid: {why}"))
+        })
     }
 }

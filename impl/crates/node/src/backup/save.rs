@@ -210,7 +210,12 @@ impl ReadHandler<'_> {
         match status.state {
             GroupState::Running => {}
             GroupState::Failed { reason } => return drop(reply.send(Err(failed(reason)))),
-            _ => return drop(reply.send(Err(failed("the replica is recovering or being removed".to_owned())))),
+            _ => {
+                return drop(
+                    reply
+                        .send(Err(failed("the replica is recovering or being removed".to_owned()))),
+                );
+            }
         }
         let (mut header, provenance) = self.options.export_header(record, status.members);
         let (incarnation, node, local) = (record.incarnation.0, header.node, record.local.0);

@@ -206,14 +206,18 @@ impl Schedule {
             self.is_fit = has_quorum;
             self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved, names);
             let count = manifest.failed.len();
-            return Err(io::Error::other(format!("{count} of the groups are missing from the backup; {first}")));
+            return Err(io::Error::other(format!(
+                "{count} of the groups are missing from the backup; {first}"
+            )));
         }
         // After a disaster, the newest backup should be the one to restore, whichever node made it.
         let cluster = self.prefix.split_inclusive('-').next().unwrap_or_default();
         if !is_used && names.iter().any(|it| it.starts_with(cluster) && it.ends_with(GOOD)) {
             self.is_fit = has_quorum;
-            return Err(io::Error::other("all groups are empty, so this backup was discarded to preserve the earlier \
-                 backups"));
+            return Err(io::Error::other(
+                "all groups are empty, so this backup was discarded to preserve the earlier \
+                 backups",
+            ));
         }
         destination.keep()?;
         self.prune(Backup { name: name + GOOD, is_complete: true }, &saved, names);

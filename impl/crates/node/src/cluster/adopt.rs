@@ -46,18 +46,22 @@ async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, No
                     .for_each(|(group, it)| observed.set_replica(group, node, it));
             }
             Err(Reply::TooOld) if needs_all => {
-                let error = format!("node {node} runs a release that does not support the cluster catalog");
+                let error =
+                    format!("node {node} runs a release that does not support the cluster catalog");
                 let hint = "nothing was changed; upgrade all nodes first";
                 return Err(failure(ErrorCode::BadRequest, error, Some(hint)));
             }
             Err(_) if needs_all => {
                 let error = format!("node {node} does not respond, so its groups are unknown");
                 let hint = if observed.presence(node) == Presence::Down {
-                    format!("start the node, or run `roadstead node remove {node}` if it is \
-                         permanently lost")
+                    format!(
+                        "start the node, or run `roadstead node remove {node}` if it is \
+                         permanently lost"
+                    )
                 } else {
                     "check that the node runs this release, and is not configured with `header = \
-                     \"legacy\"`".to_owned()
+                     \"legacy\"`"
+                        .to_owned()
                 };
                 let hint = format!("nothing was changed; {hint}");
                 return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
@@ -79,18 +83,19 @@ pub(super) async fn found(
     if !rebuilds && known != Head::default() {
         let hint = "try again; if a majority of the catalog's voters is permanently lost, add --rebuild \
              (library: `rebuilds`)";
-        let error =
-            format!("node {holder} reports that a catalog already exists, but the catalog's leader \
-                 has not contacted this node");
+        let error = format!(
+            "node {holder} reports that a catalog already exists, but the catalog's leader \
+                 has not contacted this node"
+        );
         return Err(failure(ErrorCode::Unavailable, error, Some(hint)));
     }
     if holder != handle.cluster.node {
         return match send(handle, holder, Message::Rebuild { caller }, TIMEOUT).await {
             Reply::Applied(applied) => Ok(applied),
             Reply::Failed(why) => Err(why),
-            _ => {
-                Err(unavailable(format!("node {holder} has the newest copy of the catalog, but does not respond")))
-            }
+            _ => Err(unavailable(format!(
+                "node {holder} has the newest copy of the catalog, but does not respond"
+            ))),
         };
     }
     let mut intent = handle.with_catalog(|it| it.intent.clone()).unwrap_or_default();
@@ -111,7 +116,9 @@ pub(super) async fn found(
     let group = ids.find(is_free).unwrap_or_default();
     let founders = Vec::from_iter(catalog_founders(&intent, &observed, group).iter());
     if founders.is_empty() {
-        return Err(unavailable("no node can host the catalog; run `roadstead status` for the cause"));
+        return Err(unavailable(
+            "no node can host the catalog; run `roadstead status` for the cause",
+        ));
     }
     for &node in &founders {
         match send(handle, node, Message::Found { group, founders: founders.clone() }, TIMEOUT)

@@ -83,10 +83,12 @@ async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
     let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
     let check_lineage = || {
         let is_current = from.head.lineage >= shared.copy.head().lineage;
-        is_current
-            .then_some(())
-            .ok_or_else(|| unavailable("the request came from an outdated cluster controller, whose catalog has been \
-                 replaced"))
+        is_current.then_some(()).ok_or_else(|| {
+            unavailable(
+                "the request came from an outdated cluster controller, whose catalog has been \
+                 replaced",
+            )
+        })
     };
     check_lineage()?;
     *lock(&shared.leader) = Some(from.node);

@@ -110,7 +110,11 @@ impl Handle {
         let none = GroupId::DEFAULT..=GroupId::DEFAULT;
         if rebuilds && self.cluster_progress(none, FAILOVER).await.is_ok() {
             let hint = "nothing was changed; retry without --rebuild (library: `rebuilds`)";
-            return Err(failure(ErrorCode::BadRequest, "the catalog has a quorum, so it does not need to be rebuilt", Some(hint)));
+            return Err(failure(
+                ErrorCode::BadRequest,
+                "the catalog has a quorum, so it does not need to be rebuilt",
+                Some(hint),
+            ));
         }
         if self.has_catalog() && !rebuilds {
             return self.change_cluster(caller, Request::Adopt).await;
@@ -165,14 +169,17 @@ impl Handle {
         match request {
             Request::AddGroups(new) if new.service == CATALOG || new.generation == 0 => {
                 Err("a group must use one of the node's services, and its generation must be at \
-                     least 1".to_owned())
+                     least 1"
+                    .to_owned())
             }
             Request::AddGroups(new) if new.service != TENANT => {
                 let escaped = serde_json::to_string(&new.genesis).unwrap_or_default();
                 if escaped.len() + RECORD_OVERHEAD_BYTES > self.cluster.entry_bytes_max {
-                    return Err("the group's catalog record does not fit into a log entry; shorten its \
+                    return Err(
+                        "the group's catalog record does not fit into a log entry; shorten its \
                          genesis (initial state), or raise limits.max_entry_bytes"
-                        .to_owned());
+                            .to_owned(),
+                    );
                 }
                 let mut options = GroupOptions::raft(new.first, &new.service, &[]);
                 options.genesis.clone_from(&new.genesis);
@@ -195,8 +202,10 @@ impl Handle {
                     (1..=TEXT_BYTES_MAX).contains(&it.len()) && !it.contains(char::is_control)
                 };
                 (is_valid(name) && is_valid(hash)).then_some(()).ok_or_else(|| {
-                    format!("an operator's name must have 1 to {TEXT_BYTES_MAX} bytes, and no control \
-                         characters")
+                    format!(
+                        "an operator's name must have 1 to {TEXT_BYTES_MAX} bytes, and no control \
+                         characters"
+                    )
                 })
             }
             _ => Ok(()),

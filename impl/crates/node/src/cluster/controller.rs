@@ -115,7 +115,9 @@ impl<'a> Driver<'a> {
             driver.take(event).await?;
             driver.update_pollers();
         }
-        tracing::info!("this node runs the controller, which places and repairs the cluster's replicas");
+        tracing::info!(
+            "this node runs the controller, which places and repairs the cluster's replicas"
+        );
         *lock(&shared.controller) = Some(events);
         let mut batch = Vec::new();
         loop {

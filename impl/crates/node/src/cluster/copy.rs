@@ -53,7 +53,9 @@ impl LocalCopy {
             read => Some(parse(&read.unwrap_or_default())),
         };
         if catalog.as_ref().is_some_and(|it| it.head == Head::default()) {
-            tracing::warn!("the file {FILE} is corrupt; fetching the catalog from the other nodes again");
+            tracing::warn!(
+                "the file {FILE} is corrupt; fetching the catalog from the other nodes again"
+            );
         }
         let (current, directory) = (watch::Sender::new(catalog), Some(directory.clone()));
         Self { current, directory, ..Self::default() }

@@ -11,7 +11,10 @@ use roadstead_spec::{
 /// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
 pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBody> {
     let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
-    let status = handle.group(group).await.ok_or_else(|| unavailable("the catalog group is no longer on this node"))?;
+    let status = handle
+        .group(group)
+        .await
+        .ok_or_else(|| unavailable("the catalog group is no longer on this node"))?;
     let mut lineage = adopt::next_lineage(known, group, Replica::from(&status).incarnation);
     let (head, records) = store::read(handle, group, Head::default()).await?;
     let mut intent = Intent::from_iter(records);

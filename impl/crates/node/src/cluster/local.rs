@@ -49,7 +49,9 @@ impl Controllers {
             let (handle, (running, stop)) = (handle.clone(), oneshot::channel());
             match Executor::new("controller").spawn(move || controller::run(handle, group, stop)) {
                 Ok(_) => self.0.extend([(group, running)]),
-                Err(error) => tracing::error!(%error, "failed to start the cluster controller's thread"),
+                Err(error) => {
+                    tracing::error!(%error, "failed to start the cluster controller's thread")
+                }
             }
         }
     }

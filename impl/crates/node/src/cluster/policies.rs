@@ -66,7 +66,8 @@ impl Waiter {
         let is_as_wanted =
             tenant.policy == wanted.policy || (wanted.is_deleted() && tenant.is_deleted());
         if !is_as_wanted {
-            let error = format!("tenant {name}: the request conflicts with a concurrent change; try again");
+            let error =
+                format!("tenant {name}: the request conflicts with a concurrent change; try again");
             // A repeated creation would undo a deletion.
             let code =
                 if tenant.is_deleted() { ErrorCode::Removed } else { ErrorCode::Unavailable };
@@ -77,9 +78,10 @@ impl Waiter {
             Some(Reply::Tenant(Box::new(response)))
         } else if now - self.since_ms >= WAIT_MS {
             let error = format!("tenant {name}: the change is recorded, but not in effect yet");
-            let hint =
-                format!("the change takes effect once group {id} accepts writes; see `roadstead \
-                     status`");
+            let hint = format!(
+                "the change takes effect once group {id} accepts writes; see `roadstead \
+                     status`"
+            );
             Some(Reply::Failed(failure(ErrorCode::OutcomeUnknown, error, Some(&hint))))
         } else {
             None

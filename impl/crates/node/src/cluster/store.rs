@@ -104,7 +104,9 @@ impl StateMachine for Machine {
 
 fn stored_head(state: &dyn StateRead) -> Result<Head, StateMachineError> {
     let head = state.get(HEAD_KEY)?.map_or(Some(Head::default()), |it| decode(&it));
-    head.ok_or_else(|| StateMachineError::Corrupt("the catalog's version record is malformed".to_owned()))
+    head.ok_or_else(|| {
+        StateMachineError::Corrupt("the catalog's version record is malformed".to_owned())
+    })
 }
 
 fn row_key(revision: u64) -> Bytes {
@@ -176,7 +178,9 @@ pub(super) async fn write(
         let next = if all.peek().is_none() { lineage } else { head.lineage };
         let write = Operation::Write(encode(&Write { after: head, lineage: next, rows }));
         let written: Option<Head> = call(handle, lineage.group, write).await?;
-        head = written.ok_or_else(|| unavailable("another controller has changed the catalog concurrently; try again"))?;
+        head = written.ok_or_else(|| {
+            unavailable("another controller has changed the catalog concurrently; try again")
+        })?;
     }
     Ok(head)
 }

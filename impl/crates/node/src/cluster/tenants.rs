@@ -85,12 +85,14 @@ impl Handle {
             if is_current && is_clear && !matches!(call.request.change, TenantChange::Create(_)) {
                 call.request.id = call.request.id.or(call.seen.map(|it| it.id));
             }
-            let why =
-                match self.call_controller(Call::Tenant(Box::new(call.clone())), FAILOVER).await? {
-                    Reply::Tenant(response) => return Ok(*response),
-                    Reply::Failed(why) => why,
-                    _ => return Err(unavailable("the cluster controller sent a malformed response")),
-                };
+            let why = match self
+                .call_controller(Call::Tenant(Box::new(call.clone())), FAILOVER)
+                .await?
+            {
+                Reply::Tenant(response) => return Ok(*response),
+                Reply::Failed(why) => why,
+                _ => return Err(unavailable("the cluster controller sent a malformed response")),
+            };
             let retry = retry.get_or_insert_with(|| Retry::within(DISCOVERY));
             if why.code != ErrorCode::Unavailable || !retry.pause().await {
                 return Err(why);

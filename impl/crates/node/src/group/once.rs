@@ -71,7 +71,9 @@ impl Group {
                 }
                 Response::Rejected(why) => why.to_string(),
                 Response::Unknown { why } => why,
-                Response::Answered { .. } => "protocol error: got a query response to a write".to_owned(),
+                Response::Answered { .. } => {
+                    "protocol error: got a query response to a write".to_owned()
+                }
             };
             if !retry.pause().await {
                 return Response::Unknown { why };
@@ -88,7 +90,9 @@ impl Group {
                 return Response::Committed { index: at.index, term: at.term, answer };
             }
             Ok(Receipt::Expired) if is_first => {
-                return Response::Rejected(Rejection::Busy("the ticket has expired; call `Group::ticket` for a new one"));
+                return Response::Rejected(Rejection::Busy(
+                    "the ticket has expired; call `Group::ticket` for a new one",
+                ));
             }
             Ok(Receipt::Expired) => "the group no longer stores this write's result".to_owned(),
             Ok(Receipt::Digest(at, _)) => {

@@ -70,7 +70,9 @@ impl Copier {
         };
         let why = match answer {
             Some(Answer::Done(now) | Answer::Ignored(now)) => return Ok(*self.known.insert(now)),
-            Some(Answer::InUse) => "already contains data; migrate from NuRaft into a new, empty group",
+            Some(Answer::InUse) => {
+                "already contains data; migrate from NuRaft into a new, empty group"
+            }
             _ => "cannot follow NuRaft; migration requires a Raft group with a `Database`",
         };
         Err(format!("group {} {why}", self.group.id()))
@@ -78,7 +80,9 @@ impl Copier {
 
     fn answer(&self, response: Response) -> Result<Option<Answer>, String> {
         if let Response::Rejected(why @ Rejection::TooLarge { .. }) = &response {
-            return Err(format!("failed to copy the next NuRaft entry: {why}; raise that limit on all members"));
+            return Err(format!(
+                "failed to copy the next NuRaft entry: {why}; raise that limit on all members"
+            ));
         }
         let answer =
             response.answer().map_err(|why| format!("group {}: {why}", self.group.id()))?;
@@ -159,6 +163,7 @@ fn adapt<T>(
     number: u64,
     call: impl FnOnce() -> Result<T, DatabaseError>,
 ) -> Result<T, String> {
-    let result = catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|_| Err("the adapter panicked".into()));
+    let result =
+        catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|_| Err("the adapter panicked".into()));
     result.map_err(|why| format!("the NuRaft adapter failed on {what} {number}: {why}"))
 }

@@ -36,7 +36,8 @@ const TAKEN_OVER: &str = "the old NuRaft cluster has run since the takeover, and
      since then are not in the group; stop the NuRaft servers permanently";
 const SILENT: &str = "no contact with a NuRaft leader; unless the NuRaft cluster was stopped, the group may be \
      missing entries: check the network and the node's log";
-const REMOVED: &str = "NuRaft has removed this node from its cluster, so the group receives no further entries";
+const REMOVED: &str =
+    "NuRaft has removed this node from its cluster, so the group receives no further entries";
 const OUT_OF_RANGE: &str = "the NuRaft leader has neither the log entries that the group needs nor a snapshot; call \
      `create_snapshot` on that leader";
 
@@ -262,7 +263,8 @@ impl Learner {
         let level = following.position.may_take_over(&self.heard, last);
         if level.is_err() && following.has_taken_over {
             let at = following.position.applied.index;
-            let why = format!("the group has already taken over from NuRaft, at NuRaft log index {at}");
+            let why =
+                format!("the group has already taken over from NuRaft, at NuRaft log index {at}");
             return Err(NuRaftError::Refused(why));
         }
         level.map_err(|why| NuRaftError::Refused(why.to_string()))?;

@@ -58,8 +58,7 @@ impl Link {
                  `demands.peers` to `Plain` to replicate from them";
             return Err(StartError::Stopped(why.to_owned()));
         } else if options.header == HeaderPolicy::Extended {
-            let why =
-                "`header = \"extended\"` rejects NuRaft servers; use \"auto\" to replicate from \
+            let why = "`header = \"extended\"` rejects NuRaft servers; use \"auto\" to replicate from \
                  them";
             return Err(StartError::Stopped(why.to_owned()));
         }

@@ -90,8 +90,10 @@ impl fmt::Debug for NuRaft {
 #[non_exhaustive]
 pub enum NuRaftError {
     /// The node was started without a [`NuRaft`] configuration.
-    #[error("this node is not replicating from a NuRaft cluster; use the node that was added to \
-         NuRaft with `add_srv`")]
+    #[error(
+        "this node is not replicating from a NuRaft cluster; use the node that was added to \
+         NuRaft with `add_srv`"
+    )]
     NotFollowing,
     /// The takeover was rejected because writes could be lost. Nothing has changed.
     #[error("{0}")]
@@ -120,7 +122,8 @@ impl Handle {
     pub async fn take_over(&self, last_index: u64) -> Result<NuRaftStatus, NuRaftError> {
         self.nuraft_status().await?;
         let asked = |reply| Command::NuRaft(LinkCommand::TakeOver(Index(last_index), reply));
-        let busy = || NuRaftError::Unavailable("the node is busy or shutting down; try again".to_owned());
+        let busy =
+            || NuRaftError::Unavailable("the node is busy or shutting down; try again".to_owned());
         self.ask(asked).await.ok_or_else(busy)??;
         self.nuraft_status().await
     }

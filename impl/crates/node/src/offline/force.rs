@@ -56,7 +56,10 @@ fn alone(
 ) -> Result<Option<Write>, String> {
     let log = log.as_ref().map_err(ToString::to_string)?;
     if record.protocol != Protocol::Raft {
-        return Err(format!("group {} runs PBFT, so it cannot be reduced to a single member", record.group));
+        return Err(format!(
+            "group {} runs PBFT, so it cannot be reduced to a single member",
+            record.group
+        ));
     }
     let params = Params::new(&record.members, Limits::default()).map_err(|it| it.to_string())?;
     let shape = LogShape::from_runs(log.base, log.runs.clone(), log.last);

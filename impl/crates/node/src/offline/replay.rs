@@ -63,8 +63,10 @@ impl Replay {
                 Outcome::Applied { through, answers, .. } => (through, answers),
                 Outcome::Failed { reason, .. } => return failed(reason.to_string()),
                 Outcome::Corrupt { at } => {
-                    return failed(format!("the replica's data differs from that of a quorum of members after log \
-                         entry {at}"));
+                    return failed(format!(
+                        "the replica's data differs from that of a quorum of members after log \
+                         entry {at}"
+                    ));
                 }
                 _ => continue,
             };

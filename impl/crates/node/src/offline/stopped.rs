@@ -73,7 +73,9 @@ impl Stopped {
         let log = replica.log.as_ref().map_err(|damage| damage.why.clone())?;
         let members = voters(replica, log);
         if is_catching_up(log) || (log.last == Index(0) && !members.contains(&NodeId(self.node))) {
-            return Err("this replica had not caught up; use another node's data directory".to_owned());
+            return Err(
+                "this replica had not caught up; use another node's data directory".to_owned()
+            );
         }
         let state = self.replay(replica, log)?;
         let standing = standing(&*state, record.local, epoch).map_err(|it| it.to_string())?;
@@ -127,7 +129,8 @@ impl Stopped {
             replay.apply(entries.map_err(|it| it.to_string())?).map_err(|it| it.to_string())?;
         }
         if replay.applied.index != log.last {
-            return Err("the replica's log and applied state do not match; run `roadstead check`".to_owned());
+            return Err("the replica's log and applied state do not match; run `roadstead check`"
+                .to_owned());
         }
         Ok(state)
     }

@@ -84,7 +84,9 @@ impl Handle {
     pub(super) fn serve_tags(&self, request: &[u8]) -> Response {
         let tags = postcard::from_bytes::<Vec<Tag>>(request).ok();
         let Some(tags) = tags.filter(|it| it.len() <= TAGS_MAX) else {
-            return Response::Rejected(Rejection::Malformed("the request's list of tags is malformed".to_owned()));
+            return Response::Rejected(Rejection::Malformed(
+                "the request's list of tags is malformed".to_owned(),
+            ));
         };
         let ids = Vec::from_iter(self.local_groups_with(&tags).into_iter().map(GroupId::get));
         let answer = postcard::to_allocvec(&ids).unwrap_or_default().into();

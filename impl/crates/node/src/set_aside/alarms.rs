@@ -79,9 +79,10 @@ impl Alarms {
 }
 
 fn explain(group: GroupId, file: Option<&Path>) -> String {
-    let fate = file.map_or("was discarded because this node has no data directory".to_owned(), |file| {
-        format!("was saved to {}", file.display())
-    });
+    let fate = file
+        .map_or("was discarded because this node has no data directory".to_owned(), |file| {
+            format!("was saved to {}", file.display())
+        });
     format!(
         "this replica's history diverged from that of group {group}; its data {fate}, and may \
          include acknowledged writes that the group lacks"

@@ -43,10 +43,19 @@ impl Limit {
 
     pub(super) fn advice(self, tenant: &TenantName) -> String {
         match self {
-            Self::Memory => "the tenant's clients send too much data at once, or read responses too slowly".to_owned(),
-            Self::Logins => "the tenant's clients should reuse their auth tokens instead of logging in \
-                 repeatedly".to_owned(),
-            _ => format!("to raise the limit, run `roadstead tenant set {tenant} --{} N`", self.as_str()),
+            Self::Memory => {
+                "the tenant's clients send too much data at once, or read responses too slowly"
+                    .to_owned()
+            }
+            Self::Logins => {
+                "the tenant's clients should reuse their auth tokens instead of logging in \
+                 repeatedly"
+                    .to_owned()
+            }
+            _ => format!(
+                "to raise the limit, run `roadstead tenant set {tenant} --{} N`",
+                self.as_str()
+            ),
         }
     }
 }

@@ -50,7 +50,7 @@ fn a_configured_group_must_match_its_record() {
     let (record, _) = plan::plan_groups(&options, None, &mut registry).unwrap().remove(0);
     assert_eq!(record.members, [NodeId(1), NodeId(2)]);
     assert!(plan::plan_groups(&options, None, &mut registry).unwrap().is_empty());
-    assert_says(plan::plan_group(&options, &mut registry, &group).unwrap_err(), "exists already");
+    assert_says(plan::plan_group(&options, &mut registry, &group).unwrap_err(), "already exists");
     let other = GroupOptions { genesis: "other".to_owned(), ..group };
     assert_says(plan::plan_group(&options, &mut registry, &other).unwrap_err(), "genesis_sha256");
     let clusters = std::collections::BTreeSet::from_iter((0..256).map(|it| other.incarnation(it)));

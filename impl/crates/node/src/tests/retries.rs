@@ -242,7 +242,7 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
             });
             // The second view finds no group.
             let error = handle.save(id(1), consistency).await.err().map(|it| it.to_string());
-            assert_eq!(error.as_deref(), waits.then_some("group 2: it is not on this node"));
+            assert_eq!(error.as_deref(), waits.then_some("group 2: the group is not on this node"));
         }
     });
 }

@@ -190,8 +190,10 @@ impl Access {
         } else if terms.is_http_only && is_grpc {
             Some("this address does not serve gRPC; use one of --listen-client-urls")
         } else if terms.refuses_gateway && is_gateway {
-            Some("the JSON gateway is disabled on this address by --enable-grpc-gateway or \
-                 --listen-client-http-urls; use gRPC")
+            Some(
+                "the JSON gateway is disabled on this address by --enable-grpc-gateway or \
+                 --listen-client-http-urls; use gRPC",
+            )
         } else if needs_host && !browser::names_listed_host(&self.browsers, request) {
             Some("the request's host is not in --host-whitelist")
         } else {

@@ -25,7 +25,9 @@ pub(super) fn handler<F: Future<Output = ()> + 'static>(
         if workers.len() < threads && workers.iter().all(|worker| worker.connections() > 0) {
             match Worker::start(node.clone(), serve.clone()) {
                 Ok(worker) => workers.push(worker),
-                Err(error) => tracing::warn!(%error, "failed to start an additional thread for client connections"),
+                Err(error) => {
+                    tracing::warn!(%error, "failed to start an additional thread for client connections")
+                }
             }
         }
         match workers.iter().min_by_key(|worker| worker.connections()) {

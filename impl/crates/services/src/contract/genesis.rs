@@ -13,8 +13,7 @@ pub const GAS_MAX: u64 = 1 << 24;
 /// What the cheapest transaction takes.
 pub(super) const GAS_MIN: u64 = 21_000;
 
-const EXAMPLE: &str =
-    "a contract group needs a genesis file with lines such as chain_id = 7401 and hard_fork = \
+const EXAMPLE: &str = "a contract group needs a genesis file with lines such as chain_id = 7401 and hard_fork = \
      \"osaka\"";
 
 #[derive(Debug, Default, Deserialize)]

@@ -30,9 +30,7 @@ pub enum Refusal {
     #[error("nonce too low: next nonce {0}")]
     NonceLow(u64),
     /// The nonce would leave a gap. Contains the expected nonce.
-    #[error(
-        "nonce too high: next nonce {0}; send an account's transactions in nonce order"
-    )]
+    #[error("nonce too high: next nonce {0}; send an account's transactions in nonce order")]
     NonceHigh(u64),
     /// The sender has insufficient funds.
     #[error("insufficient funds for gas * price + value")]

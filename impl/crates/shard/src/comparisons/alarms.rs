@@ -132,7 +132,9 @@ pub(crate) fn outvoted(group: GroupId, protocol: Protocol, at: Index) -> String 
 
 fn way_back(group: GroupId, protocol: Protocol) -> String {
     match protocol {
-        Protocol::Raft => format!("to rebuild the replica, stop its node, {} ({PAGE})", repair(group)),
+        Protocol::Raft => {
+            format!("to rebuild the replica, stop its node, {} ({PAGE})", repair(group))
+        }
         Protocol::Pbft => format!(
             "to rebuild the replica, stop its node, {}; then run `roadstead node rekey NODE` \
              ({PAGE})",

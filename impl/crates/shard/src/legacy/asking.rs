@@ -220,9 +220,9 @@ fn response(outcome: &WriteOutcome<'_>, frame: &Frame) -> Response {
         WriteOutcome::Refused(other) => Response::Rejected(Rejection::GroupFailed(code(other))),
         WriteOutcome::Unknown(Some(other)) => Response::Unknown { why: code(other) },
         WriteOutcome::Unknown(None) => Response::Unknown {
-            why:
-                "the leader runs an old release that does not report whether the write was \
-                 committed".into(),
+            why: "the leader runs an old release that does not report whether the write was \
+                 committed"
+                .into(),
         },
     }
 }

@@ -10,8 +10,7 @@ use roadstead_spec::{GroupId, Index, NodeId, outbox::Ticket};
 use roadstead_store::{Protocol, Submission, Write};
 
 /// Why the group has stopped.
-pub(crate) const MET_NURAFT: &str =
-    "this member has stopped because a NuRaft server tried to act as its leader, which is not \
+pub(crate) const MET_NURAFT: &str = "this member has stopped because a NuRaft server tried to act as its leader, which is not \
      supported; do not replace any more servers. If this is a NuRaft cluster, stop this node and \
      put its NuRaft server back. To continue without NuRaft, losing the writes that only NuRaft \
      servers hold, restart all Roadstead members with `header = \"extended\"`";

@@ -109,7 +109,9 @@ impl Clients {
                 if restore::is_begin(operation.for_machine())
                     && !matches!(request.reply, ReplyTo::Local(_)) =>
             {
-                Some(Rejection::Malformed("a restore of a pbft group must be started locally on each member".to_owned()))
+                Some(Rejection::Malformed(
+                    "a restore of a pbft group must be started locally on each member".to_owned(),
+                ))
             }
             _ if intake
                 .classifier
@@ -117,7 +119,8 @@ impl Clients {
                 .is_some_and(|it| !(it.expiries)(operation.for_machine()).is_empty()) =>
             {
                 Some(Rejection::Malformed(
-                    "clients cannot expire a lease in a pbft group; revoke the lease instead".to_owned(),
+                    "clients cannot expire a lease in a pbft group; revoke the lease instead"
+                        .to_owned(),
                 ))
             }
             _ if is_cut_off && !is_stale => Some(Rejection::NotLeader { leader: None }),

@@ -102,7 +102,10 @@ impl Log {
         log.tail.extend(since.next(), entries);
         let committed = applied.max(*since).max(log.record.ended.unwrap_or_default().index);
         if log.chain.at(committed).is_none() || log.chain.last().index != *last {
-            return Err("the group's log ends before the last entry that its state machine applied".to_owned());
+            return Err(
+                "the group's log ends before the last entry that its state machine applied"
+                    .to_owned(),
+            );
         }
         log.chain.commit(committed);
         log.proved = log.chain.committed();

@@ -498,7 +498,8 @@ impl Replica {
         } else if !core.state.hard.entered {
             Some(format!("a view change (leader change) to view {} is in progress", core.view()))
         } else {
-            let why = "this node's requests are not being committed; check disks, network and clocks";
+            let why =
+                "this node's requests are not being committed; check disks, network and clocks";
             self.epoch.timer.is_unserved.then(|| why.to_owned())
         }
     }

@@ -96,7 +96,9 @@ impl Replica {
         let branch = self.log.chain.branch(batch.after, &batch.entries);
         batch.ends = branch.map(|branch| branch.ends).unwrap_or_default();
         let Some(&end) = batch.ends.last() else {
-            self.halt("the log does not match its digests; this is a bug in Roadstead, please report it");
+            self.halt(
+                "the log does not match its digests; this is a bug in Roadstead, please report it",
+            );
             return None;
         };
         self.epoch.batcher.proposed = end.index;
@@ -328,8 +330,7 @@ impl Replica {
                 "the snapshot to install is missing; this is a bug in Roadstead, please report it",
             );
         };
-        let why =
-            "a snapshot replaced this node's log while the write was pending; the write may have \
+        let why = "a snapshot replaced this node's log while the write was pending; the write may have \
              been committed";
         self.clients.abandon_bundles(ctx, why);
         self.checkpoints.ordered.clear();
@@ -353,7 +354,8 @@ impl Replica {
         let Some(last) = entries.last().map(|entry| entry.kind) else {
             self.halt(
                 "the committed entries contain an incomplete bundle of requests; this is a bug in \
-                 Roadstead, please report it");
+                 Roadstead, please report it",
+            );
             return false;
         };
         self.apply.give(ctx, self.core.key, entries, self.clients.bundles.first());

@@ -103,7 +103,9 @@ pub enum NotPassedOn {
     #[error("a pbft group has no priorities; move its primary with `roadstead group lead`")]
     TakeTurns,
     /// The node has no vote in the group, or has priority 0.
-    #[error("node {0} cannot become leader: it is not a voting member of the group, or has priority 0")]
+    #[error(
+        "node {0} cannot become leader: it is not a voting member of the group, or has priority 0"
+    )]
     NoMember(NodeId),
     /// The node is not connected.
     #[error("node {0} is not connected to the leader; start it, or choose another member")]

@@ -31,8 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const FOUNDER_TIMEOUTS: u64 = 5;
 
 /// Why a group stops that was recovered without this node.
-pub(crate) const SUPERSEDED: &str =
-    "the group lost its quorum, and was recovered without this member; `roadstead group members \
+pub(crate) const SUPERSEDED: &str = "the group lost its quorum, and was recovered without this member; `roadstead group members \
      ID add NODE` replaces this stale replica with the group's data, and `roadstead group remove \
      ID --only-on NODE` deletes it";
 
@@ -69,7 +68,8 @@ pub enum NotChanged {
     /// The node cannot read configurations, or other entries that the log may hold.
     #[error(
         "node {0} uses a release or a protocol `header` that is too old for this change; upgrade \
-         it")]
+         it"
+    )]
     TooOld(NodeId),
     /// There is nothing to recover.
     #[error("{}", roadstead_base::api_types::HAS_QUORUM)]

@@ -199,8 +199,7 @@ impl Replica {
                 if let Some(from) = truncate_from {
                     self.log.truncate(ctx, from);
                     self.histories.trust.own.truncate_from(from);
-                    let why =
-                        "a new leader overwrote the entry in this node's log; the write may still \
+                    let why = "a new leader overwrote the entry in this node's log; the write may still \
                          be committed from another member's log";
                     abandon(ctx, &mut self.intake, self.proposals.take_from(from), why);
                 }
@@ -211,7 +210,8 @@ impl Replica {
                 let Some(epoch) = self.receiving.install(at) else {
                     // The core asks for it only in the step that reported the staged snapshot.
                     let why = "the snapshot to install is missing";
-                    return self.halt(format!("{why}; this is a bug in Roadstead, please report it"));
+                    return self
+                        .halt(format!("{why}; this is a bug in Roadstead, please report it"));
                 };
                 self.log.epoch = epoch;
                 let lost = if keep_suffix {
@@ -221,8 +221,7 @@ impl Replica {
                     self.log.clear(ctx, at.index);
                     self.proposals.take_all()
                 };
-                let why =
-                    "a snapshot replaced this node's log while the write was pending; the write \
+                let why = "a snapshot replaced this node's log while the write was pending; the write \
                      may have been committed";
                 abandon(ctx, &mut self.intake, lost, why);
                 let (history, state_epoch) =

@@ -178,7 +178,7 @@ fn a_small_bundle_waits_for_a_bounded_time_and_a_large_one_not_at_all() {
 fn a_straggler_waits_briefly_for_the_clients_that_were_just_answered() {
     for returning in [0, 9] {
         let mut group = busy_primary();
-        group.answer(0, 100);
+        let _ = group.answer(0, 100);
         assert_eq!(group.trickle(1), HEADERS + 10);
         group.trickle(returning);
         group.wait_alone(PRIMARY, 4);

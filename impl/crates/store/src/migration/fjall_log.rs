@@ -91,7 +91,11 @@ impl FjallLog {
         match space {
             Space::Meta => Ok(&self.meta),
             Space::Log => Ok(&self.log),
-            Space::State => Err(error("read", &self.path, "the log database does not contain state machine data")),
+            Space::State => Err(error(
+                "read",
+                &self.path,
+                "the log database does not contain state machine data",
+            )),
         }
     }
 

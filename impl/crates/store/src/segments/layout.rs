@@ -149,7 +149,9 @@ impl<'a> Operation<'a> {
             (Space::Log, Ok(length)) if self.key.len() == ITEM_KEY_BYTES => (TAG_LOG, length),
             (space, _) => {
                 let length = self.key.len();
-                return Err(io::Error::other(format!("invalid key length for keyspace {space:?}: {length} bytes")));
+                return Err(io::Error::other(format!(
+                    "invalid key length for keyspace {space:?}: {length} bytes"
+                )));
             }
         };
         if record.len() + self.value.map_or(0, <[u8]>::len) > RECORD_BYTES_MAX {

@@ -99,7 +99,8 @@ impl Shared {
             Ok(InternalValue::from_components(key, value.unwrap_or_default(), seqno, kind))
         });
         let written = self.tree.flush_to_tables(items).map_err(from_tree)?;
-        let (tables, blobs) = written.ok_or_else(|| io::Error::other("a memtable flush produced no table file"))?;
+        let (tables, blobs) =
+            written.ok_or_else(|| io::Error::other("a memtable flush produced no table file"))?;
         if blobs.as_ref().is_some_and(|it| !it.is_empty()) {
             self.hooks.sync_blob_directory()?;
         }

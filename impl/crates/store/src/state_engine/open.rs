@@ -179,7 +179,9 @@ fn read_fjall_journals(dir: &Path) -> fjall::Result<Buffer> {
     let database = builder.worker_threads_unchecked(0).open()?;
     let state = database.keyspace("state", fjall::KeyspaceCreateOptions::default)?;
     if !state.path().ends_with(TREE) {
-        return Err(io::Error::other("the keyspace `state` is missing from the state database").into());
+        return Err(
+            io::Error::other("the keyspace `state` is missing from the state database").into()
+        );
     }
     // Only the active memtable can be read from outside.
     state.tree.flush(&state.tree.get_flush_lock(), 0)?;

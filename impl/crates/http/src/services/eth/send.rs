@@ -48,8 +48,10 @@ impl Session {
         let next = match self.end_call(begun, sent)? {
             Ok(Sent::Executed) => return Ok(hash),
             Ok(Sent::Either) => {
-                let why = format!("transaction {hash} has been executed, either by this request or by an \
-                     earlier one");
+                let why = format!(
+                    "transaction {hash} has been executed, either by this request or by an \
+                     earlier one"
+                );
                 return Err(Unserved::from(NoAnswer::Unknown(why)).into());
             }
             Ok(Sent::Duplicate) => {

@@ -88,9 +88,10 @@ impl Session {
     /// A call without an id gets no answer.
     async fn one(&mut self, call: &Value) -> Option<Json> {
         let Some(method) = call["method"].as_str() else {
-            let what =
-                format!("invalid JSON-RPC request: expected an object with a method, or a batch of 1 \
-                     to {BATCH_MAX} such objects");
+            let what = format!(
+                "invalid JSON-RPC request: expected an object with a method, or a batch of 1 \
+                     to {BATCH_MAX} such objects"
+            );
             return reply(&call["id"], Err(Error::new(INVALID_REQUEST, what)));
         };
         let result = self.method(method, Params(&call["params"])).await;

@@ -50,7 +50,11 @@ pub(in crate::services) async fn post(
     })?;
     let refuses = matches!(settings.duplicates, Duplicates::Error);
     let stored = host.handle.set_refuses_duplicates(group.id, chain.generation, refuses).await;
-    let failed =
-        |why| ApiError::new(ErrorCode::Internal, format!("failed to store the setting for duplicate transactions: {why}"));
+    let failed = |why| {
+        ApiError::new(
+            ErrorCode::Internal,
+            format!("failed to store the setting for duplicate transactions: {why}"),
+        )
+    };
     stored.map(|()| Json(settings)).map_err(failed)
 }

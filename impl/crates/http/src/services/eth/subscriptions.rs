@@ -22,7 +22,8 @@ const IDLE_LOOK: Duration = Duration::from_secs(1);
 /// How often the leader is asked: a member that is cut off must not look like an idle chain.
 const CONFIRM: Duration = Duration::from_secs(10);
 
-const UNAVAILABLE: Closed = (1013, "the group is unavailable on this node; connect to another node");
+const UNAVAILABLE: Closed =
+    (1013, "the group is unavailable on this node; connect to another node");
 
 impl Session {
     fn subscriptions(&mut self) -> Result<&mut BTreeMap<Id, Feed>, Error> {
@@ -33,7 +34,9 @@ impl Session {
     pub(super) async fn subscribe(&mut self, params: Params<'_>) -> Result<Id, Error> {
         if self.subscriptions()?.len() >= ETH_SUBSCRIPTIONS_MAX {
             let most = ETH_SUBSCRIPTIONS_MAX;
-            return Err(Error::limit(format!("a connection may have at most {most} subscriptions")));
+            return Err(Error::limit(format!(
+                "a connection may have at most {most} subscriptions"
+            )));
         }
         let kind = match &*params.get::<String>(0)? {
             "newHeads" => Kind::Headers,

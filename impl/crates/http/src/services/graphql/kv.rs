@@ -156,7 +156,9 @@ fn text(bytes: &[u8], as_hex: bool) -> Result<String> {
     if as_hex {
         return Ok(hex::encode(bytes));
     }
-    Ok(str::from_utf8(bytes).map_err(|_| "the data is not valid UTF-8; query the field with (hex: true)")?.to_owned())
+    Ok(str::from_utf8(bytes)
+        .map_err(|_| "the data is not valid UTF-8; query the field with (hex: true)")?
+        .to_owned())
 }
 
 async fn ask(context: &Context<'_>, request: Request) -> Result<kv::Answer> {

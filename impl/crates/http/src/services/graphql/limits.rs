@@ -74,7 +74,9 @@ fn check_definitions(document: &ExecutableDocument) -> ServerResult<()> {
     if variables()
         .any(|it| it.default_value.is_some() && matches!(it.var_type.node.base, BaseType::List(_)))
     {
-        return Err(error("default values for list variables are not supported; pass the value explicitly"));
+        return Err(error(
+            "default values for list variables are not supported; pass the value explicitly",
+        ));
     }
     Ok(())
 }
@@ -88,7 +90,9 @@ fn copies<'d>(
     while let Some(set) = open.pop() {
         selections += set.items.len();
         if selections > SELECTIONS_MAX {
-            return Err(error(format!("a query may have at most {SELECTIONS_MAX} fields; split the query")));
+            return Err(error(format!(
+                "a query may have at most {SELECTIONS_MAX} fields; split the query"
+            )));
         }
         for selection in set.items.iter().map(|it| &it.node) {
             let (inner, arguments) = match selection {

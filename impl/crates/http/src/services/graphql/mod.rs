@@ -80,10 +80,11 @@ pub(super) async fn get(
     match (host.group(&id, visitor, |it| Schema::of(&it.service)).await?, upgrade) {
         (_, Err(_)) => Ok(Html(include_str!("graphiql.html")).into_response()),
         ((group, Schema::Ledger), Ok(upgrade)) => socket::accept(group, upgrade),
-        ((_, Schema::Kv), Ok(_)) => {
-            Err(ApiError::new(ErrorCode::BadRequest, "kv groups do not support GraphQL subscriptions")
-                .with_hint("use etcd's Watch API instead"))
-        }
+        ((_, Schema::Kv), Ok(_)) => Err(ApiError::new(
+            ErrorCode::BadRequest,
+            "kv groups do not support GraphQL subscriptions",
+        )
+        .with_hint("use etcd's Watch API instead")),
     }
 }
 

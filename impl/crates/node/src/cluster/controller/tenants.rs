@@ -54,9 +54,9 @@ impl Driver<'_> {
     async fn check_head(&self) -> Result<(), ErrorBody> {
         let own = self.head();
         let (head, _) = store::read(self.handle, own.lineage.group, own).await?;
-        (head == own)
-            .then_some(())
-            .ok_or_else(|| unavailable("another controller has changed the catalog concurrently; try again"))
+        (head == own).then_some(()).ok_or_else(|| {
+            unavailable("another controller has changed the catalog concurrently; try again")
+        })
     }
 
     /// `None` if the tenant to be deleted does not exist.

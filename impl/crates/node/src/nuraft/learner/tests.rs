@@ -145,8 +145,10 @@ fn committed_entries_are_copied_once_until_the_takeover() {
         assert_says(leader.problem().await.unwrap(), "has removed this node");
 
         leader.stream = None;
-        until(async || node.take_over(3).await.unwrap_err().to_string().contains("goes on to 3"))
-            .await;
+        until(async || {
+            node.take_over(3).await.unwrap_err().to_string().contains("the log ends at 3")
+        })
+        .await;
         for _ in 0..2 {
             assert!(node.take_over(2).await.unwrap().taken_over);
         }

@@ -39,12 +39,13 @@ impl Membership {
         record: &GroupRecord,
         new_salt: Option<u128>,
     ) -> Result<Self, String> {
-        let stored: Option<Self> = stored.map(postcard::from_bytes).transpose().map_err(|error| {
-            format!(
-                "failed to decode the group's stored membership ({error}); use the version of \
+        let stored: Option<Self> =
+            stored.map(postcard::from_bytes).transpose().map_err(|error| {
+                format!(
+                    "failed to decode the group's stored membership ({error}); use the version of \
                  roadstead that wrote the data directory"
-            )
-        })?;
+                )
+            })?;
         let salt = new_salt.or(stored.as_ref().and_then(|it| it.salt));
         let approved = match stored {
             Some(stored) if stored.is_confirmed => return Ok(Self { salt, ..stored }),

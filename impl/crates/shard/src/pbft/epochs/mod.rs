@@ -275,7 +275,10 @@ impl Replica {
             ctx.reports.changed_members.insert(self.core.group, members);
         }
         if !self.core.is_member() && !self.log.chain.holds(base) {
-            self.clients.abandon_bundles(ctx, "this node was removed from the group; the write may still be committed");
+            self.clients.abandon_bundles(
+                ctx,
+                "this node was removed from the group; the write may still be committed",
+            );
         }
         self.multicast_standing(ctx);
         // The first primary is chosen by its id, and may be the member that is down.

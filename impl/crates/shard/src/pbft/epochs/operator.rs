@@ -25,12 +25,14 @@ pub enum NotApproved {
     /// It is a Raft group.
     #[error(
         "approvals and member keys apply only to pbft groups; for a raft group, send the \
-         membership change to any member")]
+         membership change to any member"
+    )]
     Raft,
     /// This node is a learner.
     #[error(
         "this node has no vote in the group, so its approval would not count; approve the change \
-         on the other members")]
+         on the other members"
+    )]
     NoSeat,
     /// The request was made for the members as of another index than this one.
     #[error("the members were changed in entry {0}; review the current members, and retry")]
@@ -38,7 +40,8 @@ pub enum NotApproved {
     /// This node has approved another change.
     #[error(
         "this node has already approved another change of membership ({0}); wait for it to \
-         finish, or `cancel` it")]
+         finish, or `cancel` it"
+    )]
     AnotherChange(String),
     /// A change can no longer be cancelled.
     #[error("a membership change is being committed ({0}); wait for it to finish")]
@@ -241,17 +244,20 @@ impl Replica {
         Some(match self.next().and_then(|next| next.seat(own.node)) {
             Some(next) if *next == own => {
                 "this node is receiving the group's data, and becomes a voter once it has caught \
-                 up".to_owned()
+                 up"
+                .to_owned()
             }
             _ if self.core.is_member() => rekey_advice(own.node),
             Some(_) => {
                 "the members approved a different key for this node; rerun the command that adds \
-                 the node".to_owned()
+                 the node"
+                    .to_owned()
             }
-            None =>
+            None => {
                 "this node is not a member of the group; `roadstead group members` shows whether \
                  it is joining"
-                .to_owned(),
+                    .to_owned()
+            }
         })
     }
 }

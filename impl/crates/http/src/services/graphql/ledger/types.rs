@@ -134,7 +134,12 @@ impl TryFrom<TransactionInput> for ledger::Transaction {
                 let inputs = inputs.iter().map(|id| id.parse()).collect::<Result<_, _>>()?;
                 ledger::Operation::Transfer { asset: asset.parse()?, inputs }
             }
-            _ => return Err("specify either issuer and data (CREATE), or asset and inputs (TRANSFER)".into()),
+            _ => {
+                return Err(
+                    "specify either issuer and data (CREATE), or asset and inputs (TRANSFER)"
+                        .into(),
+                );
+            }
         };
         let outputs = input.outputs.iter().map(Output::parse).collect::<Result<_>>()?;
         let signatures = input.signatures.iter().map(Signature::parse).collect::<Result<_>>()?;
