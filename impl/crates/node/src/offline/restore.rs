@@ -167,7 +167,8 @@ impl Builder<'_> {
         self.writes.push(registry_write(change));
         let state = Arc::clone(&self.store.state);
         let loader = without_index();
-        let services = if loader.has(&record.service) { &loader } else { &self.node.services };
+        let services =
+            if loader.has(record.group, &record.service) { &loader } else { &self.node.services };
         Replay::open(state, services, self.cluster, record, EPOCH, Index(0))
     }
 

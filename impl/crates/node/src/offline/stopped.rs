@@ -116,8 +116,8 @@ impl Stopped {
         let (record, epoch) = (replica.record.clone(), StateEpoch(replica.state_epoch));
         let (state, local, base) = (self.store.state(), record.local, log.base.index);
         let applied = standing(&*state, local, epoch).map_err(|it| it.to_string())?.applied;
-        let loader =
-            Some(without_index()).filter(|it| applied == log.last && it.has(&record.service));
+        let loader = Some(without_index())
+            .filter(|it| applied == log.last && it.has(record.group, &record.service));
         let services = loader.as_ref().unwrap_or(&self.services);
         let mut replay =
             Replay::open(Arc::clone(&state), services, self.cluster, record, epoch, base)
