@@ -22,46 +22,46 @@ use tokio::runtime::Builder;
 /// What `nemesis` is reported.
 #[derive(Args, Debug)]
 pub(crate) struct Told {
-    /// How long there are faults
+    /// How long to inject faults
     #[arg(long, default_value_t = 1.5)]
     minutes: f64,
-    /// Kinds of fault; default: all that this machine allows
+    /// Kinds of faults to inject; default: all that this machine supports
     #[arg(long, value_delimiter = ',')]
     faults: Option<Vec<Kind>>,
-    /// Nodes
+    /// Number of nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(3..=9))]
     nodes: u32,
-    /// Groups on all of them
+    /// Number of groups, each replicated on all nodes
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(i32).range(1..=64))]
     groups: i32,
-    /// How the groups are replicated; with pbft node 1 lies
+    /// Consensus protocol of the groups; with pbft, node 1 is Byzantine
     #[arg(long, default_value = "raft", value_parser = mix::protocol)]
     protocol: Protocol,
-    /// Node 1 founds the Raft groups alone, and they grow before the faults begin
+    /// Create the Raft groups on node 1 alone, and add the other members before the faults begin
     #[arg(long, conflicts_with = "protocol")]
     founder: bool,
-    /// All nodes have a pbft group beside the Raft groups
+    /// Run a PBFT group on all nodes in addition to the Raft groups
     #[arg(long, conflicts_with = "protocol")]
     beside_pbft: bool,
-    /// Clients at the same time
+    /// Number of concurrent clients
     #[arg(long, default_value_t = 8)]
     clients: usize,
-    /// Whatever is drawn comes from this number; default: another one each time
+    /// Seed for all random choices; default: random
     #[arg(long)]
     seed: Option<u64>,
     /// Where the nodes run; default: namespaces if this machine allows them
     #[arg(long)]
     ground: Option<Ground>,
-    /// Folder for data, logs, records and report.html; it must be new or empty
+    /// Directory for data, logs, traces and report.html; it must be new or empty
     #[arg(long, default_value = "nemesis")]
     dir: PathBuf,
     /// Print the outcome as JSON
     #[arg(long)]
     json: bool,
-    /// Make the clients take stale reads for linearizable ones, to see the run notice it
+    /// Make the clients treat stale reads as linearizable, to verify that the run detects it
     #[arg(long, hide = true)]
     stale_reads: bool,
-    /// This process is on its ground already
+    /// This process has already entered the environment that --ground selects
     #[arg(long, hide = true)]
     entered: bool,
 }

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 #[derive(Args, Debug)]
 pub(crate) struct Options {
-    /// Seeds: one, or from A to B as A..B
+    /// One seed, or an inclusive range such as 1..1000
     #[arg(long, default_value = "1..1000", value_parser = seeds)]
     seeds: Seeds,
     /// Inject a bug: the disk ignores this kind of fsync

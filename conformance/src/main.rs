@@ -32,23 +32,24 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const EXAMPLES: &str = "\
 Examples:
-  roadstead dev --trace run-1                          record every node of a cluster, with \
-                                                       kill -9 if you like
-  roadstead-conformance replay run-1                   check what they did
-  roadstead-conformance replay run-1 --json            the verdict for programs
-  roadstead-conformance replay run-1 run-2 --outcomes runs.md  and how each rule decided, in which \
-                                                               role
-  roadstead-conformance sim --seeds 1..1000            deterministic simulation
-  roadstead-conformance mutants                        bugs injected into that simulation, and how \
-                                                       each is noticed
-  roadstead-conformance nemesis --minutes 30 --dir run  fault injection; writes \
-                                                        run/report.html
-  roadstead-conformance show n1/dumps/FILE.ring        the last records of a node on which \
-                                                       something was wrong
-  roadstead-conformance tla run-1 --group 1 --out out  the beginning of group 1's run, for \
-                                                       `tla/check traces out`
-  roadstead-conformance steps run-1 --group 1 | model/proof/check runs  is it a run of the protocol that \
-                                                                  is proved?";
+  # Record traces of every node; they survive kill -9
+  roadstead dev --trace run-1
+  # Check the traces; add --json for machine-readable output
+  roadstead-conformance replay run-1
+  # Also report the coverage of protocol rules
+  roadstead-conformance replay run-1 run-2 --outcomes runs.md
+  # Run deterministic simulations
+  roadstead-conformance sim --seeds 1..1000
+  # Show how the simulation detects injected bugs
+  roadstead-conformance mutants
+  # Inject faults into real nodes, and write run/report.html
+  roadstead-conformance nemesis --minutes 30 --dir run
+  # Print the records that a node dumped after a failure
+  roadstead-conformance show n1/dumps/FILE.ring
+  # Export the start of group 1's trace for `tla/check traces out`
+  roadstead-conformance tla run-1 --group 1 --out out
+  # Check a trace against the formally proved protocol
+  roadstead-conformance steps run-1 --group 1 | model/proof/check runs";
 
 /// Check recorded runs of real nodes
 #[derive(Parser, Debug)]
@@ -60,11 +61,9 @@ struct Args {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Execute the traces of a folder again: 0 the run conforms, 1 it is rejected, 2 it cannot be
-    /// read
+    /// Replay traces against the specification (exit code 0: conforms, 1: rejected, 2: unreadable)
     Replay {
-        /// Folder with the *.trace files of all nodes; several are several runs, each checked for
-        /// itself
+        /// Directory with the *.trace files of all nodes; each directory is checked as one run
         #[arg(required = true)]
         folders: Vec<PathBuf>,
         /// Print the verdict as JSON
@@ -73,60 +72,58 @@ enum Command {
         /// Do not check: print every record as one line of JSON, node by node
         #[arg(long)]
         to_json: bool,
-        /// Count also how each rule of the core decided, in which role, and write all that the runs
-        /// made use of to this file, in Markdown
+        /// Also count the outcomes of each protocol rule by role, and write the coverage to this
+        /// Markdown file
         #[arg(long, value_name = "FILE", conflicts_with = "to_json")]
         outcomes: Option<PathBuf>,
     },
-    /// Run deterministic simulation tests with faults, by seed: 0 all is well, 1 something is
-    /// violated
+    /// Run deterministic simulations with faults (exit code 0: passed, 1: violation)
     Sim(simulate::Options),
-    /// Crash and damage the log store on a simulated disk, by seed: 0 all is well, 1 something is
-    /// violated
+    /// Crash and corrupt the log store on a simulated disk (exit code 0: passed, 1: violation)
     LogStore(log_store::Options),
-    /// Inject bugs into what lies around simulated nodes: 0 all are noticed, 1 one is not, 2 it
-    /// cannot be run
+    /// Inject runtime bugs into the simulation (exit code 0: all detected, 1: some missed, 2:
+    /// failed to run)
     Mutants(mutants::Options),
-    /// Kill, stop, cut off and slow down real nodes while clients use them: 0 nothing is violated,
-    /// 1 something is, 2 it cannot be run
+    /// Kill, pause, partition and slow down real nodes under load (exit code 0: passed, 1:
+    /// violation, 2: failed to run)
     Nemesis(disturb::Told),
     /// One node of `nemesis`
     #[command(hide = true)]
     NemesisNode(roadstead_conformance::nemesis::host::Host),
-    /// Print the last records of a node on which something was wrong: 0 it is reported, 1 its steps
-    /// do not give its states, 2 it cannot be read
+    /// Print a node's dump of its latest trace records (exit code 0: printed, 1: replay does not
+    /// reproduce the recorded states, 2: unreadable)
     Show {
         /// A dump, DATA/dumps/*.ring
         file: PathBuf,
-        /// Only what happened to this group
+        /// Print only this group's records
         #[arg(long, value_parser = group_id, allow_negative_numbers = true)]
         group: Option<GroupId>,
         /// Print every record as one line of JSON, and nothing else
         #[arg(long, conflicts_with = "group")]
         json: bool,
     },
-    /// Write a part of one group's run as a module for `tla/check traces`: 0 it is written, 2 it
-    /// cannot be
+    /// Export part of one group's trace as a TLA+ module for `tla/check traces` (exit code 0:
+    /// written, 2: failed)
     Tla {
-        /// Folder with the *.trace files of all nodes
+        /// Directory with the *.trace files of all nodes
         folder: PathBuf,
         /// The group
         #[arg(long, value_parser = group_id, allow_negative_numbers = true)]
         group: GroupId,
-        /// Where the module goes
+        /// Output directory
         #[arg(long, default_value = ".")]
         out: PathBuf,
-        /// Events of the run to leave out before it begins
+        /// Number of initial events to skip
         #[arg(long, default_value_t = 0)]
         from: u64,
-        /// Most events of it
+        /// Maximum number of events to export
         #[arg(long, default_value_t = 200)]
         events: usize,
     },
-    /// Print one group's run as it is seen from outside, for `model/proof/check runs`: 0 it is printed, 2
-    /// it cannot be
+    /// Print one group's observable steps for `model/proof/check runs` (exit code 0: printed, 2:
+    /// failed)
     Steps {
-        /// Folder with the *.trace files of all nodes
+        /// Directory with the *.trace files of all nodes
         folder: PathBuf,
         /// The group
         #[arg(long, value_parser = group_id, allow_negative_numbers = true)]
@@ -138,7 +135,7 @@ fn group_id(text: &str) -> Result<GroupId, String> {
     text.parse()
         .ok()
         .and_then(GroupId::new)
-        .ok_or_else(|| format!("a group is a number from 0 to {}", i32::MAX))
+        .ok_or_else(|| format!("expected a group id from 0 to {}", i32::MAX))
 }
 
 fn main() -> ExitCode {
@@ -203,7 +200,7 @@ fn check(folders: &[PathBuf], json: bool, outcomes: Option<&Path>) -> Result<Exi
     for folder in folders {
         let progress = io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template(
-                "{bar:40} {bytes}/{total_bytes} {elapsed} (to go {eta})",
+                "{bar:40} {bytes}/{total_bytes} {elapsed} (ETA {eta})",
             );
             ProgressBar::new(0).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
         });

@@ -11,36 +11,38 @@ use serde_json::json;
 use std::{fs, num::NonZero, panic, path::PathBuf, process::ExitCode, thread, time::Instant};
 
 const AFTER_HELP: &str = "\
-A mutant is noticed when a run of its seed breaks, and as what the table says. One that survives \
-shows that the checks are too weak. Controls are no bugs of
-the runtime, or ones that it must stand: nothing may break.
+A mutant is an injected bug. It is detected if its seed fails with the expected violation; one that
+survives shows that the checks are too weak. A control is a harmless change, or a fault that the
+runtime must tolerate: its run must pass.
 
 Examples:
-  roadstead-conformance mutants                                              all of them: exit \
-  code 1 if one survives
-  roadstead-conformance mutants VoteLost                                     one, and what its run \
-  says
-  roadstead-conformance mutants --json                                       an object per mutant
-  roadstead-conformance mutants --markdown target/mutants-of-the-runtime.md  write the document
-  roadstead-conformance sim --seeds 1..20 --inject VoteLost                   the same bug in \
-  other runs";
+  # Run all mutants; the exit code is 1 if any survives
+  roadstead-conformance mutants
+  # Run one mutant, and print its violation
+  roadstead-conformance mutants VoteLost
+  # Print one JSON object per mutant
+  roadstead-conformance mutants --json
+  # Write a report
+  roadstead-conformance mutants --markdown target/mutants-of-the-runtime.md
+  # Inject the same bug with other seeds
+  roadstead-conformance sim --seeds 1..20 --inject VoteLost";
 
 /// What `mutants` is reported.
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Options {
-    /// A mutant or a control; all if left out
+    /// The mutant or control to run; default: all
     target: Option<String>,
-    /// Only list them
+    /// List the mutants without running them
     #[arg(long, conflicts_with_all = ["json", "markdown"])]
     list: bool,
     /// Print one JSON object per mutant instead of a table
     #[arg(long)]
     json: bool,
-    /// Write the document of mutants, with the figures of this run
+    /// Write the results of this run to a Markdown file
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
     markdown: Option<PathBuf>,
-    /// Runs at the same time; default: one per processor
+    /// Number of parallel runs; default: one per processor
     #[arg(long)]
     threads: Option<NonZero<usize>>,
 }

@@ -21,24 +21,24 @@ use std::{
 /// What `sim` is reported.
 #[derive(Args, Debug)]
 pub(crate) struct Options {
-    /// Seeds: one, or from A to B as A..B
+    /// One seed, or an inclusive range such as 1..1000
     #[arg(long, default_value = "1..100", value_parser = seeds)]
     seeds: Seeds,
-    /// So many seeds from a random one on, which is printed
+    /// Run this many consecutive seeds from a random start, and print the range
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seeds", "faults", "trace"])]
     new_seeds: Option<NonZero<u32>>,
-    /// Begin no further seed after so many minutes
+    /// Stop starting new seeds after this many minutes
     #[arg(long)]
     minutes: Option<u64>,
-    /// Only these faults of the seed's, by number
+    /// Inject only these of the seed's faults, by number
     #[arg(long, value_delimiter = ',')]
     faults: Option<Vec<usize>>,
     #[command(flatten)]
     mix: Mix,
-    /// Inject a bug of the runtime, by its name in `mutants`
+    /// Inject a runtime bug; `mutants --list` shows the names
     #[arg(long, value_name = "MUTANT", value_parser = bug)]
     inject: Option<Bug>,
-    /// Write the records of the nodes into this folder, for `replay`; with one seed only
+    /// Write the nodes' traces to this directory, for `replay`; requires a single seed
     #[arg(long)]
     trace: Option<PathBuf>,
     /// Print the faults and the log of all nodes as one timeline: error, warn, info or debug
@@ -47,7 +47,7 @@ pub(crate) struct Options {
     /// Print one JSON object per seed instead of a summary
     #[arg(long)]
     json: bool,
-    /// Seeds at the same time; default: one per processor
+    /// Number of seeds to run in parallel; default: one per processor
     #[arg(long)]
     threads: Option<NonZero<usize>>,
 }
@@ -98,7 +98,7 @@ struct Sums {
 pub(crate) fn run(options: &Options) -> ExitCode {
     let seeds = options.new_seeds.map_or(options.seeds, new_seeds);
     if options.trace.is_some() && seeds.first != seeds.last {
-        eprintln!("error: --trace writes the records of one run; name one seed with --seeds");
+        eprintln!("error: --trace records a single run; select one seed with --seeds");
         return ExitCode::from(2);
     }
     options.log.into_iter().for_each(sim::print_log);
@@ -168,7 +168,7 @@ fn progress(seeds: u64) -> ProgressBar {
     if !io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }
-    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds {elapsed} (to go {eta})");
+    let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds {elapsed} (ETA {eta})");
     ProgressBar::new(seeds).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 

@@ -10,30 +10,30 @@ pub(super) const CRAWL_MAX: Duration = Duration::from_secs(4);
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub enum Kind {
-    /// SIGKILL, and a start some time later.
+    /// SIGKILL, and a restart some time later.
     Kill,
     /// SIGSTOP, and SIGCONT some time later.
     Pause,
-    /// Some nodes and the others do not hear each other.
+    /// A network partition separates some nodes from the others.
     Partition,
-    /// One node is not heard by some others, but hears them.
+    /// One node's messages to some others are dropped, but it still receives theirs.
     OneWay,
-    /// Each node hears its two neighbours only: a majority, and no two the same one. Needs five
+    /// Each node reaches only its two neighbours, so each sees a different majority. Needs five
     /// nodes.
     Ring,
-    /// Everything between nodes comes later.
+    /// All traffic between nodes is delayed.
     Delay,
-    /// All connections between nodes break, with what is under way on them.
+    /// All connections between nodes are reset, and data in flight is lost.
     Reset,
     /// Each sync of a disk takes longer, by less than a second.
     SlowDisk,
     /// Each sync of a disk takes seconds.
     CrawlingDisk,
-    /// No sync of a disk ends.
+    /// Every sync of one disk hangs.
     StalledDisk,
     /// Each sync of all disks takes longer.
     AllDisksSlow,
-    /// A disk has no room any more.
+    /// A disk is full.
     FullDisk,
     /// All disks are nearly full, and the nodes fill them with large values.
     LogGrowth,
@@ -41,26 +41,26 @@ pub enum Kind {
     Names,
     /// A wall clock is wrong.
     Clock,
-    /// A group beside those of the clients is removed and added anew, node after node.
+    /// A group that the clients do not use is removed and recreated, one node at a time.
     Regroup,
-    /// A data folder is replaced by an older copy of itself.
+    /// A data directory is replaced by an older copy of itself.
     OldCopy,
-    /// All connections between nodes stay open and carry nothing any more; new ones do.
+    /// Existing connections between nodes stay open but drop all data; new connections work.
     Silent,
-    /// Clients of a group write and read large values, beside the usual clients. Some answers are
-    /// larger than the largest entry.
+    /// Additional clients of a group write and read large values. Some responses are larger than
+    /// the largest entry.
     Large,
-    /// The same, while the links between nodes have little bandwidth.
+    /// Like `large`, with limited bandwidth between nodes.
     SlowLinks,
-    /// A node is told to stop, and started again some time later.
+    /// A node is shut down gracefully, and restarted some time later.
     Stop,
-    /// Leaders are told to pass their groups on, again and again.
+    /// Leadership is transferred repeatedly.
     Lead,
     /// Members are removed, demoted and added again; removed ones delete their data.
     Members,
-    /// A node starts on an empty data folder, and some time later on another one with `--replaces`.
+    /// A node starts with an empty data directory, and later with another one and `--replaces`.
     Wipe,
-    /// A node starts on an empty data folder with `--replaces`.
+    /// A node starts with an empty data directory and `--replaces`.
     Replace,
 }
 

@@ -19,11 +19,10 @@ pub(super) const HUB: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
 /// What the nodes are given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Ground {
-    /// Network namespaces, where ways are cut by routes, and small disks in memory. The process
-    /// must be in a network and a mount namespace of its own and be root there: see
-    /// [`Ground::enter`].
+    /// Network namespaces, partitioned by routing rules, and small in-memory disks. The process
+    /// must be root in its own network and mount namespaces: see [`Ground::enter`].
     Namespaces,
-    /// Addresses of 127/8; ways are cut by the relay between the nodes.
+    /// Addresses in 127/8, partitioned by a relay between the nodes.
     Loopback,
 }
 

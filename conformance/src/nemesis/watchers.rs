@@ -135,13 +135,9 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
         if response.canceled {
             // A busy node may refuse a new watch, and one that was removed ends all, also if it is
             // back already.
-            let was_removed = [
-                "is not on this node",
-                "may have another history on this node",
-                "may have been replaced on this node",
-            ]
-            .iter()
-            .any(|words| response.cancel_reason.contains(words));
+            let was_removed = ["is not on this node", "may have been replaced on this node"]
+                .iter()
+                .any(|words| response.cancel_reason.contains(words));
             if !response.created && !was_removed {
                 revisions.canceled(watcher, response.compact_revision, &response.cancel_reason);
             }

@@ -30,13 +30,13 @@ const HIDDEN_EVERY: u64 = 17;
 /// How a node loses data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Forgetting {
-    /// It starts on an empty folder. When a peer refuses that, an operator uses `--replaces`.
+    /// The node starts with an empty directory. If a peer rejects it, `--replaces` is used.
     Wipe,
-    /// It starts on an empty folder with `--replaces`.
+    /// The node starts with an empty directory and `--replaces`.
     Replace,
-    /// It is killed, its folder is copied, and it runs on. Later it starts on the copy.
+    /// The node is killed, its directory is copied, and it restarts. Later it starts from the copy.
     OldCopy,
-    /// The same with a copy that is made while it runs.
+    /// Like `old-copy`, but the copy is made while the node is running.
     LiveCopy,
 }
 

@@ -9,10 +9,10 @@ use std::fmt;
 /// The options of `sim` that choose a plan. Those of Raft combine freely.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Mix {
-    /// How the groups are replicated; default: raft
+    /// Consensus protocol of the groups; default: raft
     #[arg(long, value_parser = protocol, conflicts_with_all = RAFT)]
     pub protocol: Option<Protocol>,
-    /// pbft groups, of which one member runs twice
+    /// PBFT groups in which two instances run with one member's identity
     #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "aimed"])]
     pub twins: bool,
     /// pbft groups whose members and keys change; with --twins, with --lose, or alone
@@ -21,10 +21,10 @@ pub struct Mix {
     /// Raft groups whose members change
     #[arg(long)]
     pub members: bool,
-    /// Raft groups that node 1 founds alone, and that grow
+    /// Raft groups that start on node 1 alone and then add members
     #[arg(long)]
     pub founder: bool,
-    /// A pbft group beside the Raft groups, on the same nodes
+    /// A PBFT group in addition to the Raft groups, on the same nodes
     #[arg(long)]
     pub beside_pbft: bool,
     /// gRPC clients of etcd's API, with a route, watches, leases and users
@@ -51,10 +51,10 @@ pub struct Mix {
     #[arg(conflicts_with_all = ["etcd", "library", "restore", "admin", "controller"])]
     #[arg(conflicts_with_all = ["aimed", "bounds", "vary"])]
     pub tenants: bool,
-    /// Faults that wait for a request, a transfer, a read of the log or a round of the disk
+    /// Faults triggered by a request, a transfer, a log read or a batch of disk writes
     #[arg(long)]
     pub aimed: bool,
-    /// Nodes lose their data folders in these ways
+    /// Nodes lose their data directories in these ways
     #[arg(long, value_delimiter = ',')]
     pub lose: Vec<Forgetting>,
     /// Only a quorum heals, and the faults of the other nodes are permanent
@@ -64,7 +64,7 @@ pub struct Mix {
     #[arg(long, conflicts_with_all = RAFT)]
     #[arg(conflicts_with_all = ["twins", "epochs", "etcd", "library", "aimed", "liveness", "vary"])]
     pub bounds: bool,
-    /// Each seed draws the options above; those of --lose from that list, if given
+    /// Choose the options above randomly for each seed; --lose limits the kinds of data loss
     #[arg(
         long,
         conflicts_with_all = ["protocol", "twins", "members", "founder", "beside_pbft", "aimed"]

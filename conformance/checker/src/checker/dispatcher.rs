@@ -32,9 +32,9 @@ impl Dispatcher {
                     registry.bury(*group, *incarnation);
                 }
                 ensure(Rule::Dispatch, removed == Some(*incarnation), || match removed {
-                    None => format!("group {group} is removed, and is not registered"),
+                    None => format!("group {group} was removed, but is not registered"),
                     Some(other) => {
-                        format!("group {group} ({incarnation}) is removed; registered is {other}")
+                        format!("group {group} ({incarnation}) was removed, but {other} is registered")
                     }
                 })
             }
@@ -45,7 +45,7 @@ impl Dispatcher {
                         "a frame of node {from} for group {group} ({incarnation}) was refused: \
                          {why}"
                     );
-                    format!("{frame}; executed again: {}", told(again.as_ref()))
+                    format!("{frame}; on replay: {}", told(again.as_ref()))
                 })
             }
         }
@@ -64,7 +64,7 @@ impl Dispatcher {
         let found = self.0.route(group, incarnation, 0).map(drop);
         found.map_err(|why| Broken {
             rule: Rule::Dispatch,
-            why: format!("group {group} ({incarnation}) acts, and is not registered: {why}"),
+            why: format!("group {group} ({incarnation}) is active but not registered: {why}"),
         })
     }
 }

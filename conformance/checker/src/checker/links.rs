@@ -33,7 +33,7 @@ impl Links {
         self.heard.entry(node).or_default().insert((peer, version));
         let Some(other) = other else {
             return ensure(Rule::Link, version == Version::Legacy, || {
-                format!("node {peer} speaks {version:?}, and introduced itself to nobody")
+                format!("node {peer} uses {version:?}, but sent no handshake")
             });
         };
         let ends =

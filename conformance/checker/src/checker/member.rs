@@ -140,7 +140,7 @@ impl Member {
         let kept = configurations_match(old, state).and(configurations_match(state, old));
         kept.map_err(|broken| Broken { rule: Rule::Invariant, why: broken.to_string() })?;
         ensure(Rule::Step, self.params.founders() == params.founders(), || {
-            "the group recovers with other members".into()
+            "the group recovers with a different membership".into()
         })?;
         let is_older = self.disk.is_older();
         *self = Self::new(self.build, node, params, state)?;
@@ -236,7 +236,7 @@ impl Member {
                 self.applied_durably = self.applied_durably.max(at.index);
                 ensure(Rule::Duty5, expected, || {
                     format!(
-                        "the state machine went over to snapshot {at}, which is not durably \
+                        "the state machine switched to snapshot {at}, which is not durably \
                          installed, or was before"
                     )
                 })
@@ -265,7 +265,7 @@ impl Member {
         if let Some(through) = self.compactions.front() {
             return Err(Broken {
                 rule: Rule::Duty5,
-                why: format!("the log was to be compacted through {through}, and was not"),
+                why: format!("the log should have been compacted through {through}"),
             });
         }
         let owed = self.persisted.map(|mark| {
@@ -341,7 +341,7 @@ impl Member {
                 })
             }
             Event::Applied { through } => ensure(Rule::Duty5, *through == self.applied, || {
-                format!("the core heard that {through} is applied; {} is", self.applied)
+                format!("the core was notified of applied index {through}, but it is {}", self.applied)
             }),
             Event::SnapshotTaken { at, .. } => {
                 self.applied_durably = self.applied_durably.max(at.index);
@@ -360,7 +360,7 @@ impl Member {
             why: format!("write {ticket} was started but never decided"),
         })?;
         ensure(Rule::Duty2, due == ticket, || {
-            format!("write {due} was due, and {ticket} was issued")
+            format!("expected write {due}, but write {ticket} was issued")
         })?;
         ensure(Rule::Duty2, Written::from(&released) == write, || {
             format!(
@@ -402,7 +402,7 @@ impl Member {
         let (issued, durable) = (self.outbox.issued(), self.outbox.newest_durable());
         ensure(Rule::Duty2, durable < through && through <= issued, || {
             format!(
-                "write {through} is said to be durable; {durable} was before, and {issued} is the \
+                "write {through} is reported durable; the previous was {durable}, and {issued} is the \
                  last that was issued"
             )
         })?;

@@ -292,7 +292,7 @@ impl Checker {
             for ((node, ..), other) in others {
                 let broken = |broken| Broken {
                     rule: Rule::Invariant,
-                    why: format!("beside node {node}, at the end of the run: {broken}"),
+                    why: format!("compared with node {node} at the end of the run: {broken}"),
                 };
                 self.check_pair(one.state(), other.state())
                     .and_then(|()| self.check_pair(other.state(), one.state()))
@@ -321,9 +321,9 @@ impl Checker {
         let (number, is_next) = (record.sequence, self.is_next(record));
         let before = self.expected.insert(record.node, (record.boot, number + 1));
         ensure(Rule::Stream, is_next, || match before {
-            None => format!("a boot begins with record {number} instead of the one of its start"),
+            None => format!("a boot begins with record {number} instead of its start record"),
             Some((_, expected)) => {
-                format!("record {expected} is missing, or comes later: this is {number}")
+                format!("record {expected} is missing or out of order: found record {number}")
             }
         })
     }
@@ -382,7 +382,7 @@ impl Checker {
         let up = self.members.get_mut(&seat).filter(|member| member.is_up());
         let member = up.ok_or_else(|| Broken {
             rule: Rule::Stream,
-            why: "a group acts in a boot in which it did not recover".into(),
+            why: "a group is active before its recovery in this boot".into(),
         })?;
         let before = Before::of(member, &fact);
         member.hear(fact)?;
@@ -429,7 +429,7 @@ fn carries(message: &Message, content: &Content) -> Result<(), Broken> {
     };
     ensure(Rule::Duty4, fits, || {
         format!(
-            "{} travels with {}",
+            "{} is accompanied by {}",
             crate::print::message(message),
             crate::print::content(content)
         )

@@ -130,7 +130,7 @@ impl Handover {
             ballots.any(|(by, it)| by == seat && it.stage == Stage::Ready && it.next == *next)
         };
         let (id, holds, why) = match it.stage {
-            Stage::Approve => ("I-E1", approves, "it is no member whose operator approves"),
+            Stage::Approve => ("I-E1", approves, "it is not a member whose operator approves"),
             Stage::Ready => ("I-E4", next.has(&self.own), "it is not one of those members"),
             Stage::Release => (
                 "I-E1",
@@ -144,7 +144,7 @@ impl Handover {
                 ("I-E3", Paper::signs_end(durable, at.index), "the change is not durable")
             }
             Stage::Begun => {
-                ("I-E3", next == members && next.has(&self.own), "it is no member of that epoch")
+                ("I-E3", next == members && next.has(&self.own), "it is not in that epoch")
             }
         };
         invariant(id, holds, || format!("signs {}, but {why}", print::ballot(it)))

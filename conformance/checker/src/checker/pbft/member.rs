@@ -122,7 +122,7 @@ impl Member {
                 ensure(
                     Rule::Duty2,
                     self.durable.0 < through.0 && through.0 <= self.issued(),
-                    || format!("write {through} is said to be durable, and is not under way"),
+                    || format!("write {through} is reported durable, but is not pending"),
                 )?;
                 let written =
                     self.pending.drain(..(through.0 - self.durable.0) as usize).next_back();
@@ -156,7 +156,7 @@ impl Member {
         })?;
         ensure(Rule::Step, Digest::of_state(&self.state) == after, || {
             format!(
-                "{} leads to {:?}; the node recorded another state",
+                "{} leads to {:?}; the node recorded a different state",
                 print::event(event),
                 self.state
             )

@@ -82,7 +82,7 @@ impl Group {
             PbftFact::Epoch { .. } => self.ballots.extend(Statement::signed_in(&fact)),
             PbftFact::Stepped { .. } | PbftFact::Durable(_) => {}
         }
-        let why = || "a group acts that has not recovered".to_owned();
+        let why = || "a group is active before its recovery".to_owned();
         let member =
             self.members.get_mut(&node).ok_or_else(|| Broken { rule: Rule::Stream, why: why() })?;
         if let Some(epoch) = member.check_epoch(&fact)? {
@@ -93,7 +93,7 @@ impl Group {
         let (at, epoch) = (member.committed(), epoch::of(member.view()));
         let end = self.epochs.get(&(epoch + 1)).map(|(base, _)| base.index);
         ensure(Rule::Invariant, end.is_none_or(|end| at.index <= end), || {
-            format!("I-E2 is violated: epoch {epoch} has committed {}, behind its end", at.index)
+            format!("I-E2 is violated: epoch {epoch} has committed {}, past its end", at.index)
         })?;
         let first = *self.committed.entry(at.index).or_insert(at.digest);
         ensure(Rule::Invariant, first == at.digest, || {
