@@ -25,6 +25,17 @@ pub enum Failure {
     Output(io::Error),
 }
 
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Failed(ErrorBody { error, hint: Some(hint), .. }) => write!(f, "{error}; {hint}"),
+            Self::Failed(ErrorBody { error, .. }) | Self::Usage(error) => f.write_str(error),
+            Self::Logged(_) | Self::Told => f.write_str("see the messages above"),
+            Self::Output(error) => write!(f, "failed to write to stdout: {error}"),
+        }
+    }
+}
+
 impl Failure {
     /// A failure of this process's own.
     pub fn failed(error: impl Into<String>) -> Self {

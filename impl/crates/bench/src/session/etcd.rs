@@ -1,6 +1,6 @@
 //! Sends benchmark requests over gRPC, to any server that speaks etcd's v3 API.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use roadstead_proto::etcdserverpb::{
@@ -23,6 +23,7 @@ use super::{
     super::{options::ReadConsistency, workload::Workload},
     Ask, Failed, Request, Sessions,
     leader::Leaders,
+    login::Login,
 };
 use roadstead_command::{admin::innermost, connector::Connector, failure::Failure};
 
@@ -36,7 +37,7 @@ pub(in super::super) struct EtcdSessions {
     used: Vec<(HostPort, Vec<Channel>)>,
     /// By group: the indices into `used` that take its requests in turn, and its metadata.
     groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
-    tokens: Vec<Option<MetadataValue<Ascii>>>,
+    logins: Vec<Option<Arc<Login>>>,
     version: String,
     timeout: Duration,
     page: Option<u32>,
@@ -66,7 +67,7 @@ impl EtcdSessions {
         Ok(Self {
             used,
             groups: leaders.groups,
-            tokens: leaders.tokens,
+            logins: leaders.logins,
             version: leaders.version,
             timeout,
             page,
@@ -98,7 +99,7 @@ impl Sessions for EtcdSessions {
         EtcdSession {
             kv: KvClient::new(channel.clone()),
             group: group.clone(),
-            token: self.tokens[(number % self.groups.len() as u64) as usize].clone(),
+            login: self.logins[(number % self.groups.len() as u64) as usize].clone(),
             timeout: self.timeout,
             page: self.page,
             conditional: self.conditional,
@@ -129,7 +130,7 @@ pub(super) async fn connect(
 #[derive(Clone, Debug)]
 pub(in super::super) struct EtcdSession {
     kv: KvClient<Channel>,
-    token: Option<MetadataValue<Ascii>>,
+    login: Option<Arc<Login>>,
     group: Option<MetadataValue<Ascii>>,
     timeout: Duration,
     page: Option<u32>,
@@ -137,9 +138,9 @@ pub(in super::super) struct EtcdSession {
 }
 
 impl EtcdSession {
-    fn request<T>(&self, message: T) -> tonic::Request<T> {
+    fn request<T>(&self, token: Option<&MetadataValue<Ascii>>, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
-        if let Some(token) = &self.token {
+        if let Some(token) = token {
             request.metadata_mut().insert("token", token.clone());
         }
         if let Some(group) = &self.group {
@@ -147,25 +148,27 @@ impl EtcdSession {
         }
         request
     }
-}
 
-impl Ask for EtcdSession {
-    async fn ask(&self, request: Request) -> Result<(), Failed> {
+    async fn send(
+        &self,
+        request: Request,
+        token: Option<&MetadataValue<Ascii>>,
+    ) -> Result<(), Failed> {
         // Cheap: a channel is a handle, and each call needs one of its own.
         let mut kv = self.kv.clone();
         let (is_write, outcome) = match request {
             Request::Put { key, value } if self.conditional => {
-                let txn = self.request(conditional_put(key.into(), value));
+                let txn = self.request(token, conditional_put(key.into(), value));
                 (true, timeout(self.timeout, kv.txn(txn)).await.map(|answer| answer.map(|_| ())))
             }
             Request::Put { key, value } => {
                 let put =
-                    self.request(PutRequest { key: key.into(), value, ..PutRequest::default() });
+                    self.request(token, PutRequest { key: key.into(), value, ..PutRequest::default() });
                 (true, timeout(self.timeout, kv.put(put)).await.map(|answer| answer.map(|_| ())))
             }
             Request::Get { key, consistency } => {
                 let serializable = consistency == ReadConsistency::Serializable;
-                let range = self.request(RangeRequest {
+                let range = self.request(token, RangeRequest {
                     key: key.into(),
                     range_end: self.page.map_or(Bytes::new(), |_| Bytes::from_static(&[0])),
                     limit: self.page.map_or(0, i64::from),
@@ -188,6 +191,23 @@ impl Ask for EtcdSession {
             unknown: is_write && may_have_happened(&status),
             text: text(&status),
         })
+    }
+}
+
+impl Ask for EtcdSession {
+    /// If the token has expired, logs in again and retries once.
+    async fn ask(&self, request: Request) -> Result<(), Failed> {
+        let Some(login) = &self.login else { return self.send(request, None).await };
+        let token = login.current().await;
+        let failed = match self.send(request.clone(), token.as_ref()).await {
+            Err(failed) if failed.kind == kind(Code::Unauthenticated) => failed,
+            result => return result,
+        };
+        match timeout(self.timeout, Box::pin(login.renew(token))).await {
+            Ok(Ok(token)) => self.send(request, token.as_ref()).await,
+            Ok(Err(why)) => Err(Failed { text: why.to_string(), ..failed }),
+            Err(_) => Err(failed),
+        }
     }
 }
 

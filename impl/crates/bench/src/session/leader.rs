@@ -1,7 +1,7 @@
 //! Chooses which endpoints of an etcd target get the requests: a comparison is fair only if the
 //! requests go to the leaders of both targets.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use roadstead_proto::etcdserverpb::{
     StatusRequest, StatusResponse, maintenance_client::MaintenanceClient,
@@ -18,6 +18,7 @@ use roadstead_net::{access::Credentials, tls::ClientTls};
 use super::{
     super::{options::EndpointMode, workload::Workload},
     etcd::{GROUP, connect},
+    login::Login,
 };
 use roadstead_command::failure::Failure;
 
@@ -32,8 +33,8 @@ pub(super) struct Leaders {
     pub(super) groups: Vec<(Vec<usize>, Option<MetadataValue<Ascii>>)>,
     /// What the first endpoint that answers says it is.
     pub(super) version: String,
-    /// By group: the token of its requests.
-    pub(super) tokens: Vec<Option<MetadataValue<Ascii>>>,
+    /// By group: the login for its requests.
+    pub(super) logins: Vec<Option<Arc<Login>>>,
 }
 
 impl Leaders {
@@ -72,7 +73,9 @@ impl Leaders {
                 }
                 None => None,
             };
-            leaders.tokens.push(token.clone());
+            leaders.logins.push(user.map(|user| {
+                Login::new(&nodes[0].channel, user, group.clone(), timeout, token.clone())
+            }));
             if number == 0 || mode == EndpointMode::Leader {
                 let deadline = Instant::now() + timeout;
                 loop {

@@ -4,8 +4,48 @@ use super::etcd::GROUP;
 use roadstead_command::failure::Failure;
 use roadstead_net::access::Credentials;
 use roadstead_proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
+use tokio::sync::RwLock;
 use tonic::{Code, Request, metadata::AsciiMetadataValue, transport::Channel};
+
+/// A user's login to one group, shared by the clients of that group.
+#[derive(Debug)]
+pub(super) struct Login {
+    channel: Channel,
+    user: Credentials,
+    group: Option<AsciiMetadataValue>,
+    timeout: Duration,
+    token: RwLock<Option<AsciiMetadataValue>>,
+}
+
+impl Login {
+    pub(super) fn new(
+        channel: &Channel,
+        user: &Credentials,
+        group: Option<AsciiMetadataValue>,
+        timeout: Duration,
+        token: Option<AsciiMetadataValue>,
+    ) -> Arc<Self> {
+        let (channel, user, token) = (channel.clone(), user.clone(), RwLock::new(token));
+        Arc::new(Self { channel, user, group, timeout, token })
+    }
+
+    pub(super) async fn current(&self) -> Option<AsciiMetadataValue> {
+        self.token.read().await.clone()
+    }
+
+    /// Logs in again, unless another client has replaced the rejected token. Returns the new token.
+    pub(super) async fn renew(
+        &self,
+        rejected: Option<AsciiMetadataValue>,
+    ) -> Result<Option<AsciiMetadataValue>, Failure> {
+        let mut current = self.token.write().await;
+        if *current == rejected {
+            *current = token(&self.channel, &self.user, self.group.as_ref(), self.timeout).await?;
+        }
+        Ok(current.clone())
+    }
+}
 
 /// A token for the requests to a group; `None` if authentication is disabled.
 pub(super) async fn token(
