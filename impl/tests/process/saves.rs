@@ -169,7 +169,7 @@ fn kv_save_survives_a_compaction_and_reports_a_full_target() {
     assert_eq!(Source::open(good.as_str(), true).unwrap().format, Format::Backup);
     assert_eq!(
         cluster.does(&format!("backup restore {good} --to 9")),
-        "restored group 9: 13 items\n"
+        "restored group 9: 13 items\nconsensus protocol: raft\n"
     );
 
     let script = "trap '' XFSZ; ulimit -f 100; exec $0 kv save $1 --group 1 --endpoints $2";

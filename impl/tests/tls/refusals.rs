@@ -50,6 +50,7 @@ fn plain_http_is_answered_400() {
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 400 "), "{head}");
         assert!(head.contains(&format!("content-length: {}", body.len())), "{head}");
+        assert!(head.contains("roadstead-tls-required: true"), "{head}");
         let body: serde_json::Value = serde_json::from_str(body).unwrap();
         assert_eq!(body["error"], "this port accepts TLS connections only");
         node.closed("plain_text", 1).await;

@@ -102,14 +102,12 @@ impl Reading {
             &self.request.from,
             batch_size(4096, SLICE_COST as usize) as u64,
         );
-        let digest = digest.inspect_err(|error| {
-            tracing::warn!(%local, %error, "failed to read a replica's data for the corruption check; check the disk");
-        });
-        self.answer(digest.ok())
+        let error = digest.as_ref().err().map(ToString::to_string);
+        self.answer(digest.ok(), error)
     }
 
-    pub(super) fn answer(self, digest: Option<SliceDigest>) -> Done {
-        Done::Group(self.key, Outcome::Digested { round: self.request.round, digest })
+    pub(super) fn answer(self, digest: Option<SliceDigest>, error: Option<String>) -> Done {
+        Done::Group(self.key, Outcome::Digested { round: self.request.round, digest, error })
     }
 }
 
@@ -127,7 +125,7 @@ impl Applier {
         // A staged image may hold remains of an earlier one, depending on how entries were batched.
         let group = group.filter(|group| !group.has_database() || group.is_in_database());
         let Some(epoch) = group.map(|group| group.epoch) else {
-            self.answer(key, Outcome::Digested { round: request.round, digest: None });
+            self.answer(key, Outcome::Digested { round: request.round, digest: None, error: None });
             return Ok(());
         };
         let reading = Reading { key, epoch, request, view: self.engine.snapshot() };

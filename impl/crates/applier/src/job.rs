@@ -298,6 +298,8 @@ pub enum Outcome {
         round: u64,
         /// `None` if the data is at another entry, cannot be read, or too many readings wait.
         digest: Option<SliceDigest>,
+        /// The read error, if any. The caller logs it, because only the caller knows the group id.
+        error: Option<String>,
     },
     /// The data is marked as corrupt, so the group has stopped, or does not open.
     Corrupt {

@@ -221,7 +221,7 @@ impl Main {
                 if let Err(TrySendError::Full(reading) | TrySendError::Disconnected(reading)) =
                     self.to_digests.try_send(reading)
                 {
-                    done.push(reading.answer(None));
+                    done.push(reading.answer(None, None));
                 }
             }
             if !done.is_empty() {

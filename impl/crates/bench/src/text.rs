@@ -23,7 +23,7 @@ pub(super) fn heading(run: &Run) -> String {
     let machine = &run.machine;
     let load = match machine.load_average_before {
         Some(load) if !machine.quiet => {
-            format!("LOAD AVERAGE {load:.2} IS ABOVE {LOAD_MAX}: THESE FIGURES COUNT FOR NOTHING")
+            format!("WARNING: load average {load:.2} is above {LOAD_MAX}; results are unreliable")
         }
         Some(load) if load > LOAD_MAX => format!("load average {load:.2}, caused by earlier runs"),
         Some(load) => format!("load average {load:.2}"),
@@ -141,7 +141,7 @@ fn costs(run: &Run) -> String {
     if let Some(busy) = cost.generator_busy.filter(|busy| *busy > GENERATOR_BUSY_MAX) {
         let _ = writeln!(
             text,
-            "  THE GENERATOR USED {:.0} % OF A PROCESSOR: IT LIMITS THIS RUN, NOT THE TARGET",
+            "  WARNING: the load generator used {:.0} % of a CPU, so it is the bottleneck",
             busy * 100.0
         );
     }
@@ -186,7 +186,7 @@ pub(super) fn comparison(comparison: &Comparison) -> String {
     let noise = if comparison.quiet {
         ""
     } else {
-        "\nTHE MACHINE WAS NOT QUIET IN EVERY RUN: THESE RATIOS COUNT FOR NOTHING"
+        "\nWARNING: the machine was busy during some runs; these ratios are unreliable"
     };
     let failed: u64 =
         comparison.rounds.iter().map(|round| round.a.result.failed + round.b.result.failed).sum();

@@ -193,7 +193,7 @@ impl Nodes {
         // knock one after the other.
         if let Some((at, failure)) = connecting.last_failure.as_ref().filter(|(at, _)| *at >= began)
         {
-            tracing::trace!(?at, "sharing the failure of another request's attempt to connect");
+            tracing::trace!(?at, "a concurrent attempt to connect to the node failed");
             return Err(failure.clone());
         }
         let opened = self.open(&endpoint.address, &mut connecting.to).await;

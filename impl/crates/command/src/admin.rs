@@ -18,7 +18,7 @@ use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     settings::HostPort,
 };
-use roadstead_net::tls::ClientTls;
+use roadstead_net::{port::TLS_REQUIRED_HEADER, tls::ClientTls};
 
 use super::{
     connector::Connector,
@@ -253,7 +253,7 @@ impl Admin {
                 return Ok(Download { body: response.into_body(), timeout: self.timeout });
             }
             let (status, bytes) = whole(endpoint, response).await?;
-            Err(self.diagnosed(refusal(endpoint, path, status, &bytes)))
+            Err(refusal(endpoint, path, status, &bytes))
         };
         self.in_time(endpoint, opening).await
     }
@@ -300,7 +300,7 @@ impl Admin {
                 )
             });
         }
-        Err(self.diagnosed(refusal(endpoint, path, status, &bytes)))
+        Err(refusal(endpoint, path, status, &bytes))
     }
 
     async fn request(
@@ -321,22 +321,15 @@ impl Admin {
         let request = request
             .body(Full::new(body))
             .map_err(|error| unreachable(endpoint, error.to_string()))?;
-        self.client.request(request).await.map_err(|error| {
+        let response = self.client.request(request).await.map_err(|error| {
             let why = if self.has_tls_flags { tls::describe(&error) } else { innermost(&error) };
             unreachable(endpoint, why)
-        })
-    }
-
-    /// A node that requires TLS has not looked at the request, so it counts as unreachable.
-    fn diagnosed(&self, error: AdminError) -> AdminError {
-        match &error {
-            AdminError::Refused { endpoint, body }
-                if self.has_tls_flags && body.error == TLS_ONLY =>
-            {
-                unreachable(endpoint, tls::REQUIRED.to_owned())
-            }
-            _ => error,
+        })?;
+        // A node that requires TLS has not looked at the request, so it counts as unreachable.
+        if self.has_tls_flags && response.headers().contains_key(TLS_REQUIRED_HEADER) {
+            return Err(unreachable(endpoint, tls::REQUIRED.to_owned()));
         }
+        Ok(response)
     }
 }
 
@@ -395,9 +388,6 @@ fn explained(body: ErrorBody, path: &str) -> ErrorBody {
     let error = format!("the node runs an earlier release ({lacks})");
     ErrorBody { error, code: body.code, hint: Some(UPGRADE.to_owned()) }
 }
-
-/// How nodes reject plaintext HTTP. The response has no error code of its own.
-const TLS_ONLY: &str = "this port accepts TLS connections only";
 
 /// How every release begins to name a field of a request that it does not know.
 const UNKNOWN_FIELD: &str = "unknown field `";

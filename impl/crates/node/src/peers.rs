@@ -150,7 +150,7 @@ impl PeerHandler<'_> {
                     %peer,
                     "a node that is not a configured peer claims to know this node; if it belongs \
                      to this cluster, run `roadstead node address {peer} {host_port}` on this \
-                     node"
+                     node (library: `Handle::set_address`)"
                 );
             }
         } else if address.version > 0 {

@@ -94,7 +94,8 @@ impl Shard {
             return result;
         }
         let keys = self.ctx.options.keys.as_ref().ok_or(
-            "the node has no `key` (PBFT signing key) configured; see `roadstead keys --help`",
+            "the node has no `key` (PBFT signing key) configured; see `roadstead keys --help` \
+             (library: `NodeOptions::keys`)",
         )?;
         let route = (self.ctx.options.node, group, incarnation);
         let joining = Joining::new(keys, route, invitation, self.ctx.salt)?;

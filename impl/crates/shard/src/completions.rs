@@ -35,7 +35,15 @@ impl Shard {
                 self.answered(key, id, Response::Rejected(rejection));
             }
             Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
-            Done::Group(key, Outcome::Digested { round, digest }) => {
+            Done::Group(key, Outcome::Digested { round, digest, error }) => {
+                if let Some(error) = error
+                    && let Some(Some(slot)) = self.slots.get(key.local.0 as usize)
+                {
+                    let (group, local) = (slot.record.group, key.local);
+                    let text =
+                        "failed to read a replica's data for the corruption check; check the disk";
+                    roadstead_base::group_warn!(%group, %local, %error, "{text}");
+                }
                 self.digested(key, round, digest)
             }
             Done::Group(key, Outcome::Destroyed) => self.destroyed(key),

@@ -7,60 +7,61 @@ use roadstead_spec::{Index, NodeId, Term, cluster::health::Fault};
 use roadstead_store::space::Room;
 use serde::{Deserialize, Serialize};
 
-/// What a node knows of its member of one group. The shard reports each change.
+/// The condition of this node's replica of a group. Every change is reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// Who leads, as far as this member knows.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Why clients are better served by another member.
+    /// The problem, if any, for which clients should use another member.
     pub trouble: Option<Trouble>,
-    /// Whether it passes requests on to the leader. A PBFT member believes only its own state.
+    /// Whether the member forwards requests to the leader. A PBFT member trusts only its own state.
     pub forwards: bool,
-    /// Differs between two foundings of a group, whose terms and revisions each begin anew. It is 0
-    /// if the log does not tell.
+    /// Changes when the group is recreated, which restarts its terms and revisions. 0 if the log
+    /// does not record it.
     pub lineage: u64,
     /// Raft's term, PBFT's view.
     pub term: Term,
-    /// The entry that has the members.
+    /// The log index of the current membership.
     pub configured_at: Index,
 }
 
 /// The lineage of a member that does not know its group's first entry yet.
 pub(crate) const UNKNOWN_LINEAGE: u64 = 1;
 
-/// Why a member does not apply what its group commits. Peers get it by its position.
+/// Why a member is not applying committed entries. The variant order is part of the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Trouble {
-    /// It has the entries, and they are not durable.
+    /// The member has received entries, but its disk has not persisted them.
     #[error("the member's disk is slow or stalled; check the disk")]
     DiskStalled,
-    /// It drops the entries.
+    /// The member drops entries because its disk is full.
     #[error("the member's disk is full; free up space on that node")]
     DiskFull,
-    /// The entries are durable, and wait for the applier.
+    /// The entries are durable, but the state machine has not applied them.
     #[error(
         "the member's state machine is behind on applying entries; check the node's load and disk"
     )]
     StateMachine,
-    /// It has not received the entries.
+    /// The member has not received the entries.
     #[error("the member lags behind the others; if this persists, check the network")]
     Lag,
-    /// It opens its data, has just joined, has lost data, or has a disputed history.
+    /// The member is loading its data, has just joined, has lost data, or has a conflicting
+    /// history.
     #[error("the member is joining or recovering; if this persists, check `roadstead status`")]
     Recovering,
-    /// A restore has closed the group, on all members.
+    /// All members reject clients because the group is being restored.
     #[error("{}", roadstead_base::restore::CLOSED)]
     Restoring,
-    /// It is no member any more.
+    /// The member was removed from the group.
     #[error("the member was removed; stop its node, or add the member again")]
     Removed,
-    /// It has stopped permanently.
+    /// The member has stopped permanently.
     #[error("the member has stopped; `roadstead status` shows why")]
     Failed,
-    /// It has stopped because a NuRaft server leads its group.
+    /// The member has stopped because a NuRaft server leads its group.
     #[error("{}", crate::legacy::MET_NURAFT)]
     NuRaft,
-    /// The group copies a NuRaft cluster's state, on all members.
+    /// The whole group is replicating from a NuRaft cluster.
     #[error("{}", roadstead_base::restore::FOLLOWS)]
     FollowsNuRaft,
 }
@@ -75,7 +76,7 @@ impl From<Closure> for Trouble {
 }
 
 impl Trouble {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 10] = [
         Self::DiskStalled,
         Self::DiskFull,
@@ -123,7 +124,7 @@ impl Trouble {
         matches!(self, Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag)
     }
 
-    /// Whether it takes part, and the whole group is closed to its clients.
+    /// Whether the member is working, but the whole group rejects clients.
     pub const fn is_closure(self) -> bool {
         matches!(self, Self::Restoring | Self::FollowsNuRaft)
     }

@@ -68,11 +68,11 @@ pub struct ShardOptions {
 /// Counters since the node started, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
-    /// Frames of peers that were given to a group.
+    /// Frames received from peers and delivered to a group.
     pub frames_received: u64,
     /// Messages sent to peers.
     pub messages_sent: u64,
-    /// Frames for groups that are not here.
+    /// Frames for groups that are not on this node.
     pub no_such_group: u64,
     /// Frames of another incarnation of a group.
     pub wrong_incarnation: u64,
@@ -80,7 +80,7 @@ pub struct Counters {
     pub malformed: u64,
     /// Messages dropped because a group's queue was full.
     pub dropped: u64,
-    /// Requests answered "busy".
+    /// Requests rejected as busy.
     pub busy: u64,
     /// Writes refused for lack of disk space.
     pub no_space: u64,
@@ -90,26 +90,24 @@ pub struct Counters {
     pub unknown: u64,
     /// Queries answered.
     pub queries: u64,
-    /// Elections begun (real ones, not pre-votes).
+    /// Elections started, excluding pre-votes.
     pub elections: u64,
-    /// Slices of states that were compared with those of other members.
+    /// Ranges of data compared with other members to detect corruption.
     pub comparisons: u64,
-    /// Members that have fallen asleep.
+    /// Times that an idle replica paused its timers.
     pub sleeps: u64,
-    /// Members that have woken, or have stopped while they slept.
+    /// Times that an idle replica became active again, or stopped.
     pub wakes: u64,
 }
 
-/// How long things took since the node started, for metrics. A shard counts whole milliseconds,
-/// rounded up.
+/// Latency histograms since the node started. Samples are rounded up to whole milliseconds.
 #[derive(Debug, Default)]
 pub struct Latencies {
     /// Writes, until they were applied and acknowledged here.
     pub writes: Histogram,
     /// Reads, until they were answered here.
     pub reads: Histogram,
-    /// Committed entries, from the moment at which the state machine was given them until it had
-    /// applied them.
+    /// Time from passing committed entries to the state machine until it has applied them.
     pub applies: Histogram,
 }
 

@@ -53,24 +53,24 @@ pub enum ReplyTo {
     },
 }
 
-/// What a client wants, in bytes of the group's state machine.
+/// A client request, encoded for the group's state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Replicate a command and apply it.
     Write(Bytes),
-    /// The same with a [`Numbered`] command; the answer is its receipt.
+    /// An exactly-once write of a [`Numbered`] command. The response is its receipt.
     Numbered(Bytes),
-    /// Ask the state machine; changes nothing.
+    /// A read-only query.
     Query {
-        /// The question.
+        /// The encoded query.
         bytes: Bytes,
-        /// How fresh the answer is.
+        /// The consistency level of the read.
         consistency: Consistency,
     },
 }
 
 impl Operation {
-    /// What it carries.
+    /// The encoded command or query.
     pub const fn payload(&self) -> &Bytes {
         let (Self::Write(bytes) | Self::Numbered(bytes) | Self::Query { bytes, .. }) = self;
         bytes

@@ -14,12 +14,12 @@ use std::{ops::Range, path::Path, time::Duration};
 
 pub use crate::state_engine::FILES_MAX;
 
-/// Which of a node's two databases.
+/// One of a node's two databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
-    /// Meta and Log.
+    /// The log database, with the `Meta` and `Log` keyspaces.
     Log,
-    /// State.
+    /// The state database, with the `State` keyspace.
     State,
 }
 

@@ -52,15 +52,15 @@ pub struct Expected {
     pub node: NodeId,
 }
 
-/// Why a folder cannot be used.
+/// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     /// The file system failed.
     #[error("{what} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// On which path.
+        /// The affected path.
         path: PathBuf,
         /// The cause.
         #[source]
@@ -73,37 +73,37 @@ pub enum FormatError {
         dir.display()
     )]
     InUse {
-        /// The folder.
+        /// The data directory.
         dir: PathBuf,
-        /// What the lock file says, a process id.
+        /// The process id in the lock file.
         holder: String,
     },
-    /// The folder is another node's.
+    /// The directory belongs to another node.
     #[error(
         "data directory {} belongs to node {found}, but the configuration says node {expected}; \
          set `data` to this node's own directory, or correct the node id",
         dir.display()
     )]
     OtherNode {
-        /// The folder.
+        /// The data directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The id stored in the directory.
         found: NodeId,
-        /// Whose it should be.
+        /// The configured id.
         expected: NodeId,
     },
-    /// The folder is another cluster's.
+    /// The directory belongs to another cluster.
     #[error(
         "data directory {} belongs to cluster {found:032x}, but the configuration says cluster \
          {expected:032x}; set `data` to a directory of this cluster",
         dir.display()
     )]
     OtherCluster {
-        /// The folder.
+        /// The data directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The id stored in the directory.
         found: u128,
-        /// Whose it should be.
+        /// The configured id.
         expected: u128,
     },
     /// Written by a later release.
@@ -113,12 +113,12 @@ pub enum FormatError {
         dir.display()
     )]
     OtherFormat {
-        /// The folder.
+        /// The data directory.
         dir: PathBuf,
         /// Its format.
         found: u32,
     },
-    /// The identity file does not verify.
+    /// The identity file is corrupt.
     #[error(
         "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. Peers also \
          report the old store id when they reject a new one",
@@ -128,14 +128,14 @@ pub enum FormatError {
         /// The file.
         path: PathBuf,
     },
-    /// There is data, but no identity.
+    /// The directory contains data but no identity file.
     #[error(
         "data directory {} contains data but no file `identity`; restore that file. Otherwise, \
          {REPLACE}. Peers also report the old store id when they reject a new one",
         dir.display()
     )]
     Missing {
-        /// The folder.
+        /// The data directory.
         dir: PathBuf,
     },
 }

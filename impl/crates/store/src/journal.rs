@@ -36,18 +36,19 @@ const END: u8 = 3;
 const CLEAR: u8 = 4;
 const MAGIC: &[u8] = b"FJL\x03";
 
-/// Where and how a journal breaks off.
+/// The location and type of corruption in a journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// The file.
     pub file: PathBuf,
     /// Where its last good batch ends.
     pub offset: u64,
-    /// Number of the last good batch in this or an earlier file, if any of them says.
+    /// The number of the last intact batch in this or an earlier file, if known.
     pub last_batch: Option<u64>,
-    /// Whether good batches follow: then this is no torn tail, but damage in the middle.
+    /// Whether intact batches follow the damage, which rules out a torn write.
     pub intact_behind: bool,
-    /// Whether the batch is whole but wrong: fjall refuses to open, rather than cut in silence.
+    /// Whether the batch is complete but corrupt. If so, fjall refuses to open the journal instead
+    /// of silently truncating it.
     pub blocks: bool,
 }
 
@@ -68,17 +69,16 @@ pub struct Journal {
 /// Why a journal must not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// It cannot be read, or a segment is missing or not one of this log.
+    /// The journal is unreadable, or a segment is missing or belongs to another log.
     #[error("cannot use {}: {source}", path.display())]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A write that was under way when the machine went down is half there. Nothing that was
-    /// promised is lost.
+    /// A crash left a partial write at the end. No acknowledged data is lost.
     #[error(
         "journal {} ends with a torn write at byte {}; everything through write batch {} is \
          intact, and the last batch recorded in the witness file is {witnessed}, so no \
@@ -87,21 +87,21 @@ pub enum JournalError {
         damage.file.display(), damage.offset, shown(damage.last_batch), dir.display()
     )]
     TornTail {
-        /// Where.
+        /// The location of the damage.
         damage: Damage,
-        /// Last batch that the witness remembers.
+        /// The last batch that the witness file records as fsynced.
         witnessed: u64,
-        /// The data folder.
+        /// The data directory.
         dir: PathBuf,
     },
-    /// Nobody can say whether synced batches are lost.
+    /// It is unknown whether fsynced batches are lost.
     #[error(
         "log file {} is damaged at byte {}, and no intact write batch precedes the damage, so \
          fsynced data may be lost; {REPLACE}",
         damage.file.display(), damage.offset
     )]
     Undated {
-        /// Where.
+        /// The location of the damage.
         damage: Damage,
     },
     /// A state database's older journal is damaged.
@@ -111,7 +111,7 @@ pub enum JournalError {
         damage.file.display(), damage.offset
     )]
     State {
-        /// Where.
+        /// The location of the damage.
         damage: Damage,
     },
     /// Synced batches are lost.
@@ -121,9 +121,9 @@ pub enum JournalError {
         damage.file.display(), damage.offset, unreadable(damage), because(damage, *witnessed)
     )]
     Damaged {
-        /// Where.
+        /// The location of the damage.
         damage: Damage,
-        /// Last batch that the witness remembers.
+        /// The last batch that the witness file records as fsynced.
         witnessed: u64,
     },
 }
@@ -146,19 +146,19 @@ fn because(damage: &Damage, witnessed: u64) -> String {
     }
 }
 
-/// What a damaged journal means, according to the witness.
+/// The severity of journal damage, judged by the witness file's record of the last fsynced batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// A torn write behind everything that the witness remembers.
+    /// A torn write after the last batch that the witness file records.
     TornTail,
-    /// Something that was synced is gone.
+    /// Fsynced data is lost.
     Lost,
-    /// No batch before the damage says its number; only the open database can tell.
+    /// No batch number precedes the damage, so the database must be opened to find out.
     Unknown,
 }
 
 impl Damage {
-    /// Decides by the last batch that the witness remembers.
+    /// Classifies the damage, given the last batch that the witness file records.
     pub fn verdict(&self, witnessed: u64) -> Verdict {
         match self.last_batch {
             _ if self.intact_behind => Verdict::Lost,

@@ -9,54 +9,54 @@ use super::{
 use roadstead_base::engine::Space;
 use std::collections::BTreeSet;
 
-/// Why a claim was refused. A bug in the program, never of its user.
+/// A conflict between storage key prefixes. This indicates a bug, not a user error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Clash {
-    /// Somebody owns exactly these keys.
+    /// The prefix already has an owner.
     #[error("key prefix {claimed:02x?} is already owned by {owner:?}")]
     Equal {
-        /// What was claimed.
+        /// The requested prefix.
         claimed: Vec<u8>,
-        /// Who has it.
+        /// The current owner.
         owner: Owner,
     },
-    /// One of the two lies within the other.
+    /// The prefix contains an existing prefix, or is contained in one.
     #[error("key prefix {claimed:02x?} overlaps prefix {taken:02x?} of {owner:?}")]
     Nested {
-        /// What was claimed.
+        /// The requested prefix.
         claimed: Vec<u8>,
-        /// What is there.
+        /// The existing prefix.
         taken: Vec<u8>,
-        /// Who has it.
+        /// The current owner.
         owner: Owner,
     },
-    /// The prefix names another group than the one that claims it.
+    /// The prefix belongs to a different group.
     #[error(
         "local replica {claimant} claims key prefix {claimed:02x?}, which belongs to local \
          replica {named}"
     )]
     CrossGroup {
-        /// What was claimed.
+        /// The requested prefix.
         claimed: Vec<u8>,
-        /// Who claims.
+        /// The replica that requested the prefix.
         claimant: Local,
-        /// Whose it is.
+        /// The replica that the prefix belongs to.
         named: Local,
     },
-    /// No purpose has such a prefix.
+    /// The prefix matches no [`Purpose`].
     #[error("key prefix {claimed:02x?} is not a known storage prefix")]
     Unknown {
-        /// What was claimed.
+        /// The requested prefix.
         claimed: Vec<u8>,
     },
 }
 
-/// Who owns a prefix.
+/// The owner of a storage key prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Owner {
     /// The group, or [`Local::NODE`].
     pub local: Local,
-    /// What for.
+    /// What the keys store.
     pub purpose: Purpose,
 }
 

@@ -45,7 +45,7 @@ pub enum MetaError {
     /// The store failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// It is there, but damaged.
+    /// The record is corrupt.
     #[error("{what}: {source}")]
     Damaged {
         /// Which record.
@@ -54,7 +54,7 @@ pub enum MetaError {
         #[source]
         source: RecordError,
     },
-    /// It must be there.
+    /// A required record is missing.
     #[error("{what} is missing: the log database lost data; {REPLACE}")]
     Missing {
         /// Which record.

@@ -164,8 +164,8 @@ fn check_unused(dir: &Path) -> Result<(), FormatError> {
     }
     for name in USED {
         if has(dir, name)? {
-            let why = "a node has run in this directory, and nothing was written; stop the node, \
-                       and move the directory aside";
+            let why = "a node has run in this directory, so nothing was written; stop the node, \
+                 and move the directory aside";
             return Err(refusal("cannot restore into", dir, why));
         }
     }

@@ -42,10 +42,10 @@ use std::{
     sync::Arc,
 };
 
-/// Why a store does not open. Nothing was voted, acknowledged or read from it.
+/// Why a node's storage failed to open. The node has not voted or served requests with it.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The folder is in use, another's, or not readable.
+    /// The data directory is in use, is unreadable, or belongs to another node or cluster.
     #[error(transparent)]
     Format(#[from] FormatError),
     /// The log database has lost batches that were synced.
@@ -55,63 +55,63 @@ pub enum OpenError {
          vote, is lost; {REPLACE}"
     )]
     Behind {
-        /// Last batch that is there.
+        /// The last batch in the database.
         found: u64,
-        /// Last batch that the witness remembers.
+        /// The last batch that the witness file records as fsynced.
         witnessed: u64,
     },
-    /// Terms and votes are not those that were written.
+    /// The stored terms and votes do not match their checksum.
     #[error(
         "the terms and votes in the log database do not match the checksum that {who} recorded \
          for write batch {batch}. The node cannot start safely, because they differ from what was \
          fsynced; {REPLACE}"
     )]
     OtherVotes {
-        /// Whose memory it is.
+        /// Where the checksum was recorded.
         who: &'static str,
-        /// At which batch.
+        /// The batch that the checksum covers.
         batch: u64,
     },
-    /// Somebody wants to begin anew where a folder is.
+    /// A lost disk cannot be replaced, because the directory already holds another store.
     #[error(
         "cannot replace a lost disk: the data directory already holds a different store, \
          {found:032x}; move the directory away first, or omit `--replaces` \
          (library: `LauncherBuilder::replaces`) to start with its data"
     )]
     InTheWay {
-        /// Whose folder is there.
+        /// The store id of the data directory.
         found: u128,
     },
-    /// The database in the folder is another store's.
+    /// The log database belongs to another data directory.
     #[error(
         "the log database belongs to store {found:032x}, but the data directory belongs to store \
          {expected:032x}; restore this directory's original log database"
     )]
     OtherDatabase {
-        /// The folder's.
+        /// The store id of the data directory.
         expected: u128,
-        /// The database's.
+        /// The store id in the database.
         found: u128,
     },
     /// A log segment or a journal is damaged.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// A database does not open or fails.
+    /// A database operation failed.
     #[error("{0}; check the disk, fix the cause, and restart the node")]
     Engine(#[from] EngineError),
-    /// The witness cannot testify.
+    /// The witness file is unusable.
     #[error(transparent)]
     Witness(#[from] WitnessError),
     /// A record of the node is damaged or missing.
     #[error(transparent)]
     Meta(#[from] MetaError),
-    /// A record does not encode.
+    /// A record could not be encoded.
     #[error("failed to encode a storage record: {0}")]
     Record(#[from] RecordError),
-    /// The registry holds two groups with the same keys.
+    /// Two groups in the registry have overlapping storage keys.
     #[error("the group registry is damaged: {0}; run `roadstead check` on the data directory")]
     Clash(#[from] Clash),
-    /// The system gives no random numbers.
+    /// The operating system's random number generator failed.
     #[error(
         "failed to get random numbers from the operating system for the store id or boot id: {0}"
     )]
@@ -119,8 +119,7 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Exit code for a node that cannot start: 2 when the configuration names the wrong folder, 1
-    /// for everything else.
+    /// The process exit code: 2 if the configuration names the wrong directory, otherwise 1.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Format(
@@ -148,8 +147,8 @@ pub struct Seams {
     pub start: u64,
 }
 
-/// What an embedding program puts between a node and its databases: a disk that fails in a test, a
-/// recorder, a brake. Nothing, unless told.
+/// Optional wrappers around a node's databases, for example to inject faults or delays in tests, or
+/// to record operations. The default has no wrapper.
 #[derive(Clone, Default)]
 pub struct Engines {
     wrap: Option<Arc<Wrap>>,
@@ -159,15 +158,15 @@ pub struct Engines {
 type Wrap = dyn Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync;
 
 impl Engines {
-    /// Each database is given to `wrap` when it is open, and the node uses what comes back. It must
-    /// keep the invariant of [`Engine`].
+    /// Passes each opened database to `wrap`, and makes the node use the result. The wrapper must
+    /// preserve the invariant of [`Engine`].
     pub fn wrapped(
         wrap: impl Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync + 'static,
     ) -> Self {
         Self { wrap: Some(Arc::new(wrap)), ..Self::default() }
     }
 
-    /// The databases get these sizes.
+    /// Sets the size parameters of the databases.
     #[doc(hidden)]
     pub const fn set_sizes(&mut self, sizes: Databases) {
         self.sizes = sizes;

@@ -9,8 +9,8 @@ use roadstead_base::engine::Space;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Number of one group's incarnation on this node, part of all its keys. Handed out once and never
-/// reused, so that nothing of a removed group can turn up in a later one.
+/// The node-local number of a replica, which is part of all its storage keys. Numbers are never
+/// reused, so a removed group's data cannot appear in a later group.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -28,7 +28,7 @@ impl fmt::Display for Local {
     }
 }
 
-/// What keys are for. The number is stored: append only.
+/// The type of data under a storage key prefix. The discriminants are persisted, and never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Purpose {
@@ -40,11 +40,11 @@ pub enum Purpose {
     Tombstones = 0x03,
     /// Term and vote of a group.
     HardState = 0x04,
-    /// Where a group's log begins and under which state epoch its data lies.
+    /// The start of a group's log, and the state epoch (version) of its data.
     SnapshotMeta = 0x05,
     /// Store ids of peers.
     Peers = 0x06,
-    /// What a group's protocol keeps beside term and vote.
+    /// A group's consensus state other than term and vote.
     Kept = 0x07,
     /// Packed log items of a group.
     Log = 0x10,
@@ -57,7 +57,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Self; 11] = [
         Self::Node,
         Self::Registry,
@@ -72,7 +72,7 @@ impl Purpose {
         Self::Staging,
     ];
 
-    /// Keyspace in which it lies.
+    /// The keyspace that holds this data.
     pub const fn space(self) -> Space {
         match self {
             Self::Log => Space::Log,

@@ -15,10 +15,10 @@ const VERSION: u8 = 1;
 /// That of a record with configurations. A program that would overlook them refuses it.
 pub(crate) const WITH_MEMBERS: u8 = 2;
 
-/// A record that cannot be what was written.
+/// Why a stored record is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// Shorter than its fixed part, or checksum and content disagree.
+    /// The record is truncated, or its checksum does not match.
     #[error("checksum mismatch: the data directory is damaged; {REPLACE}")]
     Checksum,
     /// Written by another version of the program.

@@ -188,7 +188,7 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
                 };
                 log.sizes().for_each(|(first, bytes)| size.append(first, bytes));
                 let group =
-                    Group::new(record.incarnation, hard, state_epoch, log, configs, history);
+                    Group::new(record.group, record.incarnation, hard, state_epoch, log, configs, history);
                 found.healthy.insert(local, group);
                 Ok(recovered)
             }

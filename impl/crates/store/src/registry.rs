@@ -250,13 +250,13 @@ impl Boots {
     }
 }
 
-/// Why a change is refused.
+/// Why the node's registry of groups and peers rejected a change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegistryError {
-    /// The number is in use.
+    /// The group id is in use.
     #[error("group {0} already exists; remove it first, or choose another id")]
     Exists(GroupId),
-    /// This incarnation of the group has ended on this node.
+    /// This incarnation of the group was removed from this node.
     #[error(
         "group {group} with this generation and these members was removed from this node and may \
          not vote again; to create a new group with this id, raise `generation` on all members"
@@ -264,63 +264,64 @@ pub enum RegistryError {
     Removed {
         /// The group.
         group: GroupId,
-        /// The incarnation that ended.
+        /// The removed incarnation.
         incarnation: Incarnation,
     },
-    /// This node was taken out of the group.
+    /// This node is no longer a member of the group.
     #[error(
         "this node is no longer a member of group {0}; add the node again with `roadstead group \
          members {0} add NODE` (library: `Group::change_members` on a member)"
     )]
     Left(GroupId),
-    /// Nothing of that number.
+    /// No group has this id.
     #[error(
         "group {0} does not exist on this node; list the groups with `roadstead group list` \
          (library: `Launcher::groups`)"
     )]
     Unknown(GroupId),
-    /// Every local number was used.
+    /// The data directory has reached its lifetime limit of groups.
     #[error(
         "this data directory has reached its lifetime limit of {LOCAL_MAX} groups; use a new data \
          directory"
     )]
     Exhausted,
-    /// A peer came with another data folder than before.
+    /// A peer's data directory has changed since it last connected.
     #[error(
         "node {node} has store id {found:032x}, but had {known:032x} before: its data directory \
          was wiped or replaced, so it may have forgotten votes; restore its old directory, or if \
-         that is lost, start it with an empty one and `--replaces {known:032x}`"
+         that is lost, start it with an empty one and `--replaces {known:032x}` (library: \
+         `LauncherBuilder::replaces`)"
     )]
     PeerStore {
         /// The peer.
         node: NodeId,
-        /// What is remembered.
+        /// The store id that this node has recorded.
         known: u128,
-        /// What it said now.
+        /// The store id that the peer presented.
         found: u128,
     },
-    /// An invitation names another data folder for a member than is remembered here.
+    /// An invitation to join a group lists an unexpected store id for a member.
     #[error(
         "the inviting member knows node {node} by store id {told:032x}, but this node knows it by \
          {known:032x}, so node {node} may have lost its disk and forgotten votes; remove node \
          {node} from the group first, with `roadstead group members ID cancel` and `remove \
-         {node}`"
+         {node}` (library: `Handle::change_members`)"
     )]
     Disputed {
         /// The member.
         node: NodeId,
-        /// What is remembered.
+        /// The store id that this node has recorded.
         known: u128,
-        /// What the invitation says.
+        /// The store id in the invitation.
         told: u128,
     },
-    /// An invitation names more nodes than are remembered.
+    /// An invitation lists more unknown nodes than this node can track.
     #[error(
         "too many unknown nodes: this node tracks at most {TOLD_MAX} nodes that have never \
          connected to it"
     )]
     TooManyNodes,
-    /// The program planned keys that overlap.
+    /// Storage key prefixes overlap.
     #[error(transparent)]
     Clash(#[from] Clash),
 }

@@ -20,7 +20,7 @@ use roadstead_base::{
     watermarks::SharedWatermarks,
 };
 use roadstead_spec::{
-    EntryId, Incarnation, Index,
+    EntryId, GroupId, Incarnation, Index,
     history::History,
     raft::{Config, Configs, HardState},
     watermark::Watermark,
@@ -33,6 +33,7 @@ use std::{
 /// A group as the storage machine sees it.
 #[derive(Debug)]
 pub(crate) struct Group {
+    id: GroupId,
     pub(crate) incarnation: Incarnation,
     pub(crate) hard: HardState,
     pub(crate) state_epoch: u64,
@@ -40,6 +41,12 @@ pub(crate) struct Group {
     configs: Configs,
     history: History,
     dirty: Dirty,
+}
+
+/// Logs which group a fatal error is about, because the error has only its local number.
+fn failed_in(group: GroupId, local: Local, error: StorageError) -> StorageError {
+    tracing::error!(%group, %local, "failed to write the group's log");
+    error
 }
 
 /// What of a group the round changed, besides its entries.
@@ -86,6 +93,7 @@ pub(crate) struct Rounds {
 
 impl Group {
     pub(crate) fn new(
+        id: GroupId,
         incarnation: Incarnation,
         hard: HardState,
         state_epoch: u64,
@@ -93,7 +101,7 @@ impl Group {
         configs: Configs,
         history: History,
     ) -> Self {
-        Self { incarnation, hard, state_epoch, log, configs, history, dirty: Dirty::default() }
+        Self { id, incarnation, hard, state_epoch, log, configs, history, dirty: Dirty::default() }
     }
 }
 
@@ -195,7 +203,8 @@ impl Rounds {
             self.listed.push(local);
         }
         let before = group.hard;
-        let misuse = |why| StorageError::Misuse { local, ticket, why };
+        let id = group.id;
+        let misuse = |why| failed_in(id, local, StorageError::Misuse { local, ticket, why });
         match write {
             Write::Persist { hard, truncate_from, append } => {
                 group.follow_configs(truncate_from, append.as_ref());
@@ -298,7 +307,7 @@ impl Rounds {
         meta::put_hard(batch, record.local, hard)?;
         let log = GroupLog::new(record.local, EntryId::default());
         let (configs, history) = (Configs::NONE, History::default());
-        let group = Group::new(record.incarnation, hard, FIRST_EPOCH, log, configs, history);
+        let group = Group::new(record.group, record.incarnation, hard, FIRST_EPOCH, log, configs, history);
         self.mark.digest = self.mark.digest.wrapping_add(meta::fingerprint(
             record.local,
             record.incarnation,
@@ -330,7 +339,8 @@ impl Rounds {
         for local in listed.drain(..).chain(waiting) {
             let Some(group) = self.groups.get_mut(&local) else { continue };
             let dirty = std::mem::take(&mut group.dirty);
-            let flushed = group.log.flush(&*self.engine, batch, &mut self.buffers)?;
+            let flushed = group.log.flush(&*self.engine, batch, &mut self.buffers);
+            let flushed = flushed.map_err(|error| failed_in(group.id, local, error.into()))?;
             StorageStats::add(&self.stats.items, flushed.items);
             StorageStats::add(&self.stats.entries, flushed.entries);
             StorageStats::add(&self.stats.bytes, flushed.bytes);

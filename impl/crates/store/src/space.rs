@@ -72,22 +72,22 @@ impl Disk {
     }
 }
 
-/// A disk that does not go with the reserve.
+/// The disk is too small or too full.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpaceError {
-    /// The reserve takes most of the disk.
+    /// The configured reserve exceeds half of the disk.
     #[error(
         "storage.reserve_bytes = {asked} ({}) is more than half of the disk ({}); set it to at \
          most {}, or omit it",
         text(*asked), text(*total), total / DISK_SHARE_MAX
     )]
     Senseless {
-        /// What was asked for.
+        /// The configured reserve, in bytes.
         asked: u64,
         /// The disk's size.
         total: u64,
     },
-    /// Too little is free to start.
+    /// There is not enough free space to start.
     #[error(
         "no space: the disk has {} free, and startup needs {}; free some space, \
          then start again (nothing is lost)",
@@ -95,9 +95,9 @@ pub enum SpaceError {
         text(*needed)
     )]
     CannotStart {
-        /// What is free.
+        /// Free bytes.
         free: u64,
-        /// What must be.
+        /// Required bytes.
         needed: u64,
     },
 }

@@ -7,22 +7,22 @@ use std::{
 
 pub use roadstead_base::histogram::{BOUNDS_US, Histogram};
 
-/// All counters only grow.
+/// Storage statistics. All counters are monotonic.
 #[derive(Debug, Default)]
 pub struct StorageStats {
-    /// Rounds: batches committed, one sync of the log database each.
+    /// Batches committed, with one fsync of the log database each.
     pub rounds: AtomicU64,
-    /// Syncs of the witness.
+    /// Fsyncs of the witness file, which detects lost log writes.
     pub witness_syncs: AtomicU64,
-    /// Submissions made durable.
+    /// Per-group write operations persisted.
     pub submissions: AtomicU64,
     /// Entries written.
     pub entries: AtomicU64,
-    /// Log items written: entries per item is what packing gains.
+    /// Log records written. A record may hold several entries.
     pub items: AtomicU64,
-    /// Bytes of the log items written.
+    /// Bytes of log records written.
     pub bytes: AtomicU64,
-    /// Times of commit and sync of the log database, one per round.
+    /// Latency of each commit to the log database, including fsync.
     pub syncs: Histogram,
 }
 
@@ -31,7 +31,7 @@ impl StorageStats {
         counter.fetch_add(count, Relaxed);
     }
 
-    /// Counts a sync.
+    /// Records a sync and its duration.
     pub fn synced(&self, took: Duration) {
         Self::add(&self.rounds, 1);
         self.syncs.record(took);

@@ -58,27 +58,27 @@ pub struct Mark {
     pub digest: u64,
 }
 
-/// Why the witness cannot testify.
+/// Why the witness file, which records the last fsynced write, is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum WitnessError {
     /// Reading or writing failed.
     #[error("the witness file cannot be read or written: {0}; check the disk, then start again")]
     Io(#[from] io::Error),
-    /// Neither slot verifies.
+    /// Both slots of the file are corrupt.
     #[error(
         "both slots of the witness file, which records the last fsynced write, are damaged, so \
          the node cannot verify that its log is complete; {REPLACE}"
     )]
     Damaged,
-    /// The file belongs to another data folder.
+    /// The file belongs to another data directory.
     #[error(
         "the witness file belongs to store {found:032x}, but the data directory belongs to store \
          {expected:032x}; restore this directory's original witness file"
     )]
     OtherStore {
-        /// The folder's store id.
+        /// The store id of the data directory.
         expected: u128,
-        /// The file's.
+        /// The store id in the file.
         found: u128,
     },
 }

@@ -122,11 +122,20 @@ impl Group {
                 (result, Called::Export(reply, export))
             }
             Call::Close { destroys } => {
-                if destroys
-                    && let Err(error) = self.ask("delete its database", |it| it.database.destroy())
-                {
-                    tracing::warn!(%error, "failed to delete the database of a removed group; delete the database \
-                         files manually");
+                let mut group = None;
+                let destroy = |it: &mut DatabaseMachine| {
+                    group = it.setup.map(|it| tracing::field::display(it.place.group));
+                    it.database.destroy()
+                };
+                let result =
+                    if destroys { self.ask("delete its database", destroy) } else { Ok(()) };
+                if let Err(error) = result {
+                    tracing::warn!(
+                        group,
+                        %error,
+                        "failed to delete the database of a removed group; delete the database \
+                         files manually"
+                    );
                 }
                 (Err(Failure::NotOpen), Called::Close)
             }

@@ -32,7 +32,7 @@ pub(super) const WRONG_DATABASE: &str = "restore the correct database files, or"
 pub struct DatabaseMachine {
     pub(super) database: Box<dyn Database>,
     /// `None` until a node has taken the machine.
-    setup: Option<Setup>,
+    pub(super) setup: Option<Setup>,
     /// As the database holds them.
     pub(super) records: Records,
     commands: u64,

@@ -11,7 +11,7 @@ fn slice(node: &mut Node, at: u64, from: &[u8]) -> Option<SliceDigest> {
     let request =
         DigestRequest { round: 4, at: Index(at), from: from.to_vec(), members: Vec::new() };
     match node.one(group(1), Work::Digest(request)) {
-        Outcome::Digested { round: 4, digest } => digest,
+        Outcome::Digested { round: 4, digest, .. } => digest,
         other => panic!("{other:?}"),
     }
 }

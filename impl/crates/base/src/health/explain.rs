@@ -180,7 +180,7 @@ impl<'a> Explainer<'a> {
                 let seconds = nodes.get(&id)?.resources.sync_ms as f64 / 1e3;
                 say!(
                     "the disk of node {id} takes up to {seconds} s to sync",
-                    "check it; `roadstead node drain {id}` moves its leaders away",
+                    "check the disk; `roadstead node drain {id}` moves its leaders away",
                 )
             }
             Cause::Certificate { node, is_authority, seconds_left } => {
@@ -191,7 +191,8 @@ impl<'a> Explainer<'a> {
                 };
                 say!(
                     "the {name} of node {node} {when}",
-                    "replace the files of [tls]; the node reads them without a restart",
+                    "renew the certificate files configured in [tls]; the node reloads them \
+                     without a restart",
                 )
             }
             _ => return None,
@@ -211,7 +212,7 @@ impl<'a> Explainer<'a> {
                 "if this persists, check `/v1/groups/{id}` on the catalog's voters",
             ),
             Cause::NoController => say!(
-                "the controller does not respond",
+                "the controller does not respond, so replicas are not repaired or moved",
                 "the controller starts within seconds of an election; if this persists, see the \
                  log of the catalog's leader",
             ),
@@ -244,15 +245,15 @@ impl<'a> Explainer<'a> {
             ),
             Cause::Missing => say!(
                 "no running node has a replica of {groups}",
-                "start the nodes that are down; if the data is lost, restore a backup, or give the \
-                 group up with `roadstead group remove`",
+                "start the nodes that are down; if the data is lost, restore a backup, or delete \
+                 the group with `roadstead group remove`",
             ),
             Cause::NoQuorum => say!(
                 "no quorum in {groups}",
                 "start the members; if most are permanently lost, see `roadstead group recover \
                  --help`, and if all are, docs/operate/disaster-recovery.md",
             ),
-            Cause::Unheard => say!("no member has answered for {groups}", "ask a member's node"),
+            Cause::Unheard => say!("no member has reported the status of {groups}", "run `roadstead status` against a member's node"),
             Cause::NoLeader => say!(
                 "no leader in {groups}",
                 "an election takes a few seconds; if this persists, check the members' disks and \
@@ -358,8 +359,8 @@ impl<'a> Explainer<'a> {
             ),
             Cause::OpenToTenants => say!(
                 "a tenant that omits its certificate can use {groups}",
-                "set `clients = \"certificate\"` in [tls], or enable authentication and close \
-                 public groups; see docs/operate/users.md",
+                "set `clients = \"certificate\"` in [tls], or enable authentication and run \
+                 `roadstead group set ID --private` for public groups; see docs/operate/users.md",
             ),
             Cause::Open => say!(
                 "authentication is enabled, but leaves {groups} open",

@@ -96,15 +96,34 @@ impl How {
 pub(crate) struct Restored {
     pub(crate) group: i32,
     pub(crate) items: u64,
+    /// The protocol of the group, if this command created it.
+    #[serde(skip)]
+    pub(crate) protocol: Option<Protocol>,
 }
 
 pub(crate) fn report(groups: &[Restored], output: Output) -> Result<(), Failure> {
     let line =
-        |Restored { group, items }: &Restored| format!("restored group {group}: {items} items\n");
+        |Restored { group, items, .. }: &Restored| format!("restored group {group}: {items} items\n");
     output.answer(
         || serde_json::json!({ "groups": groups }),
         || String::from_iter(groups.iter().map(line)).into_bytes(),
-    )
+    )?;
+    report_protocols(groups, output)
+}
+
+/// Prints the protocols of the groups that were created, with their ids unless all have the same.
+pub(super) fn report_protocols(groups: &[Restored], output: Output) -> Result<(), Failure> {
+    for protocol in [Protocol::Raft, Protocol::Pbft] {
+        let created = groups.iter().filter(|it| it.protocol == Some(protocol));
+        let ids = Vec::from_iter(created.map(|it| it.group.to_string()));
+        let which = match ids.len() {
+            0 => continue,
+            count if count == groups.len() => String::new(),
+            _ => format!(" (group {})", ids.join(", ")),
+        };
+        output.note(&format!("consensus protocol: {protocol}{which}"))?;
+    }
+    Ok(())
 }
 
 /// No group was closed, since the nodes take no such restore from this caller, for this reason.
@@ -225,8 +244,11 @@ impl<'a> Loader<'a> {
         intent::restore(self, plan.source(), how, &prepared, output).await?;
         let bar = progress(plan.len(), "{bar:30} {percent} %, {eta} left");
         plan.complete(prepared, &targets, &options, || bar.inc(1)).await.map_err(interrupted)?;
-        let restored =
-            |(at, part): (usize, &Part)| Restored { group: part.group, items: plan.items(at) };
+        let restored = |(at, part): (usize, &Part)| {
+            let protocol = if targets[at].is_pbft { Protocol::Pbft } else { Protocol::Raft };
+            let protocol = targets[at].to_add.is_some().then_some(protocol);
+            Restored { group: part.group, items: plan.items(at), protocol }
+        };
         Ok(Ok(plan.parts().iter().enumerate().map(restored).collect()))
     }
 

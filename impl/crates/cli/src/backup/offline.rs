@@ -114,14 +114,15 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
 
     let (id, cluster) = (node.node.0, ClusterId(restored.cluster).to_string());
     let groups =
-        Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored { group, items }));
+        Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored { group, items, protocol: restored.protocols.get(&group).copied() }));
     let lines =
         groups.iter().map(|it| format!("restored group {}: {} items\n", it.group, it.items));
     let last = format!("{} is ready for node {id} of cluster {cluster}\n", dir.display());
     output.answer(
         || serde_json::json!({ "groups": groups, "node": id, "cluster": cluster }),
         || String::from_iter(lines.chain([last])).into_bytes(),
-    )
+    )?;
+    super::load::report_protocols(&groups, output)
 }
 
 fn open(args: &restore::Args, extras: &Extras) -> Result<Source, Failure> {

@@ -112,9 +112,7 @@ pub(super) fn select(args: &Args, mut source: Source) -> Result<Source, Failure>
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let restore = if args.offline.is_set() { super::offline::run } else { run_online };
-    restore(args, output)?;
-    let Some(protocol) = &args.consensus_protocol else { return Ok(()) };
-    output.note(&format!("consensus protocol: {}", protocol.to_lowercase()))
+    restore(args, output)
 }
 
 fn run_online(args: &Args, output: Output) -> Result<(), Failure> {

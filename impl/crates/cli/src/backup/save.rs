@@ -107,7 +107,7 @@ fn of_cluster(args: &Args) -> Result<Backup<'_>, Failure> {
 
     let mut backup = Backup::create(args, manifest)?;
     if catalog.is_some() && backup.manifest.catalog.is_none() && backup.is_open_ended() {
-        backup.remark("no node has sent the catalog".to_owned())?;
+        backup.remark("failed to fetch the catalog (cluster metadata) from any node".to_owned())?;
     }
     groups.retain(|id, _| backup.wants(*id));
     backup.account_for(&groups.keys().copied().collect())?;

@@ -186,7 +186,7 @@ fn ask(
         });
         Ok(JoinSet::from_iter(questions).join_all().await)
     };
-    block_on(asking).map_err(|failure| format!("failed to query the other members: {failure:?}"))
+    block_on(asking).map_err(|failure| format!("failed to query the other members: {failure}"))
 }
 
 type Answer = Result<(HostPort, NodeStatus), AdminError>;

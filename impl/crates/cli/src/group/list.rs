@@ -36,7 +36,7 @@ struct Listed {
 pub(super) async fn groups(writer: &Writer, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(writer).await?;
     let (_, here): (_, GroupList) = nodes.admin.get_any(&writer.endpoints, "/v1/groups").await?;
-    output.warn_of_silent(&nodes.silent, "groups hosted only there are not listed");
+    output.warn_of_silent(&nodes.silent, "groups hosted only on unreachable nodes are not listed");
     let lacks = |all: &[GroupStatus], id| all.binary_search_by_key(&id, |it| it.id).is_err();
     let mut elsewhere = Vec::from_iter(nodes.all().map(|it| it.status));
     let catalog = nodes.catalog(Ids::ALL).await;

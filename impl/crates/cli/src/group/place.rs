@@ -35,7 +35,7 @@ pub(super) async fn run(
         Vec::from_iter(active.map(|it| it.0).filter(|it| !nodes.addresses.contains_key(it)));
     output.warn_of_silent(
         &unheard,
-        "no replicas are placed there, and existing groups there cannot be detected",
+        "unreachable nodes get no replicas, and their existing groups cannot be detected",
     );
 
     let (mut plan, mut checked) = (BTreeMap::new(), BTreeSet::new());

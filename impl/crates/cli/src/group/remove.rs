@@ -99,7 +99,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let Some(id) = args.id.single() {
         return finish(output, &args.id.to_string(), one(id).await?);
     }
-    output.warn_of_silent(&nodes.silent, "replicas there are not deleted now");
+    output.warn_of_silent(&nodes.silent, "replicas on unreachable nodes are not deleted now");
     let work = async |id| {
         let outcomes = one(id).await?;
         Outcome::all_done(&outcomes)?;

@@ -141,7 +141,7 @@ async fn follow(
         let seen = Some(job.follow(id, &batch).await?).filter(has_moved);
         seen.ok_or_else(|| {
             Failure::unavailable(
-                "the move did not complete",
+                "the move of a replica or leader did not complete",
                 "run `roadstead status` to see the cause",
             )
         })

@@ -53,8 +53,8 @@ fn explain(segment: &Segment<'_>, reason: Reason) -> Option<String> {
     let why = match reason {
         Reason::Unconfirmed => return None,
         Reason::Changed => {
-            "their route has changed, and this node is still comparing its routes with those of \
-             its peers; retry shortly"
+            "the route of these keys has changed, and this node is still comparing its routes \
+             with those of its peers; retry shortly"
                 .into()
         }
         Reason::Differs(node, group) => format!(
@@ -62,22 +62,22 @@ fn explain(segment: &Segment<'_>, reason: Reason) -> Option<String> {
              default_group and routes on all nodes"
         ),
         Reason::Silent(node) => format!(
-            "their route has changed, and node {node} has not confirmed it; start that node with \
-             this release and the same routes, or if it is permanently lost, remove it and run \
-             `roadstead node forget {node}`"
+            "the route of these keys has changed, and node {node} has not confirmed it; start \
+             that node with this release and the same routes, or if it is permanently lost, \
+             remove it and run `roadstead node forget {node}`"
         ),
         Reason::Hides(group) => format!(
-            "their new route would hide keys that group {group} holds; revert the route, or copy \
+            "the new route would hide keys that group {group} holds; revert the route, or copy \
              the keys to the new group and delete them from the old one (`roadstead kv` with \
              --group), or abandon them with abandon_keys = [{}] under [etcd]",
             serde_json::Value::from(format!("{group}:{}", segment.prefix()))
         ),
         Reason::Unchecked(group) => format!(
-            "their route has changed, and group {group} cannot be checked for keys that the new \
-             route would hide; make sure that the group has a leader"
+            "the route of these keys has changed, and group {group} cannot be checked for keys \
+             that the new route would hide; make sure that the group has a leader"
         ),
         Reason::Unsaved => format!(
-            "their route has changed, and {} cannot be written; check the disk",
+            "the route of these keys has changed, and {} cannot be written; check the disk",
             record::FILE_NAME
         ),
     };

@@ -192,7 +192,7 @@ impl Tenant {
     fn load_policy(&self, state: &dyn StateRead) -> Result<Policy, StateMachineError> {
         let policy =
             state.get(POLICY)?.map_or_else(|| self.genesis.clone(), |it| codec::decode(&it).ok());
-        policy.ok_or_else(|| corrupt(format_args!("the policy cannot be read")))
+        policy.ok_or_else(|| corrupt(format_args!("the tenant's policy cannot be read")))
     }
 
     /// Stores `next` if the current policy accepts it. Returns the policies before and after.

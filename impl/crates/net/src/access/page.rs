@@ -4,7 +4,7 @@ use super::{METHODS, ROUTES, Rule, Senders, is_for_tenants, senders};
 use roadstead_spec::wire::MessageType;
 
 /// Each rule with its name, the key of `[tls]` that its connection must satisfy, and who passes
-/// while users are off and on.
+/// with authentication disabled and enabled.
 const RULES: [(Rule, &str, &str, &str, &str); 11] = [
     (Rule::Probe, "probe", "none", "anybody", "anybody"),
     (Rule::Status, "status", "`admin`", "anybody", "anybody"),
@@ -15,16 +15,16 @@ const RULES: [(Rule, &str, &str, &str, &str); 11] = [
     (Rule::Members, "members", "`clients`", "an operator", "the role `root`"),
     (Rule::Client, "client", "`clients`", "anybody", "anybody"),
     (Rule::User, "user", "`clients`", "anybody", "any user"),
-    (Rule::Keys, "keys", "`clients`", "anybody", "a user whose roles open the keys"),
+    (Rule::Keys, "keys", "`clients`", "anybody", "a user with permission for the keys"),
     (Rule::Root, "root", "`clients`", "anybody", "the role `root`"),
 ];
 
 const SENDERS: [(Senders, &str); 6] = [
-    (Senders::Clients, "clients, under the rule of the service"),
-    (Senders::NativeClients, "clients of version 1"),
-    (Senders::LegacyClients, "clients of version 0; the request is always declined"),
-    (Senders::LegacyNonPeers, "servers of version 0 that are no peers; they get no vote"),
-    (Senders::Legacy, "anybody who speaks version 0"),
+    (Senders::Clients, "clients, subject to the service's rule"),
+    (Senders::NativeClients, "clients of protocol version 1"),
+    (Senders::LegacyClients, "clients of protocol version 0; the request is always rejected"),
+    (Senders::LegacyNonPeers, "non-peer servers of protocol version 0; the vote is denied"),
+    (Senders::Legacy, "anybody who uses protocol version 0"),
     (Senders::Peers, "nobody"),
 ];
 
@@ -44,10 +44,10 @@ pub fn page() -> String {
         format!("{} | {who}", Vec::from_iter(types.map(|it| format!("`{}`", it.name()))).join(", "))
     });
     [
-        section("Rules", &["rule", "key of `[tls]`", "users are off", "users are on"], rules),
+        section("Rules", &["rule", "`[tls]` setting", "authentication disabled", "authentication enabled"], rules),
         section("HTTP routes", &["route", "rule", "tenants"], routes),
         section("gRPC methods", &["method", "rule", "tenants"], methods),
-        section("Frames", &["frame", "who may send it, beside peers"], frames),
+        section("Frames", &["frame", "who may send it, besides peers"], frames),
     ]
     .concat()
 }

@@ -18,7 +18,7 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// What went through a connection.
+/// Traffic counters of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Bytes read.
@@ -29,7 +29,7 @@ pub struct Traffic {
     pub bytes_out: u64,
     /// Buffers dropped whole because the queue was full.
     pub buffers_dropped: u64,
-    /// Bytes in them.
+    /// Total size of the dropped buffers, in bytes.
     pub bytes_dropped: u64,
 }
 

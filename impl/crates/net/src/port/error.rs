@@ -23,15 +23,15 @@ pub enum BindError {
     /// Another process listens there.
     #[error("{address} is in use by another process; stop it, or set another `[listen] addr`")]
     InUse {
-        /// The address asked for.
+        /// The listen address.
         address: SocketAddr,
     },
     /// Any other reason.
     #[error("{}", describe(*address, source))]
     Io {
-        /// The address asked for.
+        /// The listen address.
         address: SocketAddr,
-        /// The system's reason.
+        /// The operating system's error.
         source: io::Error,
     },
 }

@@ -167,16 +167,16 @@ impl PortEvent {
     }
 }
 
-/// Who a version 1 peer says that it is.
+/// The identity that a peer presents in a version 1 handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
-    /// Its data folder: make it durable (and hand it in as [`super::PeerOptions::store`] at the
-    /// next start) before its votes count.
+    /// The id of the peer's data directory. It must be persisted before the peer's votes count, and
+    /// passed as [`super::PeerOptions::store`] at the next start.
     pub store: StoreId,
-    /// Whether the port did not know that data folder before.
+    /// Whether this store id was previously unknown.
     pub store_is_new: bool,
-    /// The start that it is in; to be made durable as the data folder is.
+    /// Identifies the peer's current run. It must be persisted like `store`.
     pub start: Start,
-    /// What else it understands.
+    /// The optional features that the peer supports, as a bit set.
     pub features: u64,
 }

@@ -32,6 +32,8 @@ const UNREAD_BYTES: usize = 16 << 10;
 /// The answer to HTTP in plain text where nobody may speak it, in the form of the admin API.
 const TLS_WANTED: &str = "{\"error\":\"this port accepts TLS connections only\",\
     \"code\":\"bad_request\",\"hint\":\"use https:// (docs/operate/tls.md)\"}\n";
+/// The HTTP header that marks the response to plaintext on a port that accepts only TLS.
+pub const TLS_REQUIRED_HEADER: &str = "roadstead-tls-required";
 
 /// Opens the port.
 pub(crate) fn listen(at: &BindAddress) -> Result<TcpListener, BindError> {
@@ -238,7 +240,7 @@ fn tls_wanted() -> String {
     let length = TLS_WANTED.len();
     format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\
-         connection: close\r\n\r\n{TLS_WANTED}"
+         {TLS_REQUIRED_HEADER}: true\r\nconnection: close\r\n\r\n{TLS_WANTED}"
     )
 }
 

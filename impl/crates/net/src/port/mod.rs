@@ -52,6 +52,7 @@ pub use event::{Outlets, PeerIdentity, PortEvent, Via};
 #[doc(hidden)]
 pub use evidence::of_refusal;
 pub use link::{TLS_ALERT, tune};
+pub use listener::TLS_REQUIRED_HEADER;
 pub use login::{LoginHandler, NO_PASSWORDS};
 pub use options::{PeerOptions, PortLimits, PortOptions, PortTimers};
 pub use roadstead_base::{

@@ -4,25 +4,25 @@ use super::{connection::Traffic, event::PeerIdentity};
 use roadstead_spec::{NodeId, wire::Version};
 use std::{collections::BTreeMap, net::SocketAddr};
 
-/// The port at one moment. Owned, so it may travel to whoever asked.
+/// A snapshot of a node's network status.
 #[derive(Clone, Debug)]
 pub struct PortStatus {
-    /// Where it listens.
+    /// The listen address.
     pub local_addr: SocketAddr,
     /// All peers, ascending by id.
     pub peers: Vec<PeerStatus>,
     /// Accepted connections that are open.
     pub connections: ConnectionCounts,
-    /// What went through client connections, open and closed.
+    /// Total traffic of client connections, including closed ones.
     pub clients: Traffic,
     /// Ended connections and attempts, by [`roadstead_base::close::CloseReason::label`].
     pub closed: BTreeMap<&'static str, u64>,
 }
 
-/// Accepted connections that are open, by what they turned out to be.
+/// The number of open incoming connections, by type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionCounts {
-    /// Unidentified: they have not introduced themselves yet.
+    /// Connections that have not been identified yet.
     pub strangers: usize,
     /// Native clients.
     pub clients: usize,
@@ -32,37 +32,38 @@ pub struct ConnectionCounts {
     pub peers: usize,
 }
 
-/// The links with one peer: of the control lane unless said otherwise.
+/// The status of a peer's connections. Unless noted, fields describe the control connection, not
+/// the one for bulk data.
 #[derive(Clone, Debug)]
 pub struct PeerStatus {
     /// Its node id.
     pub node: NodeId,
-    /// As configured.
+    /// The peer's configured address.
     pub address: String,
-    /// The link that we dial and send on.
+    /// The state of the outgoing connection.
     pub state: LinkState,
     /// Whether the peer's own connection to us is up.
     pub accepted: bool,
-    /// What it last introduced itself as.
+    /// The identity from the peer's last handshake.
     pub identity: Option<PeerIdentity>,
-    /// Why the last link or attempt ended, in words.
+    /// Why the last connection or connection attempt ended.
     pub last_error: Option<String>,
-    /// Links that were negotiated since the start, both directions.
+    /// Connections established in either direction since this node started.
     pub links: u64,
-    /// What went through the links of both lanes, past ones included.
+    /// Total traffic of control and bulk connections, including closed ones.
     pub traffic: Traffic,
-    /// Bytes that wait to be written to it, on both lanes.
+    /// Bytes queued for sending on the control and bulk connections.
     pub queued_bytes: usize,
 }
 
-/// The outgoing link with a peer.
+/// The state of the outgoing connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkState {
-    /// Looking up, connecting or negotiating.
+    /// DNS lookup, connection or handshake is in progress.
     Connecting,
-    /// Negotiated; frames can be sent.
+    /// The handshake is complete, and frames can be sent.
     Connected {
-        /// The header version while the link is open.
+        /// The negotiated header version.
         version: Version,
     },
     /// Waiting before the next attempt; it could not be reached or the link was lost.

@@ -56,7 +56,8 @@ async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, No
                 let hint = if observed.presence(node) == Presence::Down {
                     format!(
                         "start the node, or run `roadstead node remove {node}` if it is \
-                         permanently lost"
+                         permanently lost (library: remove it from its groups, and call \
+                         `Handle::set_address` with `None`)"
                     )
                 } else {
                     "check that the node runs this release, and is not configured with `header = \

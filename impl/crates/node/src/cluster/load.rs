@@ -21,7 +21,8 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
     let records = if head.lineage == Head::default().lineage {
         let founded = shared.founded_group().map(|it| it.incarnation(shared.cluster));
         if founded != Some(lineage.incarnation) || known != Head::default() {
-            return Err(unavailable("the catalog is empty; run `roadstead cluster adopt`"));
+            return Err(unavailable("the catalog is empty; run `roadstead cluster adopt --yes` \
+                 (library: `Handle::adopt_cluster`)"));
         }
         // An empty catalog must never replace another.
         lineage.epoch = 1;
@@ -29,7 +30,7 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
     } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
         tracing::warn!(
             "the catalog was restored, so replica moves are paused; check `roadstead status`, \
-             then run `roadstead cluster resume`"
+             then run `roadstead cluster resume` (library: `Handle::change_cluster`)"
         );
         lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
         let later = later_records(handle, &intent);
@@ -65,12 +66,12 @@ pub(super) fn check_current(own: Head, copy: Head) -> Result<(), ErrorBody> {
         let group = own.lineage.group;
         Err(unavailable(format!(
             "a newer catalog has replaced this one; delete the old catalog with `roadstead group \
-             remove {group} --yes`"
+             remove {group} --yes` (library: `Launcher::remove_group` on each member)"
         )))
     } else if copy > own {
         Err(unavailable(
             "a node's cached copy of the catalog is newer than the catalog group's data; if this \
-             persists, run `roadstead cluster adopt --rebuild`",
+             persists, run `roadstead cluster adopt --rebuild` (library: `Handle::adopt_cluster`)",
         ))
     } else {
         Ok(())

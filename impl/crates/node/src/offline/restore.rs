@@ -76,6 +76,8 @@ pub struct Restored {
     pub cluster: u128,
     /// The groups on this node, with their numbers of items.
     pub groups: Vec<(i32, u64)>,
+    /// The consensus protocol of each group, by group id.
+    pub protocols: BTreeMap<i32, Protocol>,
 }
 
 /// Writes this node's replicas. After an error or a crash, reserve the directory and call it again.
@@ -99,7 +101,9 @@ pub fn restore(
     let Builder { mut store, mut writes, .. } = builder;
     store.storage.turn(&mut writes)?;
     dir.finish(store).map_err(Error::of_write)?;
-    Ok(Restored { cluster, groups })
+    let placed = layout.parts.iter().flatten();
+    let protocols = placed.map(|it| (it.options.group.get(), it.options.protocol)).collect();
+    Ok(Restored { cluster, groups, protocols })
 }
 
 struct Builder<'a> {

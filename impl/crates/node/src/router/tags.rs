@@ -85,7 +85,7 @@ impl Handle {
         let tags = postcard::from_bytes::<Vec<Tag>>(request).ok();
         let Some(tags) = tags.filter(|it| it.len() <= TAGS_MAX) else {
             return Response::Rejected(Rejection::Malformed(
-                "the request's list of tags is malformed".to_owned(),
+                "the forwarded request's list of tags is malformed".to_owned(),
             ));
         };
         let ids = Vec::from_iter(self.local_groups_with(&tags).into_iter().map(GroupId::get));

@@ -117,7 +117,7 @@ impl Replica {
         let (node, group, hard) = (ctx.options.node, record.group, recovered.hard);
         let keys = ctx.options.keys.as_ref().ok_or(
             "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
-             and write `key = \"n1.key\"` into the configuration",
+             and write `key = \"n1.key\"` into the configuration (library: `NodeOptions::keys`)",
         )?;
         let new_salt = (hard != HardState::new(hard.term, hard.vote)).then_some(ctx.salt);
         let membership =

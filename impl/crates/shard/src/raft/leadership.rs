@@ -90,17 +90,18 @@ impl TransferTargets {
 /// Why leadership is not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotPassedOn {
-    /// Somebody else must be asked.
+    /// This node is not the leader.
     #[error(
         "this node does not lead the group; {}",
         leader.map_or("no leader is known, try again".into(), |id| format!("send the request to node {id}"))
     )]
     NotLeader {
-        /// Who leads, if this node knows.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// Only Raft groups have priorities.
-    #[error("a pbft group has no priorities; move its primary with `roadstead group lead`")]
+    #[error("a pbft group has no priorities; move its primary with `roadstead group lead` \
+         (library: `Handle::lead`)")]
     TakeTurns,
     /// The node has no vote in the group, or has priority 0.
     #[error(
@@ -113,10 +114,10 @@ pub enum NotPassedOn {
     /// The node runs a release without transfers.
     #[error("node {0} runs a release that does not support leadership transfer; upgrade it")]
     TooOld(NodeId),
-    /// The node stops, or its disk is slow or full.
+    /// The node is shutting down, or its disk is slow or full.
     #[error("node {0} is stopping, or its disk is slow or full; choose another member")]
     Stops(NodeId),
-    /// Only one at a time, and none before the leader's first entry is committed. PBFT also
+    /// Another transfer is in progress, or the leader has not committed its first entry. PBFT also
     /// limits the rate of transfers, and requires that the target has caught up.
     #[error(
         "the leader was just elected, or a leadership transfer is already in progress; try again \

@@ -35,49 +35,50 @@ pub(crate) const SUPERSEDED: &str = "the group lost its quorum, and was recovere
      ID add NODE` replaces this stale replica with the group's data, and `roadstead group remove \
      ID --only-on NODE` deletes it";
 
-/// Why the members of a group stay as they are.
+/// Why a membership change did not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotChanged {
-    /// The core refuses.
+    /// Raft rejected the change.
     #[error(transparent)]
     Core(#[from] Unchanged),
-    /// It is a PBFT group.
+    /// The group uses PBFT, so a quorum must approve the change.
     #[error(
         "a single member cannot change the membership of a pbft group: a quorum must approve, \
-         with `roadstead group members`"
+         with `roadstead group members` (library: `Handle::approve_members`)"
     )]
     Fixed,
     /// The group does not run on this node.
     #[error("the group is not running on this node; send the request to another member")]
     NotHere,
-    /// Nobody can commit a change.
+    /// The group has no leader.
     #[error(
         "the group has no leader; start its members, or if a majority of its voters is \
-         permanently lost, see `roadstead group recover --help`"
+         permanently lost, see `roadstead group recover --help` (library: `Handle::recover`)"
     )]
     NoLeader,
-    /// The group would stop.
+    /// Too few of the remaining voters are running to form a quorum.
     #[error(
         "too few of the remaining voters are running to form a quorum; remove the voters that are \
          down first"
     )]
     NoQuorum,
-    /// Nobody knows where the node is.
-    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT`")]
+    /// The node's address is unknown.
+    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
+         (library: `Handle::set_address`)")]
     NoAddress(NodeId),
-    /// The node cannot read configurations, or other entries that the log may hold.
+    /// The node's release cannot read membership changes, or other entries that the log may hold.
     #[error(
         "node {0} uses a release or a protocol `header` that is too old for this change; upgrade \
          it"
     )]
     TooOld(NodeId),
-    /// There is nothing to recover.
+    /// The group has a quorum, so recovery is not needed.
     #[error("{}", roadstead_base::api_types::HAS_QUORUM)]
     HasQuorum,
     /// The change may still be committed.
     #[error(
         "the membership change is not committed yet; `roadstead group members` shows whether it \
-         has started"
+         has started (library: `Group::members`)"
     )]
     Unknown,
 }

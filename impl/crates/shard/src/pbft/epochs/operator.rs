@@ -22,7 +22,7 @@ pub enum NotApproved {
     /// The group does not run on this node.
     #[error("the group is not running on this node; send the request to one of its members")]
     NotHere,
-    /// It is a Raft group.
+    /// The group uses Raft.
     #[error(
         "approvals and member keys apply only to pbft groups; for a raft group, send the \
          membership change to any member"
@@ -34,46 +34,48 @@ pub enum NotApproved {
          on the other members"
     )]
     NoSeat,
-    /// The request was made for the members as of another index than this one.
+    /// The request is based on an outdated membership. Holds the index of the current one.
     #[error("the members were changed in entry {0}; review the current members, and retry")]
     Outdated(u64),
     /// This node has approved another change.
     #[error(
         "this node has already approved another change of membership ({0}); wait for it to \
-         finish, or `cancel` it"
+         finish, or `cancel` it with `roadstead group members` (library: approve the current \
+         members)"
     )]
     AnotherChange(String),
     /// A change can no longer be cancelled.
     #[error("a membership change is being committed ({0}); wait for it to finish")]
     Released(String),
-    /// These cannot be the members.
+    /// The requested membership is invalid.
     #[error(transparent)]
     Members(#[from] BadRoster),
-    /// Nobody knows where the node is.
-    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT`")]
+    /// The node's address is unknown.
+    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
+         (library: `Handle::set_address`)")]
     NoAddress(NodeId),
-    /// Nobody has named the node's key.
+    /// The node's public key is unknown.
     #[error(
         "the public key of node {0} is not known; start that node with a `key`, or pass \
-         `--member-key {0}=ed25519:…`"
+         `--member-key {0}=ed25519:…` (library: `Approval::keys`)"
     )]
     NoKey(NodeId),
     /// A key is malformed.
     #[error("invalid key for node {0}: {1}")]
     BadKey(NodeId, NotPublicKey),
-    /// A key is named for a node that is not wanted.
+    /// A key was given for a node that is not in the new membership.
     #[error("a key was given for node {0}, which is not in the new membership; omit that key")]
     StrayKey(NodeId),
-    /// The node's release has no epochs.
+    /// The node's release does not support PBFT membership changes.
     #[error("node {0} runs a release that is too old for this change; upgrade it")]
     TooOld(NodeId),
-    /// The group has had all its changes.
+    /// The group has reached its lifetime limit of membership changes.
     #[error(
         "the group has reached the limit of {CHANGES_MAX} membership changes; restore a backup \
          into a new group"
     )]
     Exhausted,
-    /// The disk has not answered in time.
+    /// Persisting the approval timed out.
     #[error("the approval has not been written to this node's disk yet; check the disk, and retry")]
     NotStored,
 }
@@ -267,6 +269,8 @@ pub(crate) fn rekey_advice(node: NodeId) -> String {
     format!(
         "this node has lost data or has a new key, and has no vote until the other members \
          approve its key; run `roadstead node rekey {node}`, or, if the nodes have different \
-         operators, have each run `roadstead group members ID rekey {node} --own`"
+         operators, have each run `roadstead group members ID rekey {node} --own` (library: call \
+         `Handle::approve_members` on the other members, with the `key` from this node's \
+         `Handle::approvals`)"
     )
 }
