@@ -94,7 +94,7 @@ async fn a_group_whose_invariant_breaks_leaves_its_last_records() {
     let (header, facts) = only(&cluster.data(NodeId(2)).join("dumps")).await;
     assert_eq!((header.of.node, header.of.boot), (NodeId(2), 1));
     assert!(
-        header.reason.contains("group 0 stopped: the invariant TwoLeadersInOneTerm is broken"),
+        header.reason.contains("group 0 stopped: invariant TwoLeadersInOneTerm violated"),
         "{}",
         header.reason
     );

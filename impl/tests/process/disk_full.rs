@@ -209,7 +209,7 @@ fn a_full_leader_transfers_leadership_and_a_full_quorum_refuses() {
         });
     until("the group's status to say why", || {
         let group = cluster.nodes[second as usize - 1].group(1)?;
-        group["unavailable"].as_str()?.contains("no space: node ").then_some(())
+        group["unavailable"].as_str()?.contains("no space: the disk of node ").then_some(())
     });
     assert!(
         refusal != second && alarms(cluster.endpoint(second)).is_empty(),

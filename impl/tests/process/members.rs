@@ -516,7 +516,7 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     cluster.refuses("node replace 3 4", "start node 3");
     let read = json!({ "key": "YQ==", "serializable": true });
     let refused = admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).unwrap_err();
-    assert!(refused.to_string().contains("has not caught up; ask another"), "{refused}");
+    assert!(refused.to_string().contains("has not caught up yet; try another"), "{refused}");
 
     cluster.node(4).kill();
     fs::write(&file, usual).unwrap();

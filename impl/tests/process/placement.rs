@@ -209,7 +209,11 @@ fn a_group_that_may_be_on_a_silent_node_is_not_placed_again() {
     let mut cluster = nodes(&[""; 3]);
     does(&cluster, "group add 1..3 --replicas 1");
     cluster.node(3).kill();
-    refuses(&cluster, "group add 1..3 --replicas 1", "no response from node 3, where group");
+    refuses(
+        &cluster,
+        "group add 1..3 --replicas 1",
+        "no response from node 3, which may already host group",
+    );
     does(&cluster, "group add 4 --replicas 2");
 }
 

@@ -204,7 +204,10 @@ fn is_on_a_quorum(entry: EntryId, sides: &Disks<'_>) -> Result<(), Broken> {
 fn is_on_a_majority(entry: EntryId, all: &[Option<&Disk>]) -> Result<(), Broken> {
     let copies = all.iter().filter(|disk| disk.is_none_or(|it| it.holds(entry))).count();
     ensure(Rule::Invariant, 2 * copies > all.len(), || {
-        format!("I-R6 is violated: {entry} is committed, but stored on only {copies} of {} disks", all.len())
+        format!(
+            "I-R6 is violated: {entry} is committed, but stored on only {copies} of {} disks",
+            all.len()
+        )
     })
 }
 

@@ -34,7 +34,9 @@ impl Dispatcher {
                 ensure(Rule::Dispatch, removed == Some(*incarnation), || match removed {
                     None => format!("group {group} was removed, but is not registered"),
                     Some(other) => {
-                        format!("group {group} ({incarnation}) was removed, but {other} is registered")
+                        format!(
+                            "group {group} ({incarnation}) was removed, but {other} is registered"
+                        )
                     }
                 })
             }

@@ -341,7 +341,10 @@ impl Member {
                 })
             }
             Event::Applied { through } => ensure(Rule::Duty5, *through == self.applied, || {
-                format!("the core was notified of applied index {through}, but it is {}", self.applied)
+                format!(
+                    "the core was notified of applied index {through}, but it is {}",
+                    self.applied
+                )
             }),
             Event::SnapshotTaken { at, .. } => {
                 self.applied_durably = self.applied_durably.max(at.index);

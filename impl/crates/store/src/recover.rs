@@ -187,8 +187,15 @@ pub(crate) fn recover(engine: &dyn Read, records: Vec<GroupRecord>) -> Result<Fo
                     kept: Kept::default(),
                 };
                 log.sizes().for_each(|(first, bytes)| size.append(first, bytes));
-                let group =
-                    Group::new(record.group, record.incarnation, hard, state_epoch, log, configs, history);
+                let group = Group::new(
+                    record.group,
+                    record.incarnation,
+                    hard,
+                    state_epoch,
+                    log,
+                    configs,
+                    history,
+                );
                 found.healthy.insert(local, group);
                 Ok(recovered)
             }

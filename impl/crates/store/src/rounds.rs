@@ -307,7 +307,8 @@ impl Rounds {
         meta::put_hard(batch, record.local, hard)?;
         let log = GroupLog::new(record.local, EntryId::default());
         let (configs, history) = (Configs::NONE, History::default());
-        let group = Group::new(record.group, record.incarnation, hard, FIRST_EPOCH, log, configs, history);
+        let group =
+            Group::new(record.group, record.incarnation, hard, FIRST_EPOCH, log, configs, history);
         self.mark.digest = self.mark.digest.wrapping_add(meta::fingerprint(
             record.local,
             record.incarnation,

@@ -253,7 +253,10 @@ impl<'a> Explainer<'a> {
                 "start the members; if most are permanently lost, see `roadstead group recover \
                  --help`, and if all are, docs/operate/disaster-recovery.md",
             ),
-            Cause::Unheard => say!("no member has reported the status of {groups}", "run `roadstead status` against a member's node"),
+            Cause::Unheard => say!(
+                "no member has reported the status of {groups}",
+                "run `roadstead status` against a member's node"
+            ),
             Cause::NoLeader => say!(
                 "no leader in {groups}",
                 "an election takes a few seconds; if this persists, check the members' disks and \

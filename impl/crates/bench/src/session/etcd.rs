@@ -162,19 +162,22 @@ impl EtcdSession {
                 (true, timeout(self.timeout, kv.txn(txn)).await.map(|answer| answer.map(|_| ())))
             }
             Request::Put { key, value } => {
-                let put =
-                    self.request(token, PutRequest { key: key.into(), value, ..PutRequest::default() });
+                let put = self
+                    .request(token, PutRequest { key: key.into(), value, ..PutRequest::default() });
                 (true, timeout(self.timeout, kv.put(put)).await.map(|answer| answer.map(|_| ())))
             }
             Request::Get { key, consistency } => {
                 let serializable = consistency == ReadConsistency::Serializable;
-                let range = self.request(token, RangeRequest {
-                    key: key.into(),
-                    range_end: self.page.map_or(Bytes::new(), |_| Bytes::from_static(&[0])),
-                    limit: self.page.map_or(0, i64::from),
-                    serializable,
-                    ..RangeRequest::default()
-                });
+                let range = self.request(
+                    token,
+                    RangeRequest {
+                        key: key.into(),
+                        range_end: self.page.map_or(Bytes::new(), |_| Bytes::from_static(&[0])),
+                        limit: self.page.map_or(0, i64::from),
+                        serializable,
+                        ..RangeRequest::default()
+                    },
+                );
                 (
                     false,
                     timeout(self.timeout, kv.range(range)).await.map(|answer| answer.map(|_| ())),

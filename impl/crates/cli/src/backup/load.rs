@@ -102,8 +102,9 @@ pub(crate) struct Restored {
 }
 
 pub(crate) fn report(groups: &[Restored], output: Output) -> Result<(), Failure> {
-    let line =
-        |Restored { group, items, .. }: &Restored| format!("restored group {group}: {items} items\n");
+    let line = |Restored { group, items, .. }: &Restored| {
+        format!("restored group {group}: {items} items\n")
+    };
     output.answer(
         || serde_json::json!({ "groups": groups }),
         || String::from_iter(groups.iter().map(line)).into_bytes(),

@@ -113,8 +113,11 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
     let restored = offline::restore(reservation, &node, &plan, &options).map_err(failure)?;
 
     let (id, cluster) = (node.node.0, ClusterId(restored.cluster).to_string());
-    let groups =
-        Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored { group, items, protocol: restored.protocols.get(&group).copied() }));
+    let groups = Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored {
+        group,
+        items,
+        protocol: restored.protocols.get(&group).copied(),
+    }));
     let lines =
         groups.iter().map(|it| format!("restored group {}: {} items\n", it.group, it.items));
     let last = format!("{} is ready for node {id} of cluster {cluster}\n", dir.display());

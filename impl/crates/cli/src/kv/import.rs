@@ -55,7 +55,9 @@ pub(super) async fn run(
         kv.import(users).await?;
     }
     let parts = plan.parts().iter().enumerate();
-    Ok(parts.map(|(at, it)| Restored { group: it.group, items: plan.items(at), protocol: None }).collect())
+    Ok(parts
+        .map(|(at, it)| Restored { group: it.group, items: plan.items(at), protocol: None })
+        .collect())
 }
 
 /// Writes a part's leases and keys. Returns the command that installs its users.

@@ -43,7 +43,8 @@ async fn read_parts(
     for part in parts {
         let Some(group) = part.group.filter(|group| *group != DEFAULT_GROUP) else { continue };
         let range = hex::decode(&part.key).zip(hex::decode(&part.range_end));
-        let range = range.ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?;
+        let range = range
+            .ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?;
         if at.is_left_behind(&range, group).await {
             at.output.warn(&format!(
                 "group {DEFAULT_GROUP} holds keys that the nodes route to group {group}; they are \

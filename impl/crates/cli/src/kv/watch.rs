@@ -104,8 +104,9 @@ async fn groups(at: &At<'_>, from: i64) -> Result<BTreeMap<i32, Ranges>, Failure
             let mut groups = BTreeMap::<i32, Ranges>::new();
             for part in at.question::<RoutedParts>("/v1/routes").await??.parts {
                 let range = hex::decode(&part.key).zip(hex::decode(&part.range_end));
-                let range =
-                    range.ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?;
+                let range = range.ok_or_else(|| {
+                    Failure::failed("a node returned a malformed key routing table")
+                })?;
                 groups.entry(part.group.unwrap_or(DEFAULT_GROUP)).or_default().push(range);
             }
             Ok(groups)

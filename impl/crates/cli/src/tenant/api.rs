@@ -98,5 +98,8 @@ impl Tenants {
 
 /// Only the response to a `DELETE` may lack the tenant.
 pub(super) fn tenant_of(response: &TenantResponse) -> Result<&TenantInfo, Failure> {
-    response.tenant.as_ref().ok_or_else(|| Failure::failed("the node's response is missing the tenant's record"))
+    response
+        .tenant
+        .as_ref()
+        .ok_or_else(|| Failure::failed("the node's response is missing the tenant's record"))
 }

@@ -44,7 +44,11 @@ pub fn page() -> String {
         format!("{} | {who}", Vec::from_iter(types.map(|it| format!("`{}`", it.name()))).join(", "))
     });
     [
-        section("Rules", &["rule", "`[tls]` setting", "authentication disabled", "authentication enabled"], rules),
+        section(
+            "Rules",
+            &["rule", "`[tls]` setting", "authentication disabled", "authentication enabled"],
+            rules,
+        ),
         section("HTTP routes", &["route", "rule", "tenants"], routes),
         section("gRPC methods", &["method", "rule", "tenants"], methods),
         section("Frames", &["frame", "who may send it, besides peers"], frames),

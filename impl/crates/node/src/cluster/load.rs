@@ -21,8 +21,10 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
     let records = if head.lineage == Head::default().lineage {
         let founded = shared.founded_group().map(|it| it.incarnation(shared.cluster));
         if founded != Some(lineage.incarnation) || known != Head::default() {
-            return Err(unavailable("the catalog is empty; run `roadstead cluster adopt --yes` \
-                 (library: `Handle::adopt_cluster`)"));
+            return Err(unavailable(
+                "the catalog is empty; run `roadstead cluster adopt --yes` \
+                 (library: `Handle::adopt_cluster`)",
+            ));
         }
         // An empty catalog must never replace another.
         lineage.epoch = 1;

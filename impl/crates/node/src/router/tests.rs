@@ -109,7 +109,7 @@ fn a_stream_grants_one_credit_for_each_page_that_is_taken() {
         node.directory.lock().hosts.insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
         let mut stream = node.stream_changes(id(1), 1, false).unwrap();
         for taken in 0..3 {
-            stream.next().await.unwrap();
+            let _ = stream.next().await.unwrap();
             // Commands are handled in order.
             node.status().await;
             assert_eq!(sent.borrow().len(), WINDOW + taken);

@@ -100,8 +100,10 @@ pub enum NotPassedOn {
         leader: Option<NodeId>,
     },
     /// Only Raft groups have priorities.
-    #[error("a pbft group has no priorities; move its primary with `roadstead group lead` \
-         (library: `Handle::lead`)")]
+    #[error(
+        "a pbft group has no priorities; move its primary with `roadstead group lead` \
+         (library: `Handle::lead`)"
+    )]
     TakeTurns,
     /// The node has no vote in the group, or has priority 0.
     #[error(

@@ -63,8 +63,10 @@ pub enum NotChanged {
     )]
     NoQuorum,
     /// The node's address is unknown.
-    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
-         (library: `Handle::set_address`)")]
+    #[error(
+        "node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
+         (library: `Handle::set_address`)"
+    )]
     NoAddress(NodeId),
     /// The node's release cannot read membership changes, or other entries that the log may hold.
     #[error(

@@ -145,7 +145,10 @@ fn check_manifest(tree: &Path) -> io::Result<()> {
     if is_intact {
         return Ok(());
     }
-    let text = format!("the state database's list of tables is missing or damaged; {}", crate::advice::REPLACE);
+    let text = format!(
+        "the state database's list of tables is missing or damaged; {}",
+        crate::advice::REPLACE
+    );
     Err(io::Error::new(io::ErrorKind::InvalidData, text))
 }
 

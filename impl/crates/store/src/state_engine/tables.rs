@@ -57,8 +57,8 @@ pub(super) struct Pointer {
 impl Pointer {
     pub(super) fn decode(key: &[u8], encoded: &[u8]) -> io::Result<Self> {
         // Both crates encode integers as LEB128.
-        let (offset, file, value): (u64, u64, u32) =
-            postcard::from_bytes(encoded).map_err(|_| damaged("a blob pointer in the state database is malformed"))?;
+        let (offset, file, value): (u64, u64, u32) = postcard::from_bytes(encoded)
+            .map_err(|_| damaged("a blob pointer in the state database is malformed"))?;
         Ok(Self { file, offset, bytes: BLOB_HEADER_BYTES + key.len() + value as usize })
     }
 }

@@ -51,8 +51,10 @@ pub enum NotApproved {
     #[error(transparent)]
     Members(#[from] BadRoster),
     /// The node's address is unknown.
-    #[error("node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
-         (library: `Handle::set_address`)")]
+    #[error(
+        "node {0} has no address; set it with `roadstead node address {0} HOST:PORT` \
+         (library: `Handle::set_address`)"
+    )]
     NoAddress(NodeId),
     /// The node's public key is unknown.
     #[error(
