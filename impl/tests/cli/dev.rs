@@ -230,6 +230,9 @@ fn with_tls_nodes_serve_their_own_authority_only() {
     assert!(run(&["certs", "init", &file("other")]).status.success());
     let refused = run(&["status", "--endpoints", &endpoint, "--cacert", &file("other/ca.pem")]);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    // The diagnosis has a time limit, which a busy machine can miss.
+    let said = || String::from_utf8(run(&["status", "--endpoints", &endpoint]).stderr).unwrap();
+    assert!((0..10).any(|_| said().contains("hint: docs/operate/tls.md")), "{}", said());
 }
 
 #[test]

@@ -100,6 +100,9 @@ fn a_node_joins_with_its_certificate_and_recovers_a_lost_disk_without_the_catalo
     let anonymous =
         format!("kv get order --timeout 1 --endpoints {own} --cacert cluster/tls/ca.pem");
     site.run(&anonymous).expect_err("it inherits the demand for client certificates");
+    // The diagnosis has a time limit, which a busy machine can miss.
+    let said = || format!("{:?}", site.run(&anonymous));
+    assert!((0..10).any(|_| said().contains("requires a client certificate")), "{}", said());
     site.expect(1, "group add 2 --members 1,7 --consensus-protocol raft", "");
     site.expect(1, "kv put stock counted --group 2", "OK");
 

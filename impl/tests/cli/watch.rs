@@ -31,7 +31,9 @@ fn a_watch_survives_its_node_and_ends_with_its_reader_or_a_compaction() {
         assert!(output.status.success(), "{words}: {output:?}");
     };
     run("kv put a/1 old");
-    let mut watch = command("kv watch a/ --prefix --rev 1 --prev-kv");
+    let mut watch = Command::new(env!("CARGO_BIN_EXE_roadstead"));
+    watch.args("kv watch a/ --prefix --rev 1 --prev-kv --timeout 30 --endpoints".split(' '));
+    watch.arg(&cluster.endpoints()[0]); // node 1; the watch has to discover the others
     let mut watch = Running(watch.stdout(Stdio::piped()).spawn().unwrap());
     let lines = BufReader::new(watch.0.stdout.take().unwrap()).lines();
     let (sender, printed) = std::sync::mpsc::channel();

@@ -34,6 +34,16 @@ fn create_converges_and_overwrites_nothing() {
     let (create, dir) =
         ("tenant create acme --quota 1GiB --rate 500 --out acme/", fixture.path("acme"));
 
+    let error_without = |words: &str, variables: &[&str]| {
+        let mut command = fixture.command(words);
+        for variable in variables {
+            command.env_remove(format!("ROADSTEAD_{variable}"));
+        }
+        String::from_utf8(command.output().unwrap().stderr).unwrap()
+    };
+    let error = error_without("tenant list", &["CERT", "KEY"]);
+    assert!(error.contains("because it manages tenants"), "{error}");
+
     // Interrupted before the request, the command has published nothing.
     let (nobody, node) = (free_endpoint(), fixture.cluster.endpoint(1));
     fixture.refuses(

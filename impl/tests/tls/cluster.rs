@@ -236,7 +236,8 @@ fn half_of_the_options_is_an_error() {
         (&["--cert", ca, "--key", ca], "--cacert FILE"),
         (&["--cacert", ca, "--cert", ca], "--cert and --key must be used together"),
         (&["--cacert", ca, "--endpoints", "http://127.0.0.1:1"], "use https://"),
-        (&["--cacert", "/nonexistent"], "tls.ca: /nonexistent: No such file"),
+        (&["--cacert", "/nonexistent"], "--cacert /nonexistent: No such file"),
+        (&["--cacert", ca, "--cert", "/nonexistent", "--key", ca], "--cert /nonexistent: "),
         (&["--cacert", "/dev/null"], "contains no certificate"),
     ] {
         let output = roadstead(&[&["status"], options].concat());

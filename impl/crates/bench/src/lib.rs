@@ -40,6 +40,9 @@ use self::{
 };
 use roadstead_command::{block_on, endpoints::Writer, failure::Failure, output::Output};
 
+const ENDPOINTS_HELP: &str = "Nodes to connect to. A native target needs one reachable node; an \
+etcd target needs the leader, unless --endpoint-mode is all or first. An https:// prefix requires TLS";
+
 const AFTER_HELP: &str = "A write counts when it is acknowledged: committed on a quorum of disks \
 and applied. Each run reports whether the machine was quiet (otherwise \
 idle); results from a busy machine are unreliable. In a closed loop \
@@ -65,6 +68,7 @@ Examples:
 /// Measure throughput, latency, stalls, fsyncs and CPU time; compare two targets; plot results
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
+#[command(mut_arg("endpoints", |arg| arg.help(ENDPOINTS_HELP)))]
 pub struct Args {
     #[command(subcommand)]
     action: Option<Action>,

@@ -149,6 +149,9 @@ impl Subject {
                     verify,
                     user.as_ref(),
                 )?;
+                if workload.service.is_none() {
+                    sessions.check_login().await?;
+                }
                 announce(&run)?;
                 (run, self.natively(&sessions, workload, &watch, settings).await?)
             }

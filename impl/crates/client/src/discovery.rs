@@ -9,7 +9,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{ClientRequest, ClientResponse, Consistency, FEATURE_DISCOVERY, Operation},
 };
-use std::{sync::Arc, time::Duration};
+use std::{sync::{Arc, atomic::{AtomicBool, Ordering}}, time::Duration};
 use tokio::sync::Mutex;
 
 /// So long the addresses count as new, and so long a node may take to give them.
@@ -19,11 +19,24 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
     last: Mutex<Option<Instant>>,
+    /// Whether to ask the next node that serves a request, too.
+    is_requested: AtomicBool,
 }
 
 impl Nodes {
+    pub(super) fn request_discovery(&self) {
+        if let Some(discovery) = &self.discovery {
+            discovery.is_requested.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn is_discovery_requested(&self) -> bool {
+        self.discovery.as_ref().is_some_and(|it| it.is_requested.load(Ordering::Relaxed))
+    }
+
     pub(super) async fn discover(&self, link: &Arc<Link>) {
         let Some(discovery) = &self.discovery else { return };
+        discovery.is_requested.store(false, Ordering::Relaxed);
         let mut last = discovery.last.lock().await;
         if last.is_some_and(|at| at.elapsed() < INTERVAL) {
             return;

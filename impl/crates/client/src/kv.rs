@@ -64,6 +64,14 @@ macro_rules! expect {
 }
 
 impl KvClient {
+    /// Learns the addresses of all nodes during the next request, to outlive the endpoints.
+    #[doc(hidden)]
+    pub fn request_discovery(&self) {
+        if let ServiceClient::OneNode(group) = &self.via {
+            group.shared.nodes.request_discovery();
+        }
+    }
+
     /// Creates a client for `group`.
     pub const fn new(mut group: GroupClient) -> Self {
         group.required_features = roadstead_kv::required_features;

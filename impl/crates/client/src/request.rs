@@ -253,9 +253,12 @@ impl<'a> Attempts<'a> {
             Ok(Reply::Answer(header, body)) => {
                 let verdict = self.check(at, &header, &body);
                 // Not for a member without a leader: it may be right to refuse one that has diverged.
-                if matches!(verdict, Err(Verdict::NotHere | Verdict::Stopped(_))) {
+                let is_absent = matches!(verdict, Err(Verdict::NotHere | Verdict::Stopped(_)));
+                if is_absent || (verdict.is_ok() && self.nodes.is_discovery_requested()) {
                     let _ = timeout_at(self.request.deadline, Box::pin(self.nodes.discover(&link)))
                         .await;
+                }
+                if is_absent {
                     self.nodes.rotate(self.target, at);
                 }
                 verdict

@@ -245,7 +245,7 @@ impl Endpoints {
             }
             Some(authority) => ClientTls::load(authority, identity)
                 .map(Some)
-                .map_err(|error| Failure::Usage(error.to_string())),
+                .map_err(|error| tls::load_failure(&error)),
         }
     }
 
@@ -261,8 +261,12 @@ impl Endpoints {
 
     /// Nobody answered.
     pub fn nobody(&self, reasons: &[String]) -> Failure {
+        let error = format!("failed to reach any endpoint: {}", reasons.join("; "));
+        if self.check_tls().is_err() {
+            return Failure::unavailable(error, tls::HINT);
+        }
         Failure::unavailable(
-            format!("failed to reach any endpoint: {}", reasons.join("; ")),
+            error,
             "start a node (roadstead dev, roadstead node --config FILE) if none is running, or \
              check --endpoints and the TLS options",
         )

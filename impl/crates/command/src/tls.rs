@@ -1,11 +1,11 @@
 //! Diagnoses TLS flags that do not match the nodes' configuration.
 
-use crate::{admin::innermost, block_on, failure::Failure};
+use crate::{admin::{Admin, innermost}, block_on, failure::Failure};
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::{close::CloseReason, settings::HostPort};
+use roadstead_base::{api_types::ErrorCode, close::CloseReason, settings::HostPort};
 use roadstead_net::{
     port::{Address, Stream, TLS_ALERT, tune},
-    tls::ClientTls,
+    tls::{ClientTls, TlsError},
 };
 use roadstead_spec::wire::{
     ClusterId,
@@ -19,6 +19,8 @@ use tokio::{
 
 /// The longest that [`check`] delays a command.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) const HINT: &str = "docs/operate/tls.md describes the TLS settings of nodes and clients";
 
 pub(crate) const REQUIRED: &str =
     "the node accepts TLS connections only; pass the cluster's CA certificate with --cacert FILE";
@@ -34,8 +36,8 @@ fn diagnose(reason: &CloseReason) -> Option<String> {
             "failed to verify the node's certificate ({why}); check that --cacert is the CA \
              certificate of this cluster"
         ),
-        CloseReason::NoCertificate(_) => "the node closed the connection after the TLS handshake, \
-            probably because it requires a client certificate; pass --cert FILE and --key FILE"
+        CloseReason::NoCertificate(_) => "the node requires a client certificate; \
+            pass --cert FILE and --key FILE"
             .to_owned(),
         CloseReason::OwnCertificate(why) => format!(
             "the node rejected the client certificate, or requires one ({why}); pass a valid \
@@ -79,7 +81,7 @@ async fn probe_all(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Fa
         if let Some(why) = diagnose(&reason) {
             verdict = Err(Failure::unavailable(
                 format!("failed to connect to {node}: {why}"),
-                "docs/operate/tls.md describes the TLS settings of nodes and clients",
+                HINT,
             ));
         }
     }
@@ -113,9 +115,30 @@ async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReas
         Ok(_) | Err(CloseReason::Ended | CloseReason::Io(_))
             if tls.is_some_and(|it| it.user().is_none()) =>
         {
-            Err(CloseReason::NoCertificate("clients"))
+            drop(stream);
+            let is_confirmed = refuses_clients(node, tls).await;
+            Err(if is_confirmed { CloseReason::NoCertificate("clients") } else { CloseReason::Ended })
         }
         Ok(_) => Err(CloseReason::Ended),
         Err(reason) => Err(reason),
     }
+}
+
+/// Whether the node forbids a route that needs only what `[tls] clients` requires. A node that
+/// closes connections because it is full or dying does not.
+async fn refuses_clients(node: &HostPort, tls: Option<&ClientTls>) -> bool {
+    let Ok(admin) = Admin::with(PROBE_TIMEOUT, None, tls.cloned()) else { return false };
+    let response = admin.get::<serde_json::Value>(node, "/v1/route").await;
+    response.is_err_and(|error| error.code() == Some(ErrorCode::Forbidden))
+}
+
+/// Names the flag where the error's own text names a key of a node's configuration.
+pub(crate) fn load_failure(error: &TlsError) -> Failure {
+    let (key, file, why) = match error {
+        TlsError::Unreadable { key, file, source } => (*key, file, source.to_string()),
+        TlsError::Malformed { key, file, why } => (*key, file, why.clone()),
+        _ => return Failure::Usage(error.to_string()),
+    };
+    let flag = if key == "ca" { "cacert" } else { key };
+    Failure::Usage(format!("--{flag} {}: {why}", file.display()))
 }

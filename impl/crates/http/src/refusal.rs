@@ -54,7 +54,7 @@ pub enum Refusal {
     GroupOfTenant,
     /// The connection belongs to a tenant that the request does not select.
     OtherTenant,
-    /// The cluster has tenants, and nothing shows that the caller is not one of them.
+    /// The cluster has tenants or the request is about them, and the caller may be a tenant.
     Stranger {
         /// It can ask its user for a password.
         is_browser: bool,
@@ -116,12 +116,15 @@ impl From<Refusal> for ApiError {
                 ),
                 "authenticate as a user with the root role or as an operator (--user \
                  NAME:PASSWORD, or that user's certificate), or present the admin token (--token) \
-                 or a node's certificate (--cert and --key)",
+                 or a node's certificate (--cert and --key); with one of these, `roadstead \
+                 operator add COMMON_NAME --certificate` makes a client certificate an operator",
             ),
             Refusal::NoToken => forbidden(
                 "this node requires an admin token, and the request's token is missing or wrong",
                 "send `Authorization: Bearer TOKEN` with the token configured under [admin] \
-                 (--token), or present a node's certificate (--cert and --key)",
+                 (--token), or present a node's certificate (--cert and --key); with one of \
+                 these, `roadstead operator add COMMON_NAME --certificate` makes a client \
+                 certificate an operator",
             ),
             Refusal::NotOwner => forbidden(
                 "only this node's own operator can approve a PBFT change on its behalf; another \
@@ -165,7 +168,8 @@ impl From<Refusal> for ApiError {
                 "open a separate connection for each host name",
             ),
             Refusal::Stranger { .. } => forbidden(
-                "this cluster has tenants, so this request requires operator credentials",
+                "this request requires operator credentials, because it manages tenants or the \
+                 cluster may have tenants",
                 "present a certificate signed by a CA in `[tls] ca` (--cert and --key), the admin \
                  token (--token; in a browser, as the password), or the login of an operator from \
                  `roadstead operator add` (--user); without TLS, you can also use the node's \

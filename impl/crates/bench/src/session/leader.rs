@@ -80,8 +80,9 @@ impl Leaders {
                 let deadline = Instant::now() + timeout;
                 loop {
                     let statuses = statuses(&nodes, group.as_ref(), token.as_ref()).await;
+                    let may_wait = nodes.len() < endpoints.len() || !is_led_elsewhere(&statuses);
                     match leaders.add(mode, endpoints, &nodes, statuses) {
-                        Err(_) if Instant::now() < deadline => sleep(LOOK_AGAIN).await,
+                        Err(_) if may_wait && Instant::now() < deadline => sleep(LOOK_AGAIN).await,
                         added => break added?,
                     }
                 }
@@ -156,6 +157,14 @@ impl Leaders {
             self.used.len() - 1
         })
     }
+}
+
+/// Whether all nodes follow a leader that is none of them, so that no election is to be awaited.
+fn is_led_elsewhere(statuses: &[Result<StatusResponse, String>]) -> bool {
+    let is_listed = |id: u64| {
+        statuses.iter().flatten().filter_map(|it| it.header.as_ref()).any(|it| it.member_id == id)
+    };
+    statuses.iter().all(|it| it.as_ref().is_ok_and(|it| it.leader != 0 && !is_listed(it.leader)))
 }
 
 struct Node<'a> {

@@ -8,7 +8,7 @@ use roadstead_client::{
     VerifyingClient,
 };
 use roadstead_command::{endpoints::members, failure::Failure};
-use roadstead_kv::{PutRequest, RangeRequest};
+use roadstead_kv::{AuthError, KvError, PutRequest, RangeRequest};
 use roadstead_net::{access::Credentials, tls::ClientTls};
 use roadstead_spec::GroupId;
 
@@ -54,6 +54,19 @@ impl NativeSessions {
             user: user.cloned(),
             logins: RefCell::default(),
         })
+    }
+
+    /// Fails if the first `kv` group does not accept the credentials, or misses them. The run counts
+    /// all other failures.
+    pub(in super::super) async fn check_login(&self) -> Result<(), Failure> {
+        let kv = self.session(0);
+        let request = RangeRequest::key("bench");
+        match kv.range(request, Consistency::Linearizable).await {
+            // The user may still have permission for the keys of the run.
+            Err(CallFailure::Refused(KvError::Auth(AuthError::Denied))) => Ok(()),
+            Err(failure @ CallFailure::Refused(KvError::Auth(_))) => Err(failure.into()),
+            _ => Ok(()),
+        }
     }
 
     /// The client of this number, for any service.

@@ -12,9 +12,9 @@ use super::{
 use crate::{block_on, failure::Failure, output::Output};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::{api_types::RoutedParts, hex};
+use roadstead_base::{api_types::{ErrorBody, ErrorCode, RoutedParts}, hex};
 use roadstead_client::{KvClient, KvFailure, Rejected};
-use roadstead_kv::{ChangesRequest, ChangesResponse, RangeRequest};
+use roadstead_kv::{ChangesRequest, ChangesResponse, KvError, RangeRequest};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::sleep;
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const AFTER_HELP: &str = "\
 Prints PUT or DELETE, the key and the value on separate lines, as etcdctl does, until Ctrl-C. If a \
-node fails, the watch resumes on another endpoint without skipping or repeating a change.
+node fails, the watch resumes on another node without skipping or repeating a change.
 
 Examples:
   roadstead kv watch hello
@@ -70,6 +70,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let (mut watches, mut absent) = (FuturesUnordered::new(), Vec::new());
         for (group, ranges) in groups(&at, args.rev).await? {
             let kv = at.client(group)?;
+            kv.request_discovery();
             match kv.changes(request.clone()).await {
                 Ok(ChangesResponse { revision, .. }) => {
                     let from = if args.rev == 0 { revision + 1 } else { args.rev };
@@ -80,7 +81,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                     failure @ (KvFailure::Rejected(Rejected::NoSuchGroup { .. })
                     | KvFailure::OtherService(_)),
                 ) => absent.push(failure),
-                Err(failure) => return Err(Failure::from(failure)),
+                Err(failure) => return Err(watch_failure(failure)),
             }
         }
         for failure in absent {
@@ -91,6 +92,17 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         }
         watches.next().await.unwrap_or(Ok(()))
     })
+}
+
+/// Lets scripts tell denied access from a compaction. Other `kv` commands keep their released code.
+fn watch_failure(failure: KvFailure) -> Failure {
+    let is_denied = matches!(failure, KvFailure::Refused(KvError::Auth(_)));
+    match Failure::from(failure) {
+        Failure::Failed(body) if is_denied => {
+            Failure::Failed(ErrorBody { code: ErrorCode::Forbidden, ..body })
+        }
+        other => other,
+    }
 }
 
 /// The groups to watch, each with the keys that are routed to it.
@@ -151,7 +163,7 @@ impl Watch {
                         self.output.warn(&format!("retrying the watch at revision {from}: {why}"));
                     }
                 }
-                Err(failure) => return Err(failure.into()),
+                Err(failure) => return Err(watch_failure(failure)),
             }
             sleep(POLL_INTERVAL).await;
         }
