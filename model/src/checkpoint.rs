@@ -52,8 +52,8 @@ enum Action {
 
 const INVARIANTS: &[Invariant] = &[Invariant {
     id: "I-B7",
-    statement: "stable and installed states are right, and f + 1 members that do not lie have \
-                reached a stable one",
+    statement: "stable and installed states are correct, and f + 1 correct members have reached \
+                each stable state",
     source: "Castro & Liskov 1999 §4.3",
 }];
 

@@ -98,12 +98,13 @@ enum Action {
 const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-B6",
-        statement: "what a verifying client believes is the result of its request in the log",
+        statement: "a response that a verifying client accepts is the result of its request in \
+                    the log",
         source: "Castro & Liskov 1999 §4.1",
     },
     Invariant {
         id: "I-B14",
-        statement: "a verified read sees every write whose answer was believed before the read \
+        statement: "a verified read sees every write whose response was accepted before the read \
                     began",
         source: "Castro & Liskov 1999 §3",
     },

@@ -31,16 +31,16 @@ Examples:
   roadstead-model check raft --config nightly
   roadstead-model check raft-quick --cross-check --sometimes";
 
-/// Search everything within bounds
+/// Check every reachable state within the configured bounds
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// A model, a configuration or a swarm; everything if left out
+    /// A model, a configuration or a swarm [default: all]
     target: Option<String>,
-    /// What takes part: a larger run contains the smaller ones
+    /// Set of checks to run; larger sets include the smaller ones
     #[arg(long, default_value = "ci", value_name = "RUN")]
     config: Tier,
-    /// Count with the second engine everywhere, not only where it takes seconds
+    /// Cross-check all state counts with the second engine, not only the quick ones
     #[arg(long)]
     cross_check: bool,
     /// Show every reachability property with the depth at which it was first seen

@@ -17,11 +17,11 @@ Examples:
   roadstead-model coverage
   roadstead-model coverage --missing";
 
-/// Show which rules, with which outcome, in which role, searches reach
+/// Show which protocol rules the searches cover, by outcome and role
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// One model only
+    /// Show only this model
     model: Option<String>,
     /// Show only what is not reached
     #[arg(long)]

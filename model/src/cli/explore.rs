@@ -26,7 +26,7 @@ Examples:
 pub(super) struct Args {
     /// A model, a configuration, a swarm, a mutant, or the file of a counterexample
     target: String,
-    /// Port of this machine
+    /// Local port to listen on
     #[arg(long, default_value_t = 3000, value_name = "P")]
     port: u16,
 }

@@ -30,7 +30,7 @@ impl Failure {
     pub(super) fn unknown(name: &str, catalog: &Catalog) -> Self {
         let models: Vec<_> = catalog.models.iter().map(|model| model.name).collect();
         Self::Usage(format!(
-            "nothing is called {name}; models are: {}; `list` shows everything",
+            "unknown name {name}; models are: {}; run `roadstead-model list` for all names",
             models.join(", ")
         ))
     }

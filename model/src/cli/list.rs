@@ -1,4 +1,4 @@
-//! `roadstead-model list`: what can be searched.
+//! `roadstead-model list`: list models and configurations.
 
 use clap::Args as ClapArgs;
 use serde_json::json;
@@ -15,7 +15,7 @@ use crate::{
     after_help = "Examples:\n  roadstead-model list\n  roadstead-model list raft --invariants"
 )]
 pub(super) struct Args {
-    /// One model only
+    /// Show only this model
     model: Option<String>,
     /// Show invariants and reachability properties too
     #[arg(long)]

@@ -31,19 +31,19 @@ use crate::{catalog::Catalog, engine::cores, report::Style};
 
 const AFTER_HELP: &str = "\
 Examples:
-  roadstead-model list                              what can be searched
-  roadstead-model check --config ci                 search everything that a change must pass
-  roadstead-model walk raft --seed 7 --minutes 10   look where no exhaustive search comes
-  roadstead-model mutants                           does the checker notice real bugs?
+  roadstead-model list                              list models and configurations
+  roadstead-model check --config ci                 run the checks that CI requires
+  roadstead-model walk raft --seed 7 --minutes 10   run random walks on larger models
+  roadstead-model mutants                           check that injected bugs are detected
   roadstead-model replay target/model/raft.json     print a counterexample again
-  roadstead-model explore raft --port 3000          look at states in a browser
+  roadstead-model explore raft --port 3000          inspect states in a browser
 
 From the repository: cargo run --profile checked -p roadstead-model -- list
 
-Exit codes: 0 all is as it must be, 1 an invariant is violated, a golden count differs or a mutant \
-survives, 2 wrong usage.";
+Exit codes: 0 success, 1 an invariant is violated, a recorded state count differs or a mutant \
+is not detected, 2 usage error.";
 
-/// Search what production runs for a way to violate its invariants.
+/// Model-check Roadstead's production code for invariant violations.
 #[derive(Debug, Parser)]
 #[command(name = "roadstead-model", version, after_help = AFTER_HELP, propagate_version = true)]
 struct Cli {
@@ -69,7 +69,7 @@ enum Command {
 /// What several commands have in common.
 #[derive(ClapArgs, Debug)]
 struct Machine {
-    /// Threads that search; results do not depend on them
+    /// Number of search threads; does not affect the results
     #[arg(long, default_value_t = cores(), value_name = "N")]
     threads: usize,
     /// Directory for counterexamples

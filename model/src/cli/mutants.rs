@@ -32,7 +32,7 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// A mutant, or a model with all of its mutants; everything if left out
+    /// A mutant, or a model with all of its mutants [default: all]
     target: Option<String>,
     /// Write a Markdown report with every counterexample
     #[arg(long, value_name = "FILE")]

@@ -22,11 +22,11 @@ Examples:
   roadstead-model replay target/model/B-C01.json --full
   roadstead-model replay target/model/B-C01.json --mermaid > figure-8.mmd";
 
-/// Take the actions of a counterexample again
+/// Replay a saved counterexample
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// What `check`, `walk` or `mutants` saved
+    /// Counterexample file saved by `check`, `walk` or `mutants`
     file: PathBuf,
     #[command(flatten)]
     pub(super) style: Style,

@@ -31,11 +31,11 @@ Examples:
   roadstead-model steps | model/proof/check runs
   roadstead-model steps conflicts --mutant B-C01 | model/proof/check runs    the proof notices the bug";
 
-/// Print every step of small models as it is seen from outside, for the proof to check
+/// Print the observable steps of small models, for the proof to check
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// Which models; all if none is named
+    /// Models to include [default: all]
     names: Vec<String>,
     /// Inject this bug
     #[arg(long, value_name = "ID")]
@@ -53,7 +53,7 @@ pub(super) fn run(catalog: &Catalog, args: &Args) -> Result<(), Failure> {
     if let Some(name) = args.names.iter().find(|name| names().all(|known| known != **name)) {
         let names: Vec<_> = names().collect();
         return Err(Failure::Usage(format!(
-            "no model is called {name}; there are {}",
+            "unknown model {name}; models are: {}",
             names.join(", ")
         )));
     }

@@ -25,22 +25,22 @@ Examples:
   roadstead-model walk raft --seed 7 --minutes 10
   roadstead-model walk raft-swarm --seed 7 --steps 1000000 --length 500";
 
-/// Walk a model at random
+/// Run random walks on a model
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     /// A model, a swarm or a configuration
     target: String,
-    /// What the walks are drawn from
+    /// Seed for the random walks
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
-    /// Minutes in all
+    /// Total running time in minutes
     #[arg(long, default_value_t = 1.0, value_name = "M")]
     minutes: f64,
-    /// Steps of each swarm after which it is enough
+    /// Stop each swarm (a set of random walks) after this many steps
     #[arg(long, default_value_t = u64::MAX, hide_default_value = true, value_name = "N")]
     steps: u64,
-    /// Steps of one walk [default: the swarm's own]
+    /// Steps per walk [default: set by the swarm]
     #[arg(long, value_name = "N")]
     length: Option<u32>,
     #[command(flatten)]

@@ -17,7 +17,8 @@ use roadstead_spec::{
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-F2",
-        statement: "a node's group makes exactly the steps that it would make alone, or none",
+        statement: "a group on a node takes exactly the steps that it would take in isolation, or \
+                    none",
         source: "docs/verify/model.md, how the models compose",
     },
     Invariant {
@@ -27,12 +28,12 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-D4",
-        statement: "a group that runs is registered, whatever becomes of the others",
+        statement: "a running group stays registered, whatever happens to other groups",
         source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-W3",
-        statement: "over version 0 only the default group is spoken",
+        statement: "version 0 carries only the default group's traffic",
         source: "docs/reference/wire.md, version 0",
     },
     Invariant::local("I-R1"),

@@ -9,19 +9,20 @@ use roadstead_spec::invariants::Broken;
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-D1",
-        statement: "a group handles only what was sent in it, to this life of it",
+        statement: "a group handles only messages that were sent within the same group and \
+                    incarnation",
         source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D2",
-        statement: "a frame of a registered group is taken, every other one is answered and \
-            counted, and the connection lives",
+        statement: "a frame for a registered group is accepted, any other frame gets a response \
+                    and is counted, and the connection stays open",
         source: "docs/reference/wire.md, dispatch",
     },
     Invariant {
         id: "I-D3",
-        statement: "a number is registered once at a time, a removed life never again; every \
-            refusal has a reason; a life has one handler",
+        statement: "a group id has one registration at a time, and a removed incarnation never \
+                    registers again; every rejection has a reason; an incarnation has one handler",
         source: "spec/src/dispatch.rs, register",
     },
     Invariant {
@@ -32,8 +33,8 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-D6",
-        statement: "what one connection carries for one life of a group is handled in the order in \
-            which it was sent",
+        statement: "messages on one connection for one incarnation of a group are handled in the \
+                    order in which they were sent",
         source: "docs/reference/wire.md, connections",
     },
     Invariant {
@@ -43,7 +44,7 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-W3",
-        statement: "over version 0 nothing but the default group's is sent or handled",
+        statement: "over version 0, only messages of the default group are sent or handled",
         source: "docs/reference/wire.md, version 0",
     },
     Invariant {

@@ -16,8 +16,8 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-E2",
-        statement: "all epochs commit one log; each commits nothing behind a change, and has no \
-                    certificate but for that change",
+        statement: "all epochs commit a single log; an epoch commits nothing after a membership \
+                    change, and certifies only that change",
         source: "Lamport, Malkhi & Zhou 2010, the stop sign",
     },
     Invariant {

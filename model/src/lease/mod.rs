@@ -107,13 +107,13 @@ enum Action {
 const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-K3",
-        statement: "a lease lives for its time to live after its client sent the last renewal",
+        statement: "a lease lasts for its TTL after its client sent the last renewal",
         source: "etcd's API: LeaseKeepAlive",
     },
     Invariant {
         id: "I-K4",
-        statement: "a new leader ends no lease within its time to live, or within five minutes if \
-                    that is less",
+        statement: "a new leader expires no lease within its TTL, or within five minutes if that \
+                    is less",
         source: "etcd's `lessor.Promote`",
     },
 ];

@@ -13,29 +13,30 @@ use roadstead_spec::{
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-W1",
-        statement: "two ends that are open speak the same version and know each other's features",
+        statement: "once both ends of a connection are open, they use the same version and know \
+                    each other's features",
         source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W2",
-        statement: "an undamaged negotiation between the right ends settles on the highest version \
-            that both take, or on none if there is none",
+        statement: "an uncorrupted negotiation between the intended peers selects the highest \
+                    version that both accept, or none if there is none",
         source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W3",
-        statement: "over version 0 only the default group is spoken",
+        statement: "version 0 carries only the default group's traffic",
         source: "docs/reference/wire.md, version 0",
     },
     Invariant {
         id: "I-W4",
-        statement: "every frame is read from its first byte to its last, in the layout in which it \
-            was written, however bytes are cut",
+        statement: "every frame is read from its first byte to its last, in the layout in which \
+                    it was written, however the stream is fragmented",
         source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W5",
-        statement: "over version 0 the k-th answer is taken for the k-th request's",
+        statement: "over version 0, the k-th response is matched to the k-th request",
         source: "docs/reference/wire.md, version 0",
     },
     Invariant {
@@ -45,24 +46,24 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-W7",
-        statement: "no more room is made for a frame than the largest one takes",
+        statement: "no more buffer space is reserved for a frame than the maximum frame size",
         source: "docs/reference/wire.md, limits",
     },
     Invariant {
         id: "I-W8",
-        statement: "version 1 is agreed with the node that was meant, of the same cluster and with \
-            the data folder that it always had",
+        statement: "version 1 is negotiated only with the intended node, in the same cluster and \
+                    with its original data directory",
         source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W9",
-        statement: "nothing that carries a nonce is taken for another connection's; what carries \
-            none costs the connection at most",
+        statement: "a message with a nonce is never accepted on another connection; one without a \
+                    nonce can at worst close the connection",
         source: "docs/reference/wire.md, negotiation",
     },
     Invariant {
         id: "I-W10",
-        statement: "a negotiation whose bytes have all arrived is over at both ends",
+        statement: "a negotiation finishes at both ends once all its bytes have arrived",
         source: "docs/reference/wire.md, negotiation",
     },
 ];

@@ -17,22 +17,25 @@ use roadstead_spec::{
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-B1",
-        statement: "logs that quorums prepared in one view are one log",
+        statement: "logs that quorums prepared in the same view are prefixes of one log",
         source: "Castro & Liskov 1999 §4.2, \"total order within a view\"",
     },
     Invariant {
         id: "I-B2",
-        statement: "what is committed is locked on the disks of a quorum, less those that lie",
+        statement: "every committed entry is locked on the disks of a quorum, minus the Byzantine \
+                    members",
         source: "Castro & Liskov 1999 §4.5.1",
     },
     Invariant {
         id: "I-B3",
-        statement: "whoever signs in a later view has what was committed before",
+        statement: "a member that signs in a later view has every entry that was committed \
+                    earlier",
         source: "Castro & Liskov 1999 §4.5.1",
     },
     Invariant {
         id: "I-B4",
-        statement: "all that is committed, and all that members take for committed, is one log",
+        statement: "all entries that are committed, or that members consider committed, form a \
+                    single log",
         source: "Castro & Liskov 1999 §3, safety",
     },
     Invariant {
@@ -42,18 +45,19 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-B10",
-        statement: "who left a view signs nothing in it, and views on disks never fall",
+        statement: "a member signs nothing in a view that it has left, and its stored view never \
+                    decreases",
         source: "Castro & Liskov 1999 §4.4, \"stops accepting messages\"",
     },
     Invariant {
         id: "I-B11",
         statement: "a VIEW-CHANGE reports a lock that is no lower than any that its member signed \
-                    COMMIT for in an earlier view, over all its lives",
+                    COMMIT for in an earlier view, even across restarts",
         source: "Castro & Liskov 1999 §4.4, the set P",
     },
     Invariant {
         id: "I-B12",
-        statement: "when faults stop, all members that do not lie commit a new batch",
+        statement: "when faults stop, all correct members commit a new batch",
         source: "Castro & Liskov 1999 §4.5.2",
     },
     Invariant {

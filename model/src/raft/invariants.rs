@@ -18,13 +18,14 @@ pub const OF_HISTORIES: [Invariant; 15] = [
     },
     Invariant {
         id: "I-R10",
-        statement: "a vote that leaves is on the voter's disk, so nobody votes twice in a term",
+        statement: "a vote is on the voter's disk before it is sent, so no member votes twice in \
+                    a term",
         source: "Raft paper §5.2 and fig. 2",
     },
     Invariant {
         id: "I-R17b",
-        statement: "nothing is applied that the local disk's log could lose, and a state machine \
-                    begins where its log goes on",
+        statement: "no entry is applied that the local log could lose in a crash, and a state \
+                    machine starts at an index from which its log continues",
         source: "Raft paper fig. 2",
     },
     Invariant {
@@ -39,13 +40,13 @@ pub const OF_HISTORIES: [Invariant; 15] = [
     },
     Invariant {
         id: "I-L1",
-        statement: "the answers to clients have a legal order: the register is linearizable",
+        statement: "the responses to clients have a legal order: the register is linearizable",
         source: "Dissertation §6.3 and §6.4; Herlihy and Wing 1990",
     },
     Invariant {
         id: "I-L4",
-        statement: "every entry is applied once and in order; what a client was refused is never \
-            committed",
+        statement: "every entry is applied once and in order; a rejected client request is never \
+                    committed",
         source: "Dissertation §6.3",
     },
     Invariant {

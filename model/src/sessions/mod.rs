@@ -52,7 +52,7 @@ struct Attempt {
 
 pub(crate) const EXECUTED_ONCE: Invariant = Invariant {
     id: "I-O1",
-    statement: "a numbered command is executed at most once",
+    statement: "a command with a sequence number is executed at most once",
     source: "Dissertation §6.3",
 };
 
@@ -60,7 +60,7 @@ const INVARIANTS: &[Invariant] = &[
     EXECUTED_ONCE,
     Invariant {
         id: "I-O2",
-        statement: "a command that comes again gets the answer of its own execution",
+        statement: "a retried command gets the response from its original execution",
         source: "Dissertation §6.3",
     },
 ];

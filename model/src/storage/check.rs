@@ -17,8 +17,8 @@ use std::{
 pub(super) const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-F4",
-        statement: "after a crash the disk holds a prefix of each group's writes with every one \
-            that was synced, whole",
+        statement: "after a crash, the disk holds a prefix of each group's writes that includes \
+                    every synced write in full",
         source: "docs/verify/invariants.md, duties of the runtime",
     },
     Invariant {
@@ -29,13 +29,13 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "DUTY-3",
-        statement: "a group hears only of writes that were synced",
+        statement: "a group is notified only of writes that were synced",
         source: "impl/crates/store/src/storage.rs, turn",
     },
     Invariant {
         id: "DUTY-5",
-        statement: "data and the record of the applied entry say the same, and the log holds that \
-            entry",
+        statement: "the data is consistent with the record of the applied entry, and the log \
+                    contains that entry",
         source: "impl/crates/applier/src/data.rs",
     },
     Invariant {
@@ -45,23 +45,24 @@ pub(super) const INVARIANTS: &[Invariant] = &[
     },
     Invariant {
         id: "I-N4",
-        statement: "a store that lost nothing synced opens, with what its writes left",
+        statement: "a store that has lost no synced write opens, with the state that its writes \
+                    produced",
         source: "impl/crates/store/src/recover.rs; spec/src/raft/recover.rs",
     },
     Invariant {
         id: "I-D3",
-        statement: "a life that was removed for good is never there again",
+        statement: "a permanently removed incarnation never reappears",
         source: "impl/crates/store/src/registry.rs",
     },
     Invariant {
         id: "I-D5",
-        statement: "a life begins with nothing, and the end of one leaves every other as it is",
+        statement: "an incarnation starts empty, and removing one does not affect any other",
         source: "impl/crates/store/src/ledger.rs; impl/crates/store/src/prefix.rs",
     },
     Invariant {
         id: "I-S1",
-        statement: "a journal that loses synced rounds is noticed, but for so many that the \
-                    witness may lag behind, and for no vote that was sent",
+        statement: "a journal's loss of synced rounds is detected, except for rounds within the \
+                    witness file's allowed lag, which never include a vote that was sent",
         source: "docs/design/storage.md",
     },
 ];

@@ -89,8 +89,8 @@ enum Action {
 const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-K1",
-        statement: "a watch delivers each change from its start on once and in order, also where \
-                    its client resumes after an event or a progress notification",
+        statement: "a watch delivers each change since its start once and in order, even if its \
+                    client resumes after an event or a progress notification",
         source: "etcd's API guarantees: ordered, unique, reliable, resumable, bookmarkable",
     },
     Invariant {

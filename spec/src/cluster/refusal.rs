@@ -17,12 +17,14 @@ pub enum Refusal {
     Exists { id: GroupId, settings: String },
     #[error(
         "group {id} was removed in generation {generation}; to reuse the id, pass a higher \
-         --generation"
+         --generation (in the library, set `NewGroups::generation`)"
     )]
     Deleted { id: GroupId, generation: u64 },
-    #[error("the cluster has no such group; `roadstead group list` shows the groups")]
+    #[error("the cluster has no such group; `roadstead group list` shows the groups (in the \
+             library, use `Handle::with_catalog`)")]
     NoSuchGroup,
-    #[error("the cluster has no node {0}; `roadstead node list` shows the nodes")]
+    #[error("the cluster has no node {0}; `roadstead node list` shows the nodes (in the library, \
+             use `Handle::with_catalog`)")]
     NoSuchNode(NodeId),
     #[error("node {0} does not answer; start it, or name another node")]
     NodeDown(NodeId),
@@ -37,7 +39,8 @@ pub enum Refusal {
     #[error(
         "group {id} has {voters} voters, and no other node can host the replica on node {node}; \
          nothing has moved; add a node (for pbft, with a `key`), or shrink the group with \
-         `roadstead group members {id} remove {node}`"
+         `roadstead group members {id} remove {node}` (in the library, lower `replicas` with \
+         `Request::SetGroups`)"
     )]
     NoReplacement { id: GroupId, voters: usize, node: NodeId },
     #[error("node {0} is the last node of the cluster; add another one first")]
@@ -56,12 +59,15 @@ pub enum Refusal {
     Settings,
     #[error(
         "the catalog was restored, and may not know all groups; start all nodes, check `roadstead \
-         status`, and run `roadstead cluster resume`"
+         status`, and run `roadstead cluster resume` (in the library, set `is_paused` to false with \
+         `Request::Set`)"
     )]
     Restored,
-    #[error("only `roadstead tenant create` creates a tenant's group")]
+    #[error("only `roadstead tenant create` creates a tenant's group (in the library, use \
+             `Handle::change_tenant`)")]
     TenantService,
-    #[error("group {0} belongs to a tenant; nothing was changed, use `roadstead tenant` instead")]
+    #[error("group {0} belongs to a tenant; nothing was changed, use `roadstead tenant` instead \
+             (in the library, use `Handle::change_tenant`)")]
     TenantGroup(GroupId),
     #[error(transparent)]
     Tenant(#[from] TenantRefusal),
@@ -76,16 +82,17 @@ pub enum TenantRefusal {
     Invalid(&'static str),
     #[error("a tenant can have at most {CERTIFICATES_MAX} certificates; revoke unused ones")]
     TooManyCertificates,
-    #[error("no such tenant; `roadstead tenant list` shows the tenants")]
+    #[error("no such tenant; `roadstead tenant list` shows the tenants (in the library, use \
+             `Handle::with_catalog`)")]
     NotFound,
     #[error(
         "several tenants have this name; add the --id of the one you mean, from `roadstead tenant \
-         show` or `roadstead tenant list --deleted`"
+         show` or `roadstead tenant list --deleted` (in the library, set `TenantRequest::id`)"
     )]
     Ambiguous,
     #[error(
         "it already exists with {0}; change it with `roadstead tenant set` or `roadstead tenant \
-         cert`, or choose another name"
+         cert`, or choose another name (in the library, change it with `TenantChange::Set`)"
     )]
     Exists(&'static str),
     #[error("it has been deleted; to get its data back, restore its backup into a new tenant")]
@@ -101,22 +108,25 @@ pub enum TenantRefusal {
     Conflict(GroupId),
     #[error(
         "its group {0} has not confirmed its current settings, so nothing was changed; check \
-         `roadstead status`, and try again"
+         `roadstead status`, and try again (in the library, check `Handle::cluster_progress`)"
     )]
     Pending(GroupId),
     #[error(
         "the name is taken until group {0} confirms its deletion; start that group's nodes, or if \
-         they are lost, purge the tenant and run `roadstead node remove` for them"
+         they are lost, purge the tenant and run `roadstead node remove` for them (in the \
+         library, use `Request::RemoveNode`)"
     )]
     NotSealed(GroupId),
     #[error(
-        "the catalog was restored, and node {0} may host tenants that it does not list; start that \
-         node, or run `roadstead node remove {0}` if it is lost"
+        "the catalog was restored, and node {0} may host tenants that it does not list; start \
+         that node, or run `roadstead node remove {0}` if it is lost (in the library, use \
+         `Request::RemoveNode`)"
     )]
     UnknownNode(NodeId),
     #[error(
         "group {0} stores a tenant whose name the catalog does not know yet; start that group's \
-         nodes, or run `roadstead group remove {0} --yes` if it is lost"
+         nodes, or run `roadstead group remove {0} --yes` if it is lost (in the library, use \
+         `Request::RemoveGroups`)"
     )]
     UnknownGroup(GroupId),
     #[error("node {0} runs a release without tenants; upgrade all nodes first")]

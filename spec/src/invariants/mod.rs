@@ -152,7 +152,8 @@ all![
     },
     Invariant {
         id: "I-R3",
-        statement: "logs that agree in term and index agree in everything before",
+        statement: "if two logs have an entry with the same index and term, they are identical up \
+                    to that entry",
         source: "Raft paper fig. 3, Log Matching",
         check: Check::Pair(log_matching),
     },
@@ -182,7 +183,7 @@ all![
     },
     Invariant {
         id: "I-R9",
-        statement: "within a term a vote, once given, is neither changed nor taken back",
+        statement: "within a term, a granted vote is never changed or withdrawn",
         source: "Raft paper §5.2",
         check: Check::Transition(vote_is_kept),
     },
@@ -195,14 +196,14 @@ all![
     },
     Invariant {
         id: "I-R11b",
-        statement: "while a term is led, match indices and durable index never decrease",
+        statement: "during a leader's term, its match indices and durable index never decrease",
         source: "Raft paper fig. 2, matchIndex",
         check: Check::Transition(matches_grow),
     },
     Invariant {
         id: "I-R12",
-        statement: "what a leader believes a peer holds, the peer holds, unless the peer is in a \
-            later term",
+        statement: "a peer has every entry that the leader records as replicated to it, unless \
+                    the peer is in a later term",
         source: "Raft paper §5.3",
         check: Check::Pair(match_is_truthful),
     },
@@ -240,15 +241,15 @@ all![
     },
     Invariant {
         id: "I-R18",
-        statement: "no message names a term later than its sender's; a vote goes to whom it was \
-            given",
+        statement: "no message carries a term later than its sender's; a vote is sent only to the \
+                    candidate that it was granted to",
         source: "Raft paper fig. 2",
         check: Check::Transition(messages_are_of_the_past),
     },
     Invariant {
         id: "I-R19",
-        statement: "votes, requests for votes and acknowledgements leave only behind the write \
-                    that they rest on",
+        statement: "votes, vote requests and acknowledgements are sent only after the write that \
+                    they depend on",
         source: "Raft paper fig. 2, \"updated on stable storage before responding\"",
         check: Check::Transition(gates_are_kept),
     },
@@ -273,54 +274,56 @@ all![
     },
     Invariant {
         id: "I-R9b",
-        statement: "a candidate and a leader voted for themselves; who elected them are voters",
+        statement: "candidates and leaders have voted for themselves, and count only votes from \
+                    voters",
         source: "Raft paper §5.2",
         check: Check::State(election_is_own),
     },
     Invariant {
         id: "I-R22",
-        statement: "a word of the current leader restarts the election timer, whether or not its \
-            entries fit",
+        statement: "a message from the current leader resets the election timer, whether or not \
+                    its entries match the log",
         source: "Raft paper §5.2",
         check: Check::Transition(leader_restarts_the_timer),
     },
     Invariant {
         id: "I-R24",
-        statement: "a leader goes on after an election timeout only if it heard a quorum",
+        statement: "a leader remains leader after an election timeout only if it has heard from a \
+                    quorum",
         source: "Dissertation §6.2",
         check: Check::Transition(leader_hears_a_quorum),
     },
     Invariant {
         id: "I-R25",
-        statement: "a leader tells only an heir to campaign that holds its whole log, and only \
-            such a member obeys",
+        statement: "a leader tells only a transfer target that has its whole log to campaign, and \
+                    only such a member does so",
         source: "Dissertation §3.10",
         check: Check::Transition(heirs_hold_the_log),
     },
     Invariant {
         id: "I-R26",
-        statement: "a leader that has an heir appends nothing",
+        statement: "a leader appends nothing during a leadership transfer",
         source: "Dissertation §3.10",
         check: Check::Transition(leader_with_heir_appends_nothing),
     },
     Invariant {
         id: "I-N2",
-        statement: "installing a snapshot never moves commit or applied index back, and happens \
-            only for news",
+        statement: "installing a snapshot never decreases the commit or applied index, and \
+                    happens only if the snapshot has new entries",
         source: "Raft paper §7",
         check: Check::Transition(install_never_rewinds),
     },
     Invariant {
         id: "I-N3",
-        statement: "a log begins right behind its base, its runs increase and end before its last \
-            index",
+        statement: "a log starts directly after its base; its runs are in increasing order, and \
+                    none starts after its last index",
         source: "Raft paper §7",
         check: Check::State(log_is_well_formed),
     },
     Invariant {
         id: "I-L2",
-        statement: "a read is answered by a leader with a committed entry of its term, after a \
-            quorum confirmed a round that began after the read",
+        statement: "a read is served by a leader with a committed entry of its term, after a \
+                    quorum confirmed a round that began after the read",
         source: "Dissertation §6.4",
         check: Check::Transition(reads_are_confirmed),
     },
@@ -333,7 +336,7 @@ all![
     },
     Invariant {
         id: "I-C1",
-        statement: "the quorums of two configurations in a row overlap",
+        statement: "the quorums of two consecutive configurations overlap",
         source: "Dissertation §4.1 and §4.3",
         check: Check::Transition(quorums_overlap),
     },
@@ -345,7 +348,8 @@ all![
     },
     Invariant {
         id: "I-C3",
-        statement: "a change begins where its request says, and keeps its goal",
+        statement: "a membership change starts from the configuration that its request names, and \
+                    keeps its target",
         source: "Dissertation §4.3",
         check: Check::Transition(changes_follow_their_request),
     },
