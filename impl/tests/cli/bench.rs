@@ -43,7 +43,7 @@ fn refused(args: &[&str], expected: &str) {
 fn wrong_usage_ends_with_2_and_says_what_is_right() {
     let cases: [(&[&str], &str); 17] = [
         (&["--clients", "0"], "0 is not in 1..=65536"),
-        (&["--rate", "fast"], "write a number of requests per second"),
+        (&["--rate", "fast"], "expected a number of requests per second"),
         (&["--rate", "10", "--clients", "4"], "cannot be used with"),
         (&["--arrivals", "poisson"], "--arrivals applies only to an open loop; add --rate"),
         (&["--read-share", "1.5"], "expected a fraction from 0 (only writes) to 1 (only reads)"),
@@ -82,6 +82,12 @@ fn a_target_that_nobody_answers_at_ends_with_1() {
 /// servers, the second leads.
 #[test]
 fn puts_and_gets_go_to_the_leader_of_an_etcd_target() {
+    let (alone, dir) = (EtcdServer::start(1, 2), TempDir::new().unwrap());
+    let (target, began) = (format!("etcd://{}", alone.endpoint()), std::time::Instant::now());
+    let output = bench(dir.path(), &["--target", &target, "--timeout", "60"]);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("is the leader") && began.elapsed().as_secs() < 60, "{error}");
+
     let (follower, leader) = (EtcdServer::start(1, 2), EtcdServer::start(2, 2));
     let target = format!("etcd://{},{}", follower.endpoint(), leader.endpoint());
     let folder = TempDir::new().unwrap();

@@ -102,7 +102,7 @@ fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
     cluster.node(1).start();
     let id = until("the advice", || {
         let log = cluster.nodes[0].log();
-        Some(log.split("and start with `--replaces ").nth(1)?.get(..32)?.to_owned())
+        Some(log.split("or with `--replaces ").nth(1)?.get(..32)?.to_owned())
     });
     cluster.wait_until_fenced();
     cluster.node(1).terminate();

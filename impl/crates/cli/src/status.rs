@@ -365,7 +365,7 @@ ENDPOINT        NODE       VERSION   UP  GROUPS  LEADING  SYNC P50   P99  PEERS 
 127.0.0.1:7400  1          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            2
 127.0.0.1:7401  2          0.1.0    3 s       0        0      0 µs  0 µs  1 of 2            -
 127.0.0.1:7402  no answer
-! no leader in group 2: an election takes a few seconds; if it lasts, check the members' disks \
+! no leader in group 2: an election takes a few seconds; if this persists, check the members' disks \
 and network
 ! node 3 at 127.0.0.1:7402 is down: start the node; if it is permanently lost, start a new node \
 and run `roadstead node replace 3 NEW`, because no running node can take over its replica of group 1

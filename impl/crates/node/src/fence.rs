@@ -52,7 +52,7 @@ impl FenceHandler<'_> {
                 %peer,
                 "the peer knows this node by a different data directory; restore that directory, \
                  or if it is lost, stop this node, move the current directory away, and start \
-                 with `--replaces {id}` (in a program, `LauncherBuilder::replaces(0x{id})`)"
+                 with the library's `LauncherBuilder::replaces(0x{id})` or with `--replaces {id}`"
             );
         }
         let fence = if is_refusal {

@@ -289,8 +289,8 @@ pub enum RegistryError {
     #[error(
         "node {node} has store id {found:032x}, but had {known:032x} before: its data directory \
          was wiped or replaced, so it may have forgotten votes; restore its old directory, or if \
-         that is lost, start it with an empty one and `--replaces {known:032x}` (library: \
-         `LauncherBuilder::replaces`)"
+         that is lost, start it with an empty one and either the library's \
+         `LauncherBuilder::replaces` or `--replaces {known:032x}`"
     )]
     PeerStore {
         /// The peer.

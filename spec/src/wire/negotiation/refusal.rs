@@ -122,12 +122,13 @@ pub enum Refusal {
          correct the address that it connects to"
     )]
     UnknownNode(NodeId),
-    /// A data folder that this node id did not have before.
+    /// A data directory that this node id did not have before.
+    // Scripts take the store id from the end of this message.
     #[error(
         "node {node} had data directory {remembered} and now has {found}, so it may have \
          forgotten a vote; restore the old directory, or if it is lost, start the node with an \
-         empty data directory and `--replaces {remembered}` (library: \
-         `LauncherBuilder::replaces`)"
+         empty data directory and either the library's `LauncherBuilder::replaces` or \
+         `--replaces {remembered}`"
     )]
     WrongStore {
         /// Which node.

@@ -320,7 +320,7 @@ mod tests {
         fs::remove_file(&made[0]).unwrap();
         let before = fs::read(&made[1]).unwrap();
         let refused = init(&dir, &plan).unwrap_err().to_string();
-        assert!(refused.contains("ca-key.pem is there already"), "{refused}");
+        assert!(refused.contains("ca-key.pem already exists"), "{refused}");
         assert!(!made[0].exists() && fs::read(&made[1]).unwrap() == before);
         let wrong = Plan { hosts: vec!["ümlaut".to_owned()], ..plan };
         assert!(matches!(init(&dir.join("other"), &wrong), Err(InitError::Certificate(_))));
