@@ -105,7 +105,7 @@ test("a killed node and its groups change within five seconds", (t) =>
     signal(3, "SIGKILL");
     await sees(page, "#nodes tr", /Node 3down.*data \d+ s old/);
     await sees(page, "#legend li", /^0 ok/);
-    await sees(page, "#problems", /Node 3 at .* is down.*Start it/);
+    await sees(page, "#problems", /Node 3 at .* is down.*Start the node/);
     assert.notEqual(await firstCellColour(page), healthy);
     const seconds = (performance.now() - killedAt) / 1e3;
     t.diagnostic(`shown after ${seconds.toFixed(1)} s`);
