@@ -174,6 +174,62 @@ async fn a_wiped_sole_founder_does_not_found_its_group_again() {
 }
 
 #[tokio::test]
+async fn conflicts_removals_and_wipes_are_noticed_right_after_a_restart() {
+    let (mut nodes, [one, two, three]) = (Nodes::new(3), [1, 2, 3].map(NodeId));
+    let raft = |id, service, members: &[_]| protocols::group(Protocol::Raft, id, service, members);
+    let all = nodes.ids();
+    let (first, second) = (raft(1, "counter", &all), raft(2, "counter", &all));
+    for &id in &all {
+        let mut options = nodes.options(id);
+        options.timers.removed_keep = Duration::from_secs(3_600);
+        nodes.launch(options).await;
+    }
+    for &id in &all {
+        member(&nodes, id, &first).await;
+    }
+    member(&nodes, one, &second).await;
+    let error = open(&nodes, three, &raft(2, "other", &all)).await.unwrap_err().to_string();
+    assert!(error.contains("the service \"counter\""), "{error}");
+    let pbft = GroupOptions { protocol: Protocol::Pbft, ..first.clone() };
+    let error = open(&nodes, three, &pbft).await.unwrap_err().to_string();
+    assert!(error.contains("GroupOptions::protocol"), "{error}");
+
+    // The only node with the group is down, and then up without having opened it.
+    let alone = raft(2, "counter", &[three]);
+    nodes.stop_node(one).await;
+    assert!(timeout(BRIEFLY, open(&nodes, three, &alone)).await.is_err());
+    start(&mut nodes, one).await;
+    let error = open(&nodes, three, &alone).await.unwrap_err().to_string();
+    assert!(error.contains("different initial members"), "{error}");
+
+    member(&nodes, one, &first).await;
+    let group = member(&nodes, two, &first).await;
+    assert_eq!(answer(group.write_once("add 5").await), "5");
+    for &id in &all {
+        reads(&member(&nodes, id, &first).await, "5").await;
+    }
+    let members = group.members().await.unwrap().without(three);
+    timeout(DEADLINE, group.change_members(members)).await.unwrap().unwrap();
+    let is_removed = |it: &Opened| matches!(it, Opened::Removed(_));
+    until("the removal", || async { open(&nodes, three, &first).await.ok().filter(is_removed) })
+        .await;
+    nodes.stop_node(three).await;
+    start(&mut nodes, three).await;
+    assert!(is_removed(&open(&nodes, three, &first).await.unwrap()));
+
+    // A group that exists does not wait for a peer that is down.
+    nodes.stop_node(three).await;
+    member(&nodes, two, &second).await;
+
+    let store = wipe(&mut nodes, two).await;
+    start(&mut nodes, two).await;
+    let error = open(&nodes, two, &first).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("replaces(0x{store:032x})")), "{error}");
+    assert!(nodes.node(two).groups().await.is_empty());
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_deleted_group_stays_deleted_and_bad_options_are_errors() {
     let (id, listen) = (NodeId(1), "127.0.0.1:0".parse().unwrap());
     let builder = || Launcher::builder(NodeOptions::in_memory(id, listen));

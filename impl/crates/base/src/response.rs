@@ -62,7 +62,7 @@ pub enum NoAnswer {
     #[error("request rejected: {0}")]
     Rejected(#[from] Rejection),
     /// The write may have been applied, or may still be applied.
-    #[error("outcome unknown: {0}; the write may have been applied, so check before you retry")]
+    #[error("outcome unknown: {0}; check whether the write was applied before you retry")]
     Unknown(String),
 }
 
@@ -81,7 +81,8 @@ pub enum Rejection {
     /// The group is not on this node.
     #[error(
         "the group is not on this node; list the node's groups with `roadstead group list` or \
-         `Launcher::groups`"
+         `Launcher::groups`; if the node is joining the group, wait until the members have added \
+         it (`Group::joined`)"
     )]
     NoSuchGroup,
     /// A queue is full.

@@ -15,7 +15,7 @@ use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, NodeId,
     fence::{Fence, Witnesses},
-    wire::{Starts, negotiation::Loss},
+    wire::{Starts, StoreId, negotiation::Loss},
 };
 use roadstead_store::{OpenedGroup, Protocol, Registry};
 use std::collections::BTreeMap;
@@ -25,6 +25,8 @@ use std::collections::BTreeMap;
 pub(super) struct Told {
     witnesses: Witnesses,
     has_advised: bool,
+    /// Peers that know this node by another data directory, and its id once they have said it.
+    pub(super) other_stores: BTreeMap<NodeId, Option<StoreId>>,
 }
 
 /// Fences groups after a loss of data, and concludes the census that follows.
@@ -45,6 +47,12 @@ impl FenceHandler<'_> {
     /// A node says that this data folder is not the one that it knows; it was shown start `told`.
     pub(super) fn outdated(&mut self, peer: NodeId, loss: Loss, told: u64, is_refusal: bool) {
         let boot = self.registry.boots().boot;
+        if let Loss::OtherFolder { remembered } = loss
+            && self.options.peers.contains_key(&peer)
+        {
+            let store = self.told.other_stores.entry(peer).or_default();
+            *store = remembered.or(*store);
+        }
         if let Loss::OtherFolder { remembered: Some(id) } = loss
             && !std::mem::replace(&mut self.told.has_advised, true)
         {
@@ -68,8 +76,8 @@ impl FenceHandler<'_> {
                  of the two"
             }
             (_, Loss::OlderCopy { .. }) => {
-                "this data directory is an older copy of the one that the peer last saw: votes \
-                 and acknowledged entries may be missing"
+                "this data directory is an older copy of the one that the peer last saw, or \
+                 replaces a lost one: votes and acknowledged entries may be missing"
             }
             (_, Loss::OtherFolder { .. }) => {
                 "this node's data directory was wiped or replaced since the peer last saw it"

@@ -402,10 +402,10 @@ pub enum GroupError {
     },
     /// An option differs from the value that the group was created with.
     #[error(
-        "group {group}: {key} is {found}, but the data directory records {recorded}; set {key} = \
-         {recorded}. To reuse the id for a new group, delete this group and its data on all \
-         members (`roadstead group remove` or `Launcher::remove_group`), then increase \
-         `generation`"
+        "group {group}: {key} is {found}, but the data directory records {recorded}; {}. To reuse \
+         the id for a new group, delete this group and its data on all members (`roadstead group \
+         remove` or `Launcher::remove_group`), then increase `generation`",
+        crate::plan::advice(.key, .recorded)
     )]
     Differs {
         /// The group id.

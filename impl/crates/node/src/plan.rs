@@ -169,6 +169,15 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
     }
 }
 
+/// How to undo a difference that [`compare`] found, in a configuration file and in a program.
+pub(crate) fn advice(key: &str, recorded: &str) -> String {
+    match key {
+        "genesis_sha256" => "use the original genesis (library: `GroupOptions::genesis`)".into(),
+        "consensus_protocol" => format!("set {key} = {recorded} (library: `GroupOptions::protocol`)"),
+        _ => format!("set {key} = {recorded}"),
+    }
+}
+
 pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), GroupError> {
     let members = |members: &[NodeId]| {
         format!("{:?}", members.iter().map(|member| member.0).collect::<Vec<_>>())

@@ -98,14 +98,16 @@ impl Launcher {
     /// The node calls `machine` on its own thread whenever it needs a new state machine for this
     /// group, for example when it joins. The function must be cheap and must not block.
     ///
-    /// Only its peers can tell a first start from a lost disk. So before a node creates its first
-    /// replica, **this waits until all its peers have responded**, without a timeout. For further
-    /// groups, it waits only for peers that the node has never met. Peers must run release 0.4 or
-    /// later, with the extended header. After a lost disk, use [`LauncherBuilder::replaces`].
+    /// Any peer may have another group with this id, and only peers can tell a first start from a
+    /// lost disk. So before a node creates a new group or its first replica, **this waits until all
+    /// its peers have responded**, without a timeout. Peers must run release 0.4 or later, with the
+    /// extended header. After a lost disk, use [`LauncherBuilder::replaces`].
     ///
     /// # Errors
-    /// Fails if `options` are invalid or differ from the recorded ones, if a peer runs a different
-    /// group with this id, or if the replica has failed.
+    /// Fails if `options` are invalid or differ from the recorded ones, if a peer has a different
+    /// group with this id or knows this node by another data directory, or if the replica has failed.
+    /// If nodes create conflicting groups at the same moment, at least one call fails, but its
+    /// replica remains.
     pub async fn open_group<M: StateMachine>(
         &self,
         options: GroupOptions,

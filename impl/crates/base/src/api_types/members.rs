@@ -79,6 +79,12 @@ impl Configuration {
         }
     }
 
+    /// Whether `node` is a voter or a learner after any change in progress completes.
+    #[doc(hidden)]
+    pub fn names(&self, node: u32) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+
     /// The membership after any change in progress completes.
     pub fn goal(&self) -> Goal {
         self.unchanged().goal()

@@ -145,6 +145,7 @@ fn note(peer: &Peer, lane: Lane, reason: &CloseReason) {
     }
     let (node, address) = (peer.node, &peer.address);
     if refused {
+        let reason = super::evidence::explain(reason);
         tracing::error!(peer = %node, %address, %reason, ?lane, "peer connection rejected");
     } else if !matches!(reason, CloseReason::Shutdown | CloseReason::Removed) {
         tracing::warn!(

@@ -25,6 +25,21 @@ pub const fn of_refusal(peer: NodeId, boot: u64, reason: &CloseReason) -> Option
     Some(PortEvent::Outdated { peer, loss, boot, is_refusal: true })
 }
 
+/// A reason as the log shows it. The negotiation cannot tell a declared replacement from a copy.
+pub(super) fn explain(reason: &CloseReason) -> String {
+    match reason {
+        CloseReason::Refused(Refusal::OlderCopy { node, met, boot }) => format!(
+            "the data directory of node {node} replaces a lost one, is an older copy, or two \
+             copies are running (boot {boot}, last seen in boot {met}); the node rejoins \
+             automatically once it has contacted every other member of its groups"
+        ),
+        CloseReason::Refused(Refusal::Outdated { .. }) => {
+            format!("{reason}, or replaces a lost one; this is expected after a disk replacement")
+        }
+        _ => reason.to_string(),
+    }
+}
+
 /// What it must know of an offer in `buffer`, which `session` is about to answer. The session
 /// learns which start that node is shown.
 pub(super) fn of_offer(

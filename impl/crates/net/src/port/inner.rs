@@ -185,7 +185,7 @@ impl Inner {
         } else if self.throttle.borrow_mut().admits(self.now(), remote.ip()) {
             tracing::warn!(
                 %remote,
-                %reason,
+                reason = %super::evidence::explain(reason),
                 "connection closed; suppressing this warning for this address for one minute"
             );
         }

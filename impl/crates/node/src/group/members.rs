@@ -1,8 +1,9 @@
 //! A Raft group's members, as a program reads and changes them.
 
 use super::Group;
-use crate::{GroupError, handle::Command, router::Retry};
+use crate::{GroupError, handle::Command, open_group::WARN_INTERVAL, router::Retry};
 use roadstead_base::api_types::{GroupState, MembersChange};
+use roadstead_rt::time::Instant;
 use roadstead_shard::NotChanged;
 use roadstead_spec::{Index, NodeId, raft::Unchanged};
 use std::time::Duration;
@@ -43,18 +44,20 @@ impl Members {
 }
 
 impl Group {
-    /// Waits, without a timeout, until this node has a running replica of the group. The replica
+    /// Waits, without a timeout, until this node is a member with a running replica. The replica
     /// may still be a learner that is catching up.
     ///
     /// # Errors
     /// Fails if the replica has failed, or the node shuts down.
     pub async fn joined(&self) -> Result<(), GroupError> {
         let (group, mut retry) = (self.id, Retry::within(Duration::MAX));
+        let node = self.handle.status().await.ok_or(GroupError::ShuttingDown)?.node;
         loop {
             let status = self.handle.ask(|reply| Command::Group { group, reply }).await;
-            match status.ok_or(GroupError::ShuttingDown)?.map(|it| it.state) {
-                Some(GroupState::Running) => return Ok(()),
-                Some(GroupState::Failed { reason }) => {
+            match status.ok_or(GroupError::ShuttingDown)?.map(|it| (it.state, it.configuration)) {
+                // A removed node keeps its replica for a while.
+                Some((GroupState::Running, Some(members))) if members.names(node) => return Ok(()),
+                Some((GroupState::Failed { reason }, _)) => {
                     return Err(GroupError::Failed { group, reason });
                 }
                 _ => _ = retry.pause().await,
@@ -81,12 +84,21 @@ impl Group {
     pub async fn change_members(&self, members: Members) -> Result<(), GroupError> {
         let goal = members.0.goal();
         self.handle.change_members(self.id, Index(members.0.on), &goal).await?;
-        let mut retry = Retry::within(Duration::MAX);
+        let (mut retry, mut warned) = (Retry::within(Duration::MAX), Instant::now());
         while let Some(status) = self.status().await {
             let why = match &status.configuration {
                 Some(now) if now.goal() != goal => Unchanged::Outdated(Index(now.index)).into(),
                 Some(_) if status.is_settled() => return Ok(()),
-                Some(_) => {
+                Some(now) => {
+                    if warned.elapsed() >= WARN_INTERVAL {
+                        warned = Instant::now();
+                        tracing::warn!(
+                            group = %self.id, members = %now.text, service = %status.service,
+                            reason = status.unavailable.as_deref(),
+                            "still waiting for the membership change; each new member must be \
+                             running, have this service, and catch up, so check its log"
+                        );
+                    }
                     retry.pause().await;
                     continue;
                 }
