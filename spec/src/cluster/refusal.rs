@@ -20,11 +20,15 @@ pub enum Refusal {
          --generation (in the library, set `NewGroups::generation`)"
     )]
     Deleted { id: GroupId, generation: u64 },
-    #[error("the cluster has no such group; `roadstead group list` shows the groups (in the \
-             library, use `Handle::with_catalog`)")]
+    #[error(
+        "the cluster has no such group; `roadstead group list` shows the groups (in the \
+             library, use `Handle::with_catalog`)"
+    )]
     NoSuchGroup,
-    #[error("the cluster has no node {0}; `roadstead node list` shows the nodes (in the library, \
-             use `Handle::with_catalog`)")]
+    #[error(
+        "the cluster has no node {0}; `roadstead node list` shows the nodes (in the library, \
+             use `Handle::with_catalog`)"
+    )]
     NoSuchNode(NodeId),
     #[error("node {0} does not answer; start it, or name another node")]
     NodeDown(NodeId),
@@ -63,11 +67,15 @@ pub enum Refusal {
          `Request::Set`)"
     )]
     Restored,
-    #[error("only `roadstead tenant create` creates a tenant's group (in the library, use \
-             `Handle::change_tenant`)")]
+    #[error(
+        "only `roadstead tenant create` creates a tenant's group (in the library, use \
+             `Handle::change_tenant`)"
+    )]
     TenantService,
-    #[error("group {0} belongs to a tenant; nothing was changed, use `roadstead tenant` instead \
-             (in the library, use `Handle::change_tenant`)")]
+    #[error(
+        "group {0} belongs to a tenant; nothing was changed, use `roadstead tenant` instead \
+             (in the library, use `Handle::change_tenant`)"
+    )]
     TenantGroup(GroupId),
     #[error(transparent)]
     Tenant(#[from] TenantRefusal),
@@ -82,8 +90,10 @@ pub enum TenantRefusal {
     Invalid(&'static str),
     #[error("a tenant can have at most {CERTIFICATES_MAX} certificates; revoke unused ones")]
     TooManyCertificates,
-    #[error("no such tenant; `roadstead tenant list` shows the tenants (in the library, use \
-             `Handle::with_catalog`)")]
+    #[error(
+        "no such tenant; `roadstead tenant list` shows the tenants (in the library, use \
+             `Handle::with_catalog`)"
+    )]
     NotFound,
     #[error(
         "several tenants have this name; add the --id of the one you mean, from `roadstead tenant \

@@ -9,7 +9,13 @@ use roadstead_spec::{
     GroupId, NodeId,
     wire::body::{ClientRequest, ClientResponse, Consistency, FEATURE_DISCOVERY, Operation},
 };
-use std::{sync::{Arc, atomic::{AtomicBool, Ordering}}, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::sync::Mutex;
 
 /// So long the addresses count as new, and so long a node may take to give them.

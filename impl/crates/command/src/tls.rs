@@ -1,6 +1,10 @@
 //! Diagnoses TLS flags that do not match the nodes' configuration.
 
-use crate::{admin::{Admin, innermost}, block_on, failure::Failure};
+use crate::{
+    admin::{Admin, innermost},
+    block_on,
+    failure::Failure,
+};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use roadstead_base::{api_types::ErrorCode, close::CloseReason, settings::HostPort};
 use roadstead_net::{
@@ -79,10 +83,8 @@ async fn probe_all(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Fa
     while let Some((node, outcome)) = probes.next().await {
         let Err(reason) = outcome else { return Ok(()) };
         if let Some(why) = diagnose(&reason) {
-            verdict = Err(Failure::unavailable(
-                format!("failed to connect to {node}: {why}"),
-                HINT,
-            ));
+            verdict =
+                Err(Failure::unavailable(format!("failed to connect to {node}: {why}"), HINT));
         }
     }
     verdict
@@ -117,7 +119,11 @@ async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReas
         {
             drop(stream);
             let is_confirmed = refuses_clients(node, tls).await;
-            Err(if is_confirmed { CloseReason::NoCertificate("clients") } else { CloseReason::Ended })
+            Err(if is_confirmed {
+                CloseReason::NoCertificate("clients")
+            } else {
+                CloseReason::Ended
+            })
         }
         Ok(_) => Err(CloseReason::Ended),
         Err(reason) => Err(reason),

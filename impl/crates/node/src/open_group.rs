@@ -12,10 +12,7 @@ use super::{
 use roadstead_base::api_types::GroupState;
 use roadstead_config::Protocol;
 use roadstead_rt::time::Instant;
-use roadstead_spec::{
-    GroupId, Incarnation, NodeId,
-    census::Report,
-};
+use roadstead_spec::{GroupId, Incarnation, NodeId, census::Report};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::sync::oneshot;
 
@@ -307,7 +304,8 @@ impl EventLoop {
         let silent = || peers.keys().copied().filter(|it| !responses.from.contains(it));
         let rejections = &self.told.other_stores;
         if responses.were_requested
-            && let Some((peer, store)) = silent().find_map(|it| Some((it, (*rejections.get(&it)?)?)))
+            && let Some((peer, store)) =
+                silent().find_map(|it| Some((it, (*rejections.get(&it)?)?)))
         {
             let reason = format!(
                 "node {peer} knows this node by a different data directory; restore that \

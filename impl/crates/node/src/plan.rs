@@ -173,7 +173,9 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
 pub(crate) fn advice(key: &str, recorded: &str) -> String {
     match key {
         "genesis_sha256" => "use the original genesis (library: `GroupOptions::genesis`)".into(),
-        "consensus_protocol" => format!("set {key} = {recorded} (library: `GroupOptions::protocol`)"),
+        "consensus_protocol" => {
+            format!("set {key} = {recorded} (library: `GroupOptions::protocol`)")
+        }
         _ => format!("set {key} = {recorded}"),
     }
 }

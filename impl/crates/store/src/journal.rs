@@ -471,8 +471,11 @@ mod tests {
                 (1, good.len() as u64, is_lost)
             );
             let text = damage.check(3, dir.path()).unwrap_err().to_string();
-            let why =
-                if is_lost { "later batches are intact" } else { "the witness file records batch 3" };
+            let why = if is_lost {
+                "later batches are intact"
+            } else {
+                "the witness file records batch 3"
+            };
             assert!(text.contains(&format!("after 2 cannot be read, and {why}")), "{text}");
             assert!(matches!(cut_state(dir.path()), Err(JournalError::State { .. })));
         }

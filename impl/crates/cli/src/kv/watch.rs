@@ -12,7 +12,10 @@ use super::{
 use crate::{block_on, failure::Failure, output::Output};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::{api_types::{ErrorBody, ErrorCode, RoutedParts}, hex};
+use roadstead_base::{
+    api_types::{ErrorBody, ErrorCode, RoutedParts},
+    hex,
+};
 use roadstead_client::{KvClient, KvFailure, Rejected};
 use roadstead_kv::{ChangesRequest, ChangesResponse, KvError, RangeRequest};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
