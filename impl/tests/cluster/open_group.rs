@@ -211,8 +211,10 @@ async fn conflicts_removals_and_wipes_are_noticed_right_after_a_restart() {
     let members = group.members().await.unwrap().without(three);
     timeout(DEADLINE, group.change_members(members)).await.unwrap().unwrap();
     let is_removed = |it: &Opened| matches!(it, Opened::Removed(_));
-    until("the removal", || async { open(&nodes, three, &first).await.ok().filter(is_removed) })
-        .await;
+    _ = until("the removal", || async {
+        open(&nodes, three, &first).await.ok().filter(is_removed)
+    })
+    .await;
     nodes.stop_node(three).await;
     start(&mut nodes, three).await;
     assert!(is_removed(&open(&nodes, three, &first).await.unwrap()));

@@ -92,6 +92,7 @@ pub(crate) struct Rounds {
 }
 
 impl Group {
+    #[expect(clippy::too_many_arguments, reason = "one for each field, all of different types")]
     pub(crate) fn new(
         id: GroupId,
         incarnation: Incarnation,
