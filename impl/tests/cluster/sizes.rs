@@ -44,7 +44,10 @@ async fn a_member_takes_what_its_leader_has_accepted(protocol: Protocol) {
 /// Raft only: a PBFT member answers its own clients, so no answer travels between nodes.
 #[tokio::test]
 async fn large_answers_to_forwarded_writes_cost_no_link() {
-    let cluster = Cluster::start(3, &[1]).await;
+    let mut cluster = Cluster::prepare_of(Protocol::Raft, &[1]);
+    // With fast timers, the follower may become the leader under load, and then forwards nothing.
+    cluster.adjust(|options| options.timers = roadstead::config::Timers::default());
+    cluster.start_all().await;
     let group = cluster.group(cluster.follower(1).await, 1).await;
     write_until_done(&group, "add 1").await;
     let large = group.write(format!("say {}", 20 << 20));
