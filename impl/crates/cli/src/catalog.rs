@@ -102,7 +102,9 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
             }
             applied => *catalog.insert(applied?.head.lineage.group),
         };
-        text = format!("the catalog is group {id}; {count} groups adopted and pinned\n");
+        text = format!(
+            "the catalog is group {id}; it adopted {count} existing groups, and pinned them to their current nodes\n"
+        );
         text += if rebuild {
             "replica moves are paused; check `roadstead status`, and run `roadstead cluster \
              resume`"

@@ -175,8 +175,9 @@ impl DatabaseMachine {
     pub(super) fn image(&mut self) -> Result<Image, DatabaseError> {
         if Arc::strong_count(&self.snapshots) > SNAPSHOTS_MAX {
             return Err(format!(
-                "{SNAPSHOTS_MAX} snapshot functions have not returned; a snapshot function must \
-                 return when a write fails"
+                "cannot start a snapshot, because {SNAPSHOTS_MAX} earlier ones are still being \
+                 written; make sure that the function which your database's `snapshot` returns \
+                 stops when a write to its output fails"
             )
             .into());
         }
