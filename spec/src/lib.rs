@@ -16,6 +16,7 @@
 //! - [`priority`]: which voters should lead, and which should not.
 //! - [`reach`]: which voter should lead during a partial partition.
 //! - [`invitation`]: how a node enters and leaves a Raft group.
+//! - [`opening`]: whether a program creates a group, joins it, or must not open it.
 //! - [`history`]: whether two members hold the same history, and whom a member trusts.
 //! - [`corruption`]: who is outvoted when the states of members differ.
 //! - [`quiet`]: when an idle group stops its timers, and when it wakes.
@@ -47,6 +48,7 @@ pub mod invariants;
 pub mod invitation;
 pub mod lease;
 pub mod nuraft;
+pub mod opening;
 pub mod outbox;
 pub mod pbft;
 pub mod priority;

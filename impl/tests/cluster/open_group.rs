@@ -232,6 +232,35 @@ async fn conflicts_removals_and_wipes_are_noticed_right_after_a_restart() {
 }
 
 #[tokio::test]
+async fn simultaneous_conflicting_calls_create_at_most_one_group() {
+    let (mut nodes, [one, two, three]) = (Nodes::new(3), [1, 2, 3].map(NodeId));
+    let alone = |id, node| protocols::group(Protocol::Raft, id, "counter", &[node]);
+    start(&mut nodes, one).await;
+    start(&mut nodes, two).await;
+
+    // A call that waits for node 3 holds its claim until it is cancelled.
+    let (first, second) = (alone(1, one), alone(1, two));
+    let error = tokio::select! {
+        result = open(&nodes, one, &first) => result.unwrap_err().to_string(),
+        result = open(&nodes, two, &second) => result.unwrap_err().to_string(),
+    };
+    assert!(error.contains("different initial members"), "{error}");
+    start(&mut nodes, three).await;
+    member(&nodes, three, &alone(1, three)).await;
+
+    for id in 2..10 {
+        let (first, second) = (alone(id, one), alone(id, two));
+        let results = tokio::join!(open(&nodes, one, &first), open(&nodes, two, &second));
+        assert!(results.0.is_err() || results.1.is_err());
+        for (node, result) in [(one, results.0), (two, results.1)] {
+            let replica = nodes.node(node).handle().group(first.group).await;
+            assert_eq!(replica.is_some(), result.is_ok());
+        }
+    }
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_deleted_group_stays_deleted_and_bad_options_are_errors() {
     let (id, listen) = (NodeId(1), "127.0.0.1:0".parse().unwrap());
     let builder = || Launcher::builder(NodeOptions::in_memory(id, listen));

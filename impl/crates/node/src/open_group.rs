@@ -1,25 +1,34 @@
-//! Opens a group in the same way at every start: creates it, reopens it, or waits to be added.
+//! Opens a group in the same way at every start, as [`roadstead_spec::opening`] decides.
 
 use super::{
     Group,
     event_loop::EventLoop,
     handle::{Command, Handle},
+    open,
     options::{Factory, GroupError, GroupOptions},
     plan,
     router::Retry,
-    survey::{NoReport, Question},
+    status::StatusView,
+    survey::Question,
 };
 use roadstead_base::api_types::GroupState;
-use roadstead_config::Protocol;
 use roadstead_rt::time::Instant;
-use roadstead_spec::{GroupId, Incarnation, NodeId, census::Report};
-use std::{collections::BTreeSet, time::Duration};
+use roadstead_spec::{
+    GroupId, Incarnation, Index, NodeId,
+    opening::{Decision, Facts, Holding, Identity, Peer, View},
+};
+use roadstead_store::Protocol;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::sync::oneshot;
 
 /// How often a node logs the peers that it is waiting for.
 pub(crate) const WARN_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a node waits for responses that improve its result, but that safety does not need.
-const GRACE: Duration = Duration::from_secs(2);
+/// How long after its start a node waits for responses that safety does not need.
+const CONNECT_TIME: Duration = Duration::from_secs(2);
 
 /// The result of `Launcher::open_group`: this node's membership, as far as the node knows.
 #[derive(Clone, Debug)]
@@ -29,7 +38,7 @@ pub enum Opened {
     /// This node has a replica, which may still have to catch up or recover. A node that was
     /// removed while it was down finds out later; see [`Group::watch`].
     Member(Group),
-    /// This node has no replica yet. It creates one when the members add it; see [`Group::joined`].
+    /// This node is waiting for the members to add it; see [`Group::joined`].
     Joining(Group),
     /// This node was removed from the group. The members can add it again.
     Removed(Group),
@@ -64,24 +73,14 @@ impl Opened {
 pub(crate) struct Attempt {
     options: GroupOptions,
     factory: Option<Factory>,
-    responses: Responses,
-    waited: Duration,
+    round: Option<Round>,
 }
 
-/// The result of asking all peers once. None of them reported a conflicting group.
-#[derive(Default)]
-struct Responses {
-    were_requested: bool,
-    from: BTreeSet<NodeId>,
-    /// A peer has this very group, so this node does not found it.
-    exists: bool,
-}
-
-/// What a node asks its peers about.
-pub(crate) struct Inquiry {
-    node: NodeId,
-    incarnation: Incarnation,
-    peers: Vec<NodeId>,
+/// One query to each peer, and the responses.
+pub(crate) struct Round {
+    /// The event loop has a weak reference, so the claim also ends if the call is cancelled.
+    claim: Arc<Identity>,
+    responses: BTreeMap<NodeId, Option<Holding>>,
 }
 
 /// How far an attempt got.
@@ -90,13 +89,11 @@ pub(crate) enum Step {
     Joining,
     Removed,
     Deleted,
-    /// Another caller or an invitation is opening the group.
-    Busy,
+    /// Another caller or an invitation is opening the group. An unused factory comes back.
+    Busy(Option<Factory>),
     Opening(oneshot::Receiver<Result<Incarnation, GroupError>>),
-    /// The replica's configuration, at this index, does not name this node.
-    Unlisted(Inquiry, u64),
-    /// The group cannot be created until these peers respond.
-    Ask(Inquiry, Vec<u32>),
+    /// The next round, and the required peers that did not respond in the previous one.
+    Ask(Round, Vec<NodeId>),
 }
 
 impl Handle {
@@ -111,130 +108,81 @@ impl Handle {
         let id = options.group;
         let group = Group::of(self.clone(), id, timeout);
         let (mut retry, mut warned) = (Retry::within(Duration::MAX), Instant::now());
-        let (started, mut responses, mut asked) = (Instant::now(), Responses::default(), None);
+        let mut round = None;
         loop {
             let attempt = Box::new(Attempt {
                 options: options.clone(),
                 factory: factory.take(),
-                responses: std::mem::take(&mut responses),
-                waited: started.elapsed(),
+                round: round.take(),
             });
             let step = self.ask(|reply| Command::Open { attempt, reply }).await;
             match step.ok_or(GroupError::ShuttingDown)?? {
-                Step::Open => {
-                    // Of two nodes that create conflicting groups at once, at least one sees it now.
-                    if let Some(inquiry) = &asked {
-                        self.check_peers(inquiry, &options).await?;
-                    }
-                    return Ok(Opened::Member(group));
-                }
-                Step::Unlisted(inquiry, index) => match self.is_listed(&inquiry, id, index).await {
-                    Some(true) => return Ok(Opened::Member(group)),
-                    None if started.elapsed() < GRACE => _ = retry.pause().await,
-                    _ => return Ok(Opened::Removed(group)),
-                },
+                Step::Open => return Ok(Opened::Member(group)),
                 Step::Joining => return Ok(Opened::Joining(group)),
                 Step::Removed => return Ok(Opened::Removed(group)),
                 Step::Deleted => return Ok(Opened::Deleted(id)),
-                Step::Busy => _ = retry.pause().await,
+                Step::Busy(unused) => {
+                    factory = unused;
+                    retry.pause().await;
+                }
                 Step::Opening(done) => _ = done.await.map_err(|_| GroupError::ShuttingDown)??,
-                Step::Ask(inquiry, silent) => {
-                    if warned.elapsed() >= WARN_INTERVAL {
-                        warned = Instant::now();
-                        tracing::warn!(
-                            group = %id, peers = ?silent,
-                            "waiting for these peers before creating the group, to rule out that \
-                             they have a different group with this id, or that this node has lost \
-                             its data; start them"
-                        );
-                    }
-                    if asked.is_some() {
+                Step::Ask(next, silent) => {
+                    if !silent.is_empty() {
+                        warn_about(id, &silent, &mut warned);
                         retry.pause().await;
                     }
-                    responses = self.check_peers(asked.insert(inquiry), &options).await?;
+                    for (&peer, response) in &mut round.insert(next).responses {
+                        *response = self.survey(Some(peer), Question::Holding(id.get())).await.ok();
+                    }
                 }
             }
         }
     }
+}
 
-    /// Whether the most advanced peer counts this node as a member, if any has committed `index`.
-    /// A new member that is catching up also passes through configurations that do not name it.
-    async fn is_listed(&self, inquiry: &Inquiry, group: GroupId, index: u64) -> Option<bool> {
-        let (node, mut newest) = (inquiry.node.0, None);
-        for &peer in &inquiry.peers {
-            let Ok(Some(report)) = self.member_report(Some(peer), group).await else { continue };
-            let it = report.summary;
-            if it.incarnation == inquiry.incarnation.0 && it.commit >= index {
-                let is_listed = it.voters.contains(&node) || it.learners.contains(&node);
-                newest = newest.max(Some((it.commit, is_listed)));
-            }
-        }
-        newest.map(|it| it.1)
+fn warn_about(group: GroupId, silent: &[NodeId], warned: &mut Instant) {
+    if warned.elapsed() >= WARN_INTERVAL {
+        *warned = Instant::now();
+        tracing::warn!(
+            %group, peers = ?Vec::from_iter(silent.iter().map(|it| it.0)),
+            "waiting for these peers before creating the group, to rule out that they have a \
+             different group with this id, or that this node has lost its data; start them, with \
+             release 0.4 or later"
+        );
     }
+}
 
-    /// Fails if a peer has another group with the same id. A peer responds only if it accepts this
-    /// data directory.
-    async fn check_peers(
-        &self,
-        inquiry: &Inquiry,
-        options: &GroupOptions,
-    ) -> Result<Responses, GroupError> {
-        let group = options.group;
-        let mut responses = Responses { were_requested: true, ..Responses::default() };
-        for &peer in &inquiry.peers {
-            let Ok(report) = self.member_report(Some(peer), group).await else { continue };
-            let Ok(recorded) = self.recorded_at(peer, inquiry, group).await else { continue };
-            let is_same = recorded == Some(inquiry.incarnation);
-            let difference = match report {
-                Some(it) if it.service != options.service => {
-                    format!("the service {:?} instead of {:?}", it.service, options.service)
-                }
-                Some(it) if it.summary.is_pbft != (options.protocol == Protocol::Pbft) => {
-                    "a different protocol".to_owned()
-                }
-                _ if !is_same && (report.is_some() || recorded.is_some()) => {
-                    "different initial members, generation or genesis".to_owned()
-                }
-                _ => {
-                    responses.from.insert(peer);
-                    responses.exists |= is_same;
-                    continue;
-                }
-            };
-            let reason = format!(
-                "node {peer} already has a group with this id, but with {difference}; pass the \
-                 same `GroupOptions` on all nodes, including nodes that join later"
-            );
-            return Err(GroupError::Members { group, reason });
+impl StatusView<'_> {
+    /// What this node has under a group id.
+    pub(super) fn holding(&self, group: GroupId) -> Holding {
+        let Some(record) = self.registry.group(group) else {
+            let claim = self.waiting.claims.get(&group).and_then(Weak::upgrade);
+            return claim.map_or(Holding::Nothing, |it| Holding::Claim(Identity::clone(&it)));
+        };
+        let first = open::first_incarnation(self.options, record);
+        let identity =
+            Identity::new(first, record.service.clone(), record.protocol == Protocol::Pbft);
+        if self.waiting.added.contains_key(&group) {
+            return Holding::Claim(identity);
         }
-        Ok(responses)
-    }
-
-    /// The group's first incarnation in a peer's data directory, even if the peer has not opened
-    /// the group yet. A census lists only the groups of one founder, so this tries each node.
-    async fn recorded_at(
-        &self,
-        peer: NodeId,
-        inquiry: &Inquiry,
-        group: GroupId,
-    ) -> Result<Option<Incarnation>, NoReport> {
-        for &founder in std::iter::once(&inquiry.node).chain(&inquiry.peers) {
-            let question = Question::Census { founder, from: group.get() };
-            let (report, _): (Report, Option<i32>) = self.survey(Some(peer), question).await?;
-            if let Some(&((id, incarnation), _)) = report.groups.first()
-                && id == group
-            {
-                return Ok(Some(incarnation));
-            }
-        }
-        Ok(None)
+        let view = self.shard.summary(group).map(|it| {
+            let members = it.voters.into_iter().chain(it.learners).map(NodeId).collect();
+            View::new(record.incarnation, Index(it.commit), members)
+        });
+        Holding::Replica(identity, view)
     }
 }
 
 impl EventLoop {
     pub(super) fn try_open(&mut self, attempt: Attempt) -> Result<Step, GroupError> {
-        let Attempt { options, factory, responses, waited } = attempt;
-        let group = options.group;
+        let Attempt { options, factory, round } = attempt;
+        let (group, node) = (options.group, self.options.node);
+        let claims = &mut self.waiting.claims;
+        if round.is_none() && claims.get(&group).is_some_and(|it| it.strong_count() > 0) {
+            return Ok(Step::Busy(factory));
+        }
+        // If the call goes on, a renewed claim or the registry's record takes over in this turn.
+        claims.remove(&group);
         if let Some(record) = self.registry.group(group) {
             plan::compare(&options, record)?;
         }
@@ -243,96 +191,98 @@ impl EventLoop {
         }
         self.group_handler().check_service(group, &options.service)?;
         if self.waiting.opening.contains(&group) || self.waiting.added.contains_key(&group) {
-            return Ok(Step::Busy);
+            return Ok(Step::Busy(None));
         }
         if self.unclaimed.contains_key(&group) {
             return Ok(self.begin_opening(GroupOptions { is_new: false, ..options }));
         }
-        let Some(record) = self.registry.group(group) else {
-            return self.open_absent(options, &responses, waited);
-        };
-        let Some(status) = self.shard.status(group) else { return Ok(Step::Removed) };
-        match status.state {
-            GroupState::Running | GroupState::Recovering => {}
-            GroupState::Failed { reason } => return Err(GroupError::Failed { group, reason }),
-            GroupState::Removing => return Ok(Step::Removed),
-        }
-        let node = self.options.node;
-        let unlisted = status.configuration.filter(|it| it.index > 0 && !it.names(node.0));
-        // In PBFT, a joiner has a replica before any configuration names it, and a pending change
-        // may never get its quorum of approvals.
-        let (is_raft, is_founder) =
-            (options.protocol == Protocol::Raft, record.members.contains(&node));
-        Ok(match unlisted {
-            Some(it) if is_raft || (is_founder && !it.changing) => {
-                Step::Unlisted(self.inquiry(record.incarnation), it.index)
-            }
-            _ => Step::Open,
-        })
-    }
-
-    fn inquiry(&self, incarnation: Incarnation) -> Inquiry {
-        let peers = self.options.peers.keys().copied().collect();
-        Inquiry { node: self.options.node, incarnation, peers }
-    }
-
-    /// The data directory does not hold the group.
-    fn open_absent(
-        &mut self,
-        options: GroupOptions,
-        responses: &Responses,
-        waited: Duration,
-    ) -> Result<Step, GroupError> {
-        let (registry, node, peers) = (&self.registry, self.options.node, &self.options.peers);
         let new = plan::new_group(&options, self.options.cluster);
-        let (group, incarnation) = (new.group, new.incarnation);
-        if registry.is_removed(group, incarnation) {
-            let is_deleted = registry.was_deleted(group) && !registry.has_left(group, incarnation);
+        let is_pbft = new.protocol == Protocol::Pbft;
+        let identity = Identity::new(new.incarnation, new.service, is_pbft);
+        let (facts, registry) = (self.facts(new.protocol, round.as_ref()), &self.registry);
+        let decision = if let Some(record) = registry.group(group) {
+            let Some(status) = self.shard.status(group) else { return Ok(Step::Removed) };
+            match status.state {
+                GroupState::Running | GroupState::Recovering => {}
+                GroupState::Failed { reason } => return Err(GroupError::Failed { group, reason }),
+                GroupState::Removing => return Ok(Step::Removed),
+            }
+            // A pending change of a PBFT group may never get its quorum of approvals.
+            let settled = status.configuration.filter(|it| !(is_pbft && it.changing));
+            let unlisted = settled.filter(|it| it.index > 0 && !it.names(node.0));
+            let Some(configuration) = unlisted else { return Ok(Step::Open) };
+            let position = (record.incarnation, Index(configuration.index));
+            facts.with_unlisted_replica(node, &new.members, position, is_pbft)
+        } else if registry.is_removed(group, new.incarnation) {
+            let is_deleted =
+                registry.was_deleted(group) && !registry.has_left(group, new.incarnation);
             return Ok(if is_deleted { Step::Deleted } else { Step::Removed });
+        } else {
+            plan::check_member_list(&options)?;
+            if facts.creates(node, &new.members) {
+                plan::check_members(&self.options, &options)?;
+                if !facts.has_lost_data {
+                    options.check_new_genesis()?;
+                }
+            }
+            facts.without_replica(node, &new.members, &identity)
+        };
+        match round {
+            Some(round) => self.carry_out_opening(decision, options, round.claim),
+            None => Ok(self.next_round(group, Arc::new(identity), Vec::new())),
         }
-        plan::check_member_list(&options)?;
-        let has_lost_data = registry.boots().may_have_held(new.protocol);
-        let has_retired_founder =
-            new.members.iter().any(|it| *it != node && !peers.contains_key(it));
-        if !new.members.contains(&node) || (has_lost_data && has_retired_founder) {
-            return Ok(Step::Joining);
+    }
+
+    fn facts(&self, protocol: Protocol, round: Option<&Round>) -> Facts {
+        let mut facts = Facts::default();
+        facts.has_lost_data = self.registry.boots().may_have_held(protocol);
+        facts.has_census = self.registry.has_census();
+        facts.is_empty = self.registry.groups().next().is_none();
+        facts.is_connecting = self.started.elapsed() < CONNECT_TIME;
+        for &id in self.options.peers.keys() {
+            let mut peer = Peer::default();
+            peer.holding = round.and_then(|it| it.responses.get(&id)?.clone());
+            peer.was_met = self.registry.peer(id).is_some();
+            peer.other_store = self.told.other_stores.get(&id).copied();
+            facts.peers.insert(id, peer);
         }
-        plan::check_members(&self.options, &options)?;
-        if !has_lost_data {
-            options.check_new_genesis()?;
-        }
-        let silent = || peers.keys().copied().filter(|it| !responses.from.contains(it));
-        let rejections = &self.told.other_stores;
-        if responses.were_requested
-            && let Some((peer, store)) =
-                silent().find_map(|it| Some((it, (*rejections.get(&it)?)?)))
-        {
-            let reason = format!(
+        facts
+    }
+
+    fn carry_out_opening(
+        &mut self,
+        decision: Decision,
+        options: GroupOptions,
+        claim: Arc<Identity>,
+    ) -> Result<Step, GroupError> {
+        let group = options.group;
+        let refuse = |reason| Err(GroupError::Members { group, reason });
+        match decision {
+            Decision::Wait(silent) => Ok(self.next_round(group, claim, silent)),
+            Decision::Conflict(peer, difference) => refuse(format!(
+                "node {peer} already has a group with this id, or is opening one, but with \
+                 {difference}; pass the same `GroupOptions` on all nodes, including nodes that \
+                 join later"
+            )),
+            Decision::WrongStore(peer, store) => refuse(format!(
                 "node {peer} knows this node by a different data directory; restore that \
                  directory, or if it is lost, stop this node, move the current directory away, \
                  and start with `LauncherBuilder::replaces(0x{store})`"
-            );
-            return Err(GroupError::Members { group, reason });
+            )),
+            // The caller's `is_new` cannot be true at every start.
+            Decision::Create { is_new } => {
+                Ok(self.begin_opening(GroupOptions { is_new, ..options }))
+            }
+            Decision::Member => Ok(Step::Open),
+            Decision::Joining => Ok(Step::Joining),
+            _ => Ok(Step::Removed),
         }
-        // A quorum of founders is not enough: a silent peer may run a group with this id alone.
-        // A replica that starts fenced founds nothing.
-        let may_found = !responses.exists && (!has_lost_data || registry.has_census());
-        // Only its peers can tell a new directory from a wiped one.
-        let is_empty = registry.groups().next().is_none();
-        let is_required = |peer: &NodeId| {
-            may_found
-                || rejections.contains_key(peer)
-                || (!has_lost_data && (is_empty || registry.peer(*peer).is_none()))
-                || (!responses.exists && waited < GRACE)
-        };
-        let required = Vec::from_iter(silent().filter(is_required).map(|it| it.0));
-        if !required.is_empty() {
-            return Ok(Step::Ask(self.inquiry(incarnation), required));
-        }
-        // The caller's `is_new` cannot be true at every start. A census cannot vouch for a group
-        // that only this node held.
-        let is_new = registry.has_census() && new.members.len() > 1;
-        Ok(self.begin_opening(GroupOptions { is_new, ..options }))
+    }
+
+    fn next_round(&mut self, group: GroupId, claim: Arc<Identity>, silent: Vec<NodeId>) -> Step {
+        self.waiting.claims.insert(group, Arc::downgrade(&claim));
+        let responses = self.options.peers.keys().map(|&peer| (peer, None)).collect();
+        Step::Ask(Round { claim, responses }, silent)
     }
 
     fn begin_opening(&mut self, options: GroupOptions) -> Step {

@@ -31,6 +31,7 @@ pub(crate) struct StatusView<'a> {
     pub(crate) options: &'a NodeOptions,
     pub(crate) data_dir: &'a DataDir,
     pub(crate) surveyed: &'a Surveyed,
+    pub(crate) waiting: &'a crate::waiting::Waiting,
     pub(crate) peers: &'a Peers,
     pub(crate) not_applying: &'a NotApplying,
     pub(crate) nuraft: Option<&'a Link>,

@@ -66,6 +66,7 @@ pub(crate) enum Question {
     Tenants {
         from: i32,
     },
+    Holding(i32),
 }
 
 /// What a node says of itself.
@@ -280,6 +281,7 @@ impl StatusView<'_> {
             Question::Tenants { from } => {
                 encode(&serde_json::to_string(&self.tenants_page(GroupId::new(from)?)).ok()?)
             }
+            Question::Holding(id) => encode(&self.holding(GroupId::new(id)?)),
             Question::Transfers => encode(&shard.transfers()),
             Question::Census { founder, from } => encode(&self.census_page(founder, from)),
             Question::Groups { from } => {

@@ -3,9 +3,12 @@
 use super::options::GroupError;
 use roadstead_applier::GroupKey;
 use roadstead_base::state_machine::StateMachine;
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, opening::Identity};
 use roadstead_store::{GroupRecord, OpenedGroup};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Weak,
+};
 use tokio::sync::oneshot;
 
 pub(super) type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
@@ -15,6 +18,8 @@ pub(super) type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
 pub(super) struct Waiting {
     /// Groups that are being opened.
     pub(super) opening: BTreeSet<GroupId>,
+    /// The ids that calls of `open_group` have claimed.
+    pub(super) claims: BTreeMap<GroupId, Weak<Identity>>,
     /// Registry changes on their way to the disk.
     pub(super) changes: BTreeMap<u64, Change>,
     /// Groups that are added: told when they are open.

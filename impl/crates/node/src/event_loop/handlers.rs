@@ -98,6 +98,7 @@ impl EventLoop {
             options: &self.options,
             data_dir: &self.data_dir,
             surveyed: &self.surveyed,
+            waiting: &self.waiting,
             peers: &self.peers,
             not_applying: &self.not_applying,
             nuraft: self.nuraft.as_ref(),

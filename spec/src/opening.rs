@@ -1,0 +1,220 @@
+//! Decides what a node does when a program opens a group: create it, wait to be added, or refuse.
+//!
+//! Programs create groups without a coordinator, and two nodes may be given different options for
+//! one group id. The invariant *one group per id* says that they never both create a replica. A node
+//! first claims the id, then asks every peer, and holds the claim until its replica is durable. Of
+//! two conflicting nodes, the one that claims later therefore sees the other's claim or replica. A
+//! claim need not survive a crash, because the responses that depend on it do not either.
+//!
+//! This module's tests check the invariant in every interleaving of three nodes that may crash.
+
+#[cfg(test)]
+mod tests;
+
+use crate::{Incarnation, Index, NodeId, wire::StoreId};
+use alloc::{collections::BTreeMap, string::String, vec::Vec};
+use serde::{Deserialize, Serialize};
+
+/// What all replicas of a group must agree on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    first_incarnation: Incarnation,
+    service: String,
+    is_pbft: bool,
+}
+
+impl Identity {
+    /// The first incarnation covers the initial members, the generation and the genesis.
+    pub const fn new(first_incarnation: Incarnation, service: String, is_pbft: bool) -> Self {
+        Self { first_incarnation, service, is_pbft }
+    }
+
+    fn difference(&self, theirs: &Self) -> Option<Difference> {
+        if self.service != theirs.service {
+            Some(Difference::Service(theirs.service.clone()))
+        } else if self.is_pbft != theirs.is_pbft {
+            Some(Difference::Protocol)
+        } else {
+            (self != theirs).then_some(Difference::Incarnation)
+        }
+    }
+}
+
+/// How a peer's group differs.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Difference {
+    /// It runs this service.
+    #[error("the service {0:?}")]
+    Service(String),
+    /// It runs the other protocol.
+    #[error("a different protocol")]
+    Protocol,
+    /// It was created with other options.
+    #[error("different initial members, generation or genesis")]
+    Incarnation,
+}
+
+/// A running replica's view of the membership.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct View {
+    incarnation: Incarnation,
+    commit: Index,
+    members: Vec<NodeId>,
+}
+
+impl View {
+    /// `members` includes the learners.
+    pub const fn new(incarnation: Incarnation, commit: Index, members: Vec<NodeId>) -> Self {
+        Self { incarnation, commit, members }
+    }
+}
+
+/// What a node has under a group id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Holding {
+    /// Neither a claim nor a replica.
+    Nothing,
+    /// It is opening this group, and may not have a durable replica.
+    Claim(Identity),
+    /// A durable replica, with its view if it is running.
+    Replica(Identity, Option<View>),
+}
+
+/// What a node knows about one peer.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Peer {
+    /// Its response to a query that was sent under the current claim. A peer responds only if it
+    /// accepts this node's data directory.
+    pub holding: Option<Holding>,
+    /// Whether it has accepted this data directory before.
+    pub was_met: bool,
+    /// Set if it knows this node by another data directory, with that one's id once it has sent it.
+    pub other_store: Option<Option<StoreId>>,
+}
+
+/// What a node knows after it has asked each peer once.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Facts {
+    /// All of its peers.
+    pub peers: BTreeMap<NodeId, Peer>,
+    /// Whether it may have held a group of this protocol before it lost data.
+    pub has_lost_data: bool,
+    /// Whether it has completed a [census](crate::census) since then.
+    pub has_census: bool,
+    /// Whether its data directory holds no group.
+    pub is_empty: bool,
+    /// Whether it started so recently that healthy peers may not be connected yet.
+    pub is_connecting: bool,
+}
+
+/// What the node does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Decision {
+    /// Ask again, because these peers have not responded.
+    Wait(Vec<NodeId>),
+    /// Fail, because this peer has or is opening another group with the same id.
+    Conflict(NodeId, Difference),
+    /// Fail, because this peer knows the node by this other data directory.
+    WrongStore(NodeId, StoreId),
+    /// Create the replica.
+    Create {
+        /// Whether it may skip recovery although the node has lost data.
+        is_new: bool,
+    },
+    /// Report that the node is a member.
+    Member,
+    /// Report that the node waits to be added.
+    Joining,
+    /// Report that the node was removed.
+    Removed,
+}
+
+impl Facts {
+    fn holdings(&self) -> impl Iterator<Item = (NodeId, &Holding)> {
+        self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.holding.as_ref()?)))
+    }
+
+    fn silent(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
+        self.peers.iter().filter(|(_, peer)| peer.holding.is_none()).map(|(id, peer)| (*id, peer))
+    }
+
+    fn wait_for(&self, is_required: impl Fn(&Peer) -> bool) -> Option<Decision> {
+        let required = Vec::from_iter(self.silent().filter(|it| is_required(it.1)).map(|it| it.0));
+        (!required.is_empty()).then_some(Decision::Wait(required))
+    }
+
+    /// Whether `node` creates its replica itself. After a loss of data, it may no longer know a
+    /// founder that has left the cluster, and then waits for an invitation like a later member.
+    pub fn creates(&self, node: NodeId, founders: &[NodeId]) -> bool {
+        let knows_all = founders.iter().all(|it| *it == node || self.peers.contains_key(it));
+        founders.contains(&node) && (knows_all || !self.has_lost_data)
+    }
+
+    /// Decides for a node that has neither a replica nor a tombstone of the group.
+    pub fn without_replica(
+        &self,
+        node: NodeId,
+        founders: &[NodeId],
+        wanted: &Identity,
+    ) -> Decision {
+        let exists =
+            self.holdings().any(|(_, it)| matches!(it, Holding::Replica(it, _) if it == wanted));
+        let conflict = self.holdings().find_map(|(peer, holding)| match holding {
+            Holding::Nothing => None,
+            // That peer will see the existing replica, and fail.
+            Holding::Claim(_) if exists => None,
+            Holding::Claim(theirs) | Holding::Replica(theirs, _) => {
+                Some(Decision::Conflict(peer, wanted.difference(theirs)?))
+            }
+        });
+        let wrong_store =
+            self.silent().find_map(|(id, peer)| Some(Decision::WrongStore(id, peer.other_store??)));
+        let creates = self.creates(node, founders);
+        // A quorum of founders is not enough: a silent peer may run a group with this id alone.
+        // A replica that starts fenced founds nothing.
+        let may_found = !exists && (!self.has_lost_data || self.has_census);
+        // Only its peers can tell a new directory from a wiped one.
+        let may_be_wiped = |peer: &Peer| !self.has_lost_data && (self.is_empty || !peer.was_met);
+        let wait = self.wait_for(|peer| {
+            (creates && (may_found || may_be_wiped(peer)))
+                || peer.other_store.is_some()
+                || (!exists && self.is_connecting)
+        });
+        // A census cannot vouch for a group that only this node held.
+        let is_new = self.has_census && founders.len() > 1;
+        let done = if creates { Decision::Create { is_new } } else { Decision::Joining };
+        conflict.or(wrong_store).or(wait).unwrap_or(done)
+    }
+
+    /// Decides for a node whose replica's configuration, at `index`, does not name it. A new member
+    /// that is catching up passes through such configurations, so the most advanced peer decides.
+    pub fn with_unlisted_replica(
+        &self,
+        node: NodeId,
+        founders: &[NodeId],
+        (incarnation, index): (Incarnation, Index),
+        is_pbft: bool,
+    ) -> Decision {
+        let views = self.holdings().filter_map(|(_, holding)| match holding {
+            Holding::Replica(_, view) => view.as_ref(),
+            _ => None,
+        });
+        let newest = views
+            .filter(|it| it.incarnation == incarnation && it.commit >= index)
+            .map(|it| (it.commit, it.members.contains(&node)))
+            .max();
+        let guess = if founders.contains(&node) { Decision::Removed } else { Decision::Joining };
+        match newest {
+            Some((_, true)) => Decision::Member,
+            // In PBFT, a new member has a replica before any configuration names it.
+            Some((_, false)) if is_pbft => guess,
+            Some((_, false)) => Decision::Removed,
+            None => self.wait_for(|_| self.is_connecting).unwrap_or(guess),
+        }
+    }
+}
