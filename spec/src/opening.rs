@@ -76,10 +76,28 @@ impl View {
 pub enum Holding {
     /// Neither a claim nor a replica.
     Nothing,
-    /// It is opening this group, and may not have a durable replica.
+    /// It is opening this group, which may not exist yet.
     Claim(Identity),
     /// A durable replica, with its view if it is running.
     Replica(Identity, Option<View>),
+}
+
+impl Holding {
+    /// What a node reports about its replica. A node that has lost data creates a fenced replica
+    /// without hearing from all peers, so that proves nothing until it has a committed entry.
+    pub fn of_replica(
+        identity: Identity,
+        view: Option<View>,
+        is_durable: bool,
+        has_lost_data: bool,
+    ) -> Self {
+        let has_committed = view.as_ref().is_some_and(|it| it.commit > Index(0));
+        if is_durable && (has_committed || !has_lost_data) {
+            Self::Replica(identity, view)
+        } else {
+            Self::Claim(identity)
+        }
+    }
 }
 
 /// What a node knows about one peer.

@@ -32,8 +32,8 @@ fn can_split(shown: fn(Phase) -> Phase) -> bool {
     let wanted = |node: usize| identity(node as u64 / 2);
     let holding = |node, phase| match phase {
         Phase::Idle => Holding::Nothing,
-        Phase::Asking | Phase::Writing => Holding::Claim(wanted(node)),
-        Phase::Durable => Holding::Replica(wanted(node), None),
+        Phase::Asking => Holding::Claim(wanted(node)),
+        _ => Holding::of_replica(wanted(node), None, phase == Phase::Durable, false),
     };
     // Each node's phase, and the responses of its two peers.
     let mut pending = vec![<[(Phase, [Option<Phase>; 2]); 3]>::default()];
@@ -100,6 +100,16 @@ fn a_node_without_a_replica_waits_only_for_peers_that_matter() {
     let counted = Facts { has_lost_data: true, has_census: true, ..exists };
     assert_eq!(decide(&counted, &ALL), Decision::Create { is_new: true });
     assert_eq!(decide(&counted, &ALL[..1]), create);
+}
+
+#[test]
+fn an_empty_replica_on_a_node_that_lost_data_does_not_excuse_a_silent_peer() {
+    for (commit, waits) in [(None, true), (Some(0), true), (Some(1), false)] {
+        let view = commit.map(|it| View::new(Incarnation(1), Index(it), ALL.to_vec()));
+        let facts = facts([Some(Holding::of_replica(identity(1), view, true, true)), None]);
+        let decision = facts.without_replica(NODE, &ALL, &identity(1));
+        assert_eq!(matches!(decision, Decision::Wait(_)), waits);
+    }
 }
 
 #[test]

@@ -80,6 +80,7 @@ pub(crate) struct Attempt {
 pub(crate) struct Round {
     /// The event loop has a weak reference, so the claim also ends if the call is cancelled.
     claim: Arc<Identity>,
+    had_replica: bool,
     responses: BTreeMap<NodeId, Option<Holding>>,
 }
 
@@ -162,14 +163,13 @@ impl StatusView<'_> {
         let first = open::first_incarnation(self.options, record);
         let identity =
             Identity::new(first, record.service.clone(), record.protocol == Protocol::Pbft);
-        if self.waiting.added.contains_key(&group) {
-            return Holding::Claim(identity);
-        }
         let view = self.shard.summary(group).map(|it| {
             let members = it.voters.into_iter().chain(it.learners).map(NodeId).collect();
             View::new(record.incarnation, Index(it.commit), members)
         });
-        Holding::Replica(identity, view)
+        let is_durable = !self.waiting.added.contains_key(&group);
+        let has_lost_data = self.registry.boots().may_have_held(record.protocol);
+        Holding::of_replica(identity, view, is_durable, has_lost_data)
     }
 }
 
@@ -227,7 +227,8 @@ impl EventLoop {
             }
             facts.without_replica(node, &new.members, &identity)
         };
-        match round {
+        // Responses from before an invitation may not show this node as a member yet.
+        match round.filter(|it| it.had_replica == registry.group(group).is_some()) {
             Some(round) => self.carry_out_opening(decision, options, round.claim),
             None => Ok(self.next_round(group, Arc::new(identity), Vec::new())),
         }
@@ -282,7 +283,8 @@ impl EventLoop {
     fn next_round(&mut self, group: GroupId, claim: Arc<Identity>, silent: Vec<NodeId>) -> Step {
         self.waiting.claims.insert(group, Arc::downgrade(&claim));
         let responses = self.options.peers.keys().map(|&peer| (peer, None)).collect();
-        Step::Ask(Round { claim, responses }, silent)
+        let had_replica = self.registry.group(group).is_some();
+        Step::Ask(Round { claim, had_replica, responses }, silent)
     }
 
     fn begin_opening(&mut self, options: GroupOptions) -> Step {
