@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use roadstead_base::{
     env::Worker,
-    restore::{Begin, Progress},
+    restore::{Begin, Hash, Message, Progress},
 };
 use roadstead_rt::{
     time::{Instant, sleep},
@@ -153,9 +153,10 @@ impl Plan {
         Worker::spawn("restore", move || {
             // Nobody hears this error: the receiver has gone.
             let send = |piece| blocking_send(&sender, Ok(piece)).map_err(|_| Error::Cut);
+            let ids = Vec::from_iter(plan.chains.iter().map(|it| it.begin.id()));
             let (mut counts, mut held) = (vec![0; plan.chains.len()], None);
             let read = plan.commands(&mut |part, message| {
-                let piece = Piece { part, number: counts[part], message };
+                let piece = Piece { id: ids[part], part, number: counts[part], message };
                 counts[part] += 1;
                 if last == Some(part) && counts[part] == plan.chains[part].next.len() as u64 {
                     held = Some(piece);
@@ -172,6 +173,7 @@ impl Plan {
 }
 
 struct Piece {
+    id: Hash,
     part: usize,
     /// How many of its part come before it.
     number: u64,
@@ -181,6 +183,16 @@ struct Piece {
 impl Piece {
     const fn is_lacking(&self, progress: Progress) -> bool {
         matches!(progress, Progress::Loading(has) if has <= self.number)
+    }
+
+    /// On a slow link, an attempt that timed out is often still being replicated, and a copy would
+    /// queue behind it and time out too. An empty piece changes nothing, and returns the progress.
+    async fn resend(&self, target: &impl Target) -> Result<Progress, Fault> {
+        let empty = Message::Piece { id: self.id, next: Hash::default(), body: Bytes::new() };
+        match target.write(empty.encode()).await? {
+            progress if self.is_lacking(progress) => target.write(self.message.clone()).await,
+            progress => Ok(progress),
+        }
     }
 
     /// Takes the answer to the first attempt, when the group has all pieces before. A piece that
@@ -198,7 +210,7 @@ impl Piece {
             Err(fault) => return Err(fault),
         }
         if self.is_lacking(*progress) {
-            *progress = persist(time, async || target.write(self.message.clone()).await).await?;
+            *progress = persist(time, async || self.resend(target).await).await?;
         }
         match *progress {
             now if self.is_lacking(now) => {
@@ -220,13 +232,16 @@ mod tests {
         Source,
         file::{Header, Record, Writer},
     };
-    use roadstead_base::restore::{Hash, Message, Origin, link};
+    use roadstead_base::restore::{Origin, link};
     use sha2::{Digest, Sha256};
     use std::cell::Cell;
 
     /// A group that takes only the next piece of its chain. Of three writes, one is slow and one
     /// is lost.
+    #[derive(Default)]
     struct Unordered {
+        /// Large pieces take effect only after their requests have timed out.
+        has_slow_link: bool,
         wanted: Cell<Hash>,
         has: Cell<u64>,
         writes: Cell<u64>,
@@ -251,9 +266,12 @@ mod tests {
             let Some(Message::Piece { next, body, .. }) = Message::decode(&piece) else {
                 panic!("no piece")
             };
-            if link(&Sha256::digest(body).into(), &next) == self.wanted.get() {
+            if link(&Sha256::digest(&body).into(), &next) == self.wanted.get() {
                 self.wanted.set(next);
                 self.has.set(self.has.get() + 1);
+            }
+            if self.has_slow_link && body.len() > 1_000 {
+                return Err(Fault::Transient("timed out".to_owned()));
             }
             let is_done = self.wanted.get() == [0; 32];
             Ok(if is_done { Progress::Done } else { Progress::Loading(self.has.get()) })
@@ -261,7 +279,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pieces_that_are_lost_or_overtake_others_are_sent_again() {
+    async fn a_load_survives_pieces_that_are_lost_reordered_or_slow() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let mut writer = Writer::new(&file).unwrap();
         let header = Header {
@@ -283,10 +301,13 @@ mod tests {
         writer.finish().unwrap();
 
         let plan = Arc::new(Plan::new(Source::open(file.path(), true).unwrap(), 0).unwrap());
-        let group = [Unordered { wanted: Cell::default(), has: 0.into(), writes: 0.into() }];
-        let (mut progress, mut steps, time) = ([Progress::NotBegun], 0, Duration::from_secs(60));
-        plan.close(&group, &mut progress, time).await.unwrap();
-        plan.load(&group, &mut progress, time, || steps += 1).await.unwrap();
-        assert_eq!((progress, group[0].has.get(), steps), ([Progress::Done], 10, 10));
+        for has_slow_link in [false, true] {
+            let group = [Unordered { has_slow_link, ..Unordered::default() }];
+            let (mut progress, mut steps, time) =
+                ([Progress::NotBegun], 0, Duration::from_secs(60));
+            plan.close(&group, &mut progress, time).await.unwrap();
+            plan.load(&group, &mut progress, time, || steps += 1).await.unwrap();
+            assert_eq!((progress, group[0].has.get(), steps), ([Progress::Done], 10, 10));
+        }
     }
 }
