@@ -73,7 +73,7 @@ impl GroupHandler<'_> {
                 warn_if_in_the_way(here, incarnation, invitation.generation);
             }
         } else if let Err(error) = self.join(group, incarnation, invitation) {
-            roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it");
+            roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it yet");
         }
     }
 
@@ -132,7 +132,7 @@ impl GroupHandler<'_> {
                 self.waiting.changes.insert(ticket, Change::Open(Box::new(opened)));
             }
             Err(error) => {
-                roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it")
+                roadstead_base::group_warn!(%group, %error, "this node was added to a group, but cannot join it yet")
             }
         }
     }

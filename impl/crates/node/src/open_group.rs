@@ -56,8 +56,9 @@ impl Opened {
             Self::Member(group) | Self::Joining(group) => return Ok(group),
             Self::Removed(group) => (
                 group.id(),
-                "this node was removed from the group; to add it again, keep it running and call \
-                 `Group::change_members` (PBFT: `Handle::approve_members`) on the members",
+                "this node was removed from the group; to add it again, match on \
+                 `Opened::Removed` and keep running, then call `Group::change_members` (PBFT: \
+                 `Handle::approve_members`) on the members",
             ),
             Self::Deleted(group) => (
                 group,
@@ -262,8 +263,8 @@ impl EventLoop {
             Decision::Wait(silent) => Ok(self.next_round(group, claim, silent)),
             Decision::Conflict(peer, difference) => refuse(format!(
                 "node {peer} already has a group with this id, or is opening one, but with \
-                 {difference}; pass the same `GroupOptions` on all nodes, including nodes that \
-                 join later"
+                 {difference}; either node may be wrong, so pass the same `GroupOptions` on all \
+                 nodes, including nodes that join later"
             )),
             Decision::WrongStore(peer, store) => refuse(format!(
                 "node {peer} knows this node by a different data directory; restore that \

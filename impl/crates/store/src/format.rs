@@ -95,7 +95,8 @@ pub enum FormatError {
     /// The directory belongs to another cluster.
     #[error(
         "data directory {} belongs to cluster {found:032x}, but the configuration says cluster \
-         {expected:032x}; set `data` to a directory of this cluster",
+         {expected:032x}; correct `cluster`, or set `data` to a directory of this cluster (an \
+         empty one, if this node has never joined it)",
         dir.display()
     )]
     OtherCluster {

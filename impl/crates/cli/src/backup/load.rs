@@ -431,5 +431,9 @@ pub(crate) fn failure(fault: Fault) -> Failure {
 }
 
 fn interrupted(why: impl ToString) -> Failure {
-    Failure::unavailable(why.to_string(), "run the command again; it resumes where it stopped")
+    Failure::unavailable(
+        why.to_string(),
+        "run the command again; it resumes where it stopped, and until then a partly restored group \
+         rejects clients (on a slow link, also increase --timeout)",
+    )
 }

@@ -19,7 +19,7 @@ use roadstead_base::{
     tenants::{TenantInfo, TenantList, TenantResponse},
 };
 use roadstead_spec::{
-    cluster::Certificate,
+    cluster::{Certificate, health::Health},
     tenant::{TenantId, TenantState},
 };
 
@@ -139,7 +139,10 @@ fn figures(TenantInfo { usage, limits, .. }: &TenantInfo) -> [Figure; 5] {
 }
 
 fn state(tenant: &TenantInfo) -> String {
-    let state = format!("{:?}", tenant.state).to_lowercase();
+    let state = match (tenant.state, tenant.health) {
+        (TenantState::Serving, Some(health @ Health::Unavailable)) => health.name().to_owned(),
+        (state, _) => format!("{state:?}").to_lowercase(),
+    };
     match (tenant.is_purging, tenant.is_effective) {
         (true, _) => "purging".to_owned(),
         (false, true) => state,
