@@ -79,14 +79,17 @@ fn thousands_of_awake_groups_keep_their_leaders_with_few_ticks_and_still_fail_ov
         member.shard.set_priority(None, roadstead_spec::priority::DEFAULT);
     }
     let elections = cluster.elections();
-    for _ in 0..4 {
-        let deadline = cluster.now.plus(100);
-        let writes = (1..=GROUPS).filter_map(GroupId::new).map(|group| {
-            let (operation, reply) = (Operation::Write("x".into()), ReplyTo::Nobody);
-            Input::Local { group, request: Request { operation, deadline, reply } }
-        });
-        cluster.members.get_mut(&NODES[0]).unwrap().inbox.extend(writes);
-        cluster.run(700);
+    for _ in 0..3 {
+        // Groups with evenly spaced, infrequent writes would sleep between them.
+        for pause_ms in [100, 100, 700] {
+            let deadline = cluster.now.plus(100);
+            let writes = (1..=GROUPS).filter_map(GroupId::new).map(|group| {
+                let (operation, reply) = (Operation::Write("x".into()), ReplyTo::Nobody);
+                Input::Local { group, request: Request { operation, deadline, reply } }
+            });
+            cluster.members.get_mut(&NODES[0]).unwrap().inbox.extend(writes);
+            cluster.run(pause_ms);
+        }
         for member in cluster.members.values() {
             assert_eq!(member.shard.leading, member.shard.counts().leading);
         }
