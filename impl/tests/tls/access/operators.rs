@@ -259,6 +259,7 @@ async fn root_uses_the_commands_and_repairs_the_group_of_the_users() {
     refused("ann", "kv get other/secret", "permission denied");
     refused("ann:guess", "kv get mine/a", "authentication failed");
     refused("", "kv get mine/a", "add --user");
+    refused("", "kv watch mine/a", "add --user");
     refused("ann:guess", "bench --seconds 1", "authentication failed");
     refused("ann", "kv watch other/secret --json", r#""code":"forbidden""#);
     refused("", "log show", "operator add COMMON_NAME --certificate");
