@@ -1,7 +1,7 @@
 //! Deterministic simulation: they hold, a seed repeats its run, and what is broken on purpose is
 //! noticed.
 
-use clap::{Parser, ValueEnum};
+use clap::{CommandFactory, Parser, ValueEnum};
 use roadstead_conformance::sim::{
     self,
     bug::Bug,
@@ -10,7 +10,7 @@ use roadstead_conformance::sim::{
     log_store::{self, Coverage, Fsync},
     losses::Forgetting,
     mix::Mix,
-    plan::{Fault, FaultKind, KINDS_MIN, Plan},
+    plan::{FAULTS_UNTIL_MIN, Fault, FaultKind, KINDS_MIN, Plan},
     tally::{Check, Excuse},
 };
 use roadstead_spec::NodeId;
@@ -286,14 +286,35 @@ fn new_seeds_are_printed() {
     assert_ne!([first, last], again);
 }
 
+#[derive(Parser)]
+struct Typed {
+    #[command(flatten)]
+    mix: Mix,
+}
+
+#[test]
+fn every_accepted_combination_of_options_draws_plans() {
+    let parse = |line: &str| Typed::try_parse_from(line.split(' ')).ok().map(|typed| typed.mix);
+    let command = Typed::command();
+    let flags = command.get_arguments().filter(|it| !it.get_action().takes_values());
+    let with_values = ["protocol raft", "protocol pbft", "lose wipe,replace,old-copy,live-copy"];
+    let mut accepted = vec!["sim".to_owned()];
+    for option in flags.filter_map(clap::Arg::get_long).chain(with_values) {
+        let longer = accepted.iter().map(|line| format!("{line} --{option}"));
+        accepted.extend(Vec::from_iter(longer.filter(|line| parse(line).is_some())));
+    }
+    assert!(accepted.iter().any(|line| line == "sim --twins --epochs --liveness"));
+    for line in accepted {
+        let mix = parse(&line).unwrap();
+        for seed in (1..=30).chain(u64::MAX - 9..=u64::MAX) {
+            assert!(mix.plan(seed).faults_until >= FAULTS_UNTIL_MIN, "{line} --seeds {seed}");
+        }
+    }
+}
+
 /// Goal: the options that are printed for a seed of `--vary` give the same plan.
 #[test]
 fn drawn_options_can_be_typed() {
-    #[derive(Parser)]
-    struct Typed {
-        #[command(flatten)]
-        mix: Mix,
-    }
     let vary = Mix { vary: true, ..Mix::default() };
     for seed in 1..=200 {
         let typed = Typed::try_parse_from(format!("sim{}", vary.of(seed)).split(' ')).unwrap();

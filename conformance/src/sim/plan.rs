@@ -25,6 +25,9 @@ pub(super) const SECOND: Micros = 1_000_000;
 /// Nodes of a run with pbft groups: one of them may fail.
 const PBFT_NODES: u32 = 4;
 
+/// The shortest period of faults in any run. Faults are drawn with a margin at both of its ends.
+pub const FAULTS_UNTIL_MIN: Micros = 3 * SECOND;
+
 /// Least number of kinds of fault in a run.
 pub const KINDS_MIN: usize = 6;
 
@@ -168,7 +171,7 @@ pub struct Plan {
     pub keys: u64,
     /// Longest pause of a client between two requests.
     pub think: Micros,
-    /// When the faults are over.
+    /// When the faults are over; at least [`FAULTS_UNTIL_MIN`].
     pub faults_until: Micros,
     /// In the order of their moments.
     pub faults: Vec<Fault>,

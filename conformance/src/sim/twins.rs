@@ -10,7 +10,7 @@
 
 use super::{
     cluster::Cluster,
-    plan::{Fault, FaultKind, MILLI, Plan, SECOND},
+    plan::{FAULTS_UNTIL_MIN, Fault, FaultKind, MILLI, Plan, SECOND},
     world::network,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -42,7 +42,8 @@ impl Plan {
         faults.extend(plan.faults.iter().filter(remains).take(2));
         faults.sort_by_key(|fault| fault.at);
         let (twin, groups) = (Some(NodeId(plan.nodes + 1)), plan.groups[..1].to_vec());
-        Self { liar: Some(liar), twin, groups, faults, faults_until: at, ..plan }
+        let faults_until = at.max(FAULTS_UNTIL_MIN);
+        Self { liar: Some(liar), twin, groups, faults, faults_until, ..plan }
     }
 
     const fn twins_overhear(&self) -> bool {
