@@ -157,7 +157,7 @@ fn options(told: &Told, ground: Ground) -> io::Result<Options> {
         beside_pbft: told.beside_pbft,
         clients: told.clients,
         duration: Duration::try_from_secs_f64(told.minutes * 60.0)
-            .map_err(|_| io::Error::other("--minutes: a number that is not negative"))?,
+            .map_err(|_| io::Error::other("--minutes must be a non-negative number"))?,
         faults: told.faults.clone().unwrap_or_else(all),
         seed: told.seed.unwrap_or_else(|| rand::make_rng::<StdRng>().random()),
         stale_reads: told.stale_reads,
@@ -197,8 +197,8 @@ fn summary(options: &Options, outcome: &Outcome) {
         outcome.leads()
     );
     println!(
-        "{} requests answered (p50 {:.1?}, p99 {:.1?}, max {:.1?}, longest gap {:.1?}), \
-         {} changes of unknown outcome, {} operations and {} events of watches checked",
+        "{} requests completed (p50 {:.1?}, p99 {:.1?}, max {:.1?}, longest gap {:.1?}), \
+         {} writes with unknown outcome, {} operations and {} watch events checked",
         outcome.answered,
         latencies.p50,
         latencies.p99,
@@ -209,18 +209,18 @@ fn summary(options: &Options, outcome: &Outcome) {
         outcome.events
     );
     println!(
-        "{} records in {} boots ({} killed), {} steps executed again",
+        "{} records from {} process starts ({} killed), {} steps replayed",
         figures.records, figures.boots, figures.killed, figures.steps
     );
     let nemesis::Counted { done, unknown } = outcome.counted;
     println!("a native client has counted to {done}, with {unknown} unknown outcomes");
     println!("{}", outcome.kept);
-    outcome.accused.iter().for_each(|node| println!("node {node} is proved to lie"));
+    outcome.accused.iter().for_each(|node| println!("node {node} is proved to be Byzantine"));
     for violation in &outcome.violations {
         println!("VIOLATED: {violation}");
     }
     if outcome.violations.is_empty() {
-        println!("verdict: nothing is violated");
+        println!("verdict: no violations");
     }
 }
 

@@ -109,7 +109,7 @@ impl fmt::Display for NotLinearizable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "after {} operations the value is {:?}, and what must come next is one of",
+            "after {} operations the value is {:?}, but the next operation must be one of",
             self.placed, self.value
         )?;
         self.stuck.iter().take(TOLD_MAX).try_for_each(|operation| write!(f, "\n  {operation:?}"))

@@ -244,8 +244,8 @@ fn tell(verdict: &Verdict, decided: &[(Outcome, u64)]) -> io::Result<()> {
     let (figures, mut out) = (&verdict.figures, io::stdout().lock());
     writeln!(
         out,
-        "{} records of {} nodes in {} boots ({} killed), {:.1} MB; {} steps executed again, {} \
-         recoveries compared; {:.1} s, {:.0} records/s",
+        "{} records of {} nodes from {} process starts ({} killed), {:.1} MB; {} steps replayed, \
+         {} recoveries compared; {:.1} s, {:.0} records/s",
         figures.records,
         figures.nodes,
         figures.boots,

@@ -93,7 +93,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 }
 
 fn tell(hunted: &[Hunted], begun: Instant) {
-    println!("{:<22} {:>5} {:>9} {:>9}  noticed as", "mutant", "seed", "after", "records");
+    println!("{:<22} {:>5} {:>9} {:>9}  detected as", "mutant", "seed", "after", "records");
     let alone = hunted.len() == 1;
     for one in hunted {
         let after = format!("{:.3} s", one.after as f64 / 1e6);
@@ -108,7 +108,7 @@ fn tell(hunted: &[Hunted], begun: Instant) {
             println!(
                 "  {}\n  {}",
                 one.injected.bug.words(),
-                one.found.as_deref().unwrap_or("nothing is broken")
+                one.found.as_deref().unwrap_or("no violation")
             );
         }
     }
@@ -116,7 +116,7 @@ fn tell(hunted: &[Hunted], begun: Instant) {
         hunted.iter().partition(|one| one.injected.sign.is_some());
     let good = |all: &[&Hunted]| all.iter().filter(|one| one.is_good()).count();
     println!(
-        "mutants: {} of {} noticed, {} of {} controls hold; {:.1} s",
+        "mutants: {} of {} detected, {} of {} controls pass; {:.1} s",
         good(&mutants),
         mutants.len(),
         good(&controls),

@@ -213,13 +213,13 @@ fn tell(sums: &Sums, took: Duration) {
         took.as_secs_f64()
     );
     if sums.struck > 0 {
-        println!("{} aimed faults met their moment", sums.struck);
+        println!("{} aimed faults were triggered", sums.struck);
     }
     if sums.lost > 0 {
         println!("{} data directories lost, {} histories set aside", sums.lost, sums.set_aside);
     }
     if sums.epochs > 0 {
-        println!("{} changes of the members of pbft groups", sums.epochs);
+        println!("{} membership changes in PBFT groups", sums.epochs);
     }
     print!("{}", sums.tally);
 }
@@ -229,20 +229,20 @@ fn explain(seed: u64, report: &Report, options: &Options) {
     let Some(violation) = &report.violation else { return };
     println!("\nseed {seed}: VIOLATED at {:.3} s\n  {}", violation.at as f64 / 1e6, violation.what);
     if !violation.timeline.is_empty() {
-        println!("  the last records there:");
+        println!("  last trace records:");
         violation.timeline.iter().for_each(|line| println!("    {line}"));
     }
     let whole = whole_plan(seed, options);
     let kept = options.faults.clone().unwrap_or_else(|| sim::shrink(&whole));
     let numbers: Vec<String> = kept.iter().map(ToString::to_string).collect();
-    println!("  faults without which it does not fail:");
+    println!("  minimal set of faults:");
     kept.iter()
         .filter_map(|number| whole.faults.get(*number))
         .for_each(|fault| println!("    {fault}"));
     let mix = options.mix.of(seed);
     let inject = options.inject.map(|bug| format!(" --inject {bug:?}")).unwrap_or_default();
     println!(
-        "  again: roadstead-conformance sim --seeds {seed} --faults {}{mix}{inject} --log info",
+        "  reproduce: roadstead-conformance sim --seeds {seed} --faults {}{mix}{inject} --log info",
         numbers.join(",")
     );
 }

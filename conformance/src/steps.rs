@@ -43,7 +43,7 @@ pub fn write(folder: &Path, group: GroupId, out: &mut impl Write) -> Result<(), 
     let mut observer = Observer { folder, group, incarnation: None, members: BTreeMap::new(), out };
     read(run, &mut observer)?;
     if observer.members.is_empty() {
-        return Err(NoModule::Group(group, "no records of it are here".into()));
+        return Err(NoModule::Group(group, "the trace has no records of it".into()));
     }
     Ok(())
 }

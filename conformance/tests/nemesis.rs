@@ -1,4 +1,4 @@
-//! Real nodes under faults: a run in which nothing is violated, and one in which something is.
+//! Real nodes under faults: a run in which no violations, and one in which something is.
 
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
 use roadstead_tools::{Tool, require, timing_target};
@@ -28,7 +28,7 @@ fn nemesis_in(dir: &Path, args: &[&str]) -> (Output, Value) {
         .unwrap();
     if let Ok(page) = fs::read_to_string(dir.join("report.html")) {
         assert!(
-            page.contains(if output.status.success() { "nothing is violated" } else { "VIOLATED" }),
+            page.contains(if output.status.success() { "no violations" } else { "VIOLATED" }),
             "the page says what the exit code says"
         );
     }
@@ -109,7 +109,7 @@ fn a_sick_disk_costs_no_lease_and_misleads_no_probe() {
     assert!(outcome["faults"].as_array().unwrap().len() >= 2, "{outcome:#}");
 }
 
-/// The outcome of a run in namespaces with one kind of fault, in which nothing is violated.
+/// The outcome of a run in namespaces with one kind of fault, in which no violations.
 #[track_caller]
 fn with_only(fault: &str) -> Value {
     require(Tool::Root);
@@ -204,7 +204,7 @@ async fn lost_leases_and_locks_are_noticed() {
     let (output, outcome) = run.join().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
     let violations = outcome["violations"].to_string();
-    for what in ["loses a lease that it renews", "loses a lock while its lease lives"] {
+    for what in ["loses a lease that it renews", "loses a lock before its lease expires"] {
         assert!(violations.contains(what), "{what}: {violations}");
     }
 }

@@ -38,7 +38,7 @@ impl Look {
         match self {
             Self::Read => "I-L6 is violated: a serializable read misses an acknowledged put",
             Self::Compare => "I-L6 is violated: a compare misses an acknowledged put",
-            Self::Watch => "I-L6 is violated: a watch from now begins before an acknowledged put",
+            Self::Watch => "I-L6 is violated: a new watch starts before an acknowledged put",
             Self::Compaction => "I-L6 is violated: a read misses an acknowledged compaction",
         }
     }

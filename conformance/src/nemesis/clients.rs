@@ -240,7 +240,9 @@ impl Client {
                         (None, range.kvs.pop())
                     }
                     other => {
-                        return Err(Status::data_loss(format!("a transaction answers {other:?}")));
+                        return Err(Status::data_loss(format!(
+                            "unexpected transaction response: {other:?}"
+                        )));
                     }
                 }
             }
@@ -276,7 +278,7 @@ pub(super) fn number(item: Option<mvccpb::KeyValue>) -> Result<Value, Status> {
     let Some(item) = item else { return Ok(None) };
     let number =
         std::str::from_utf8(&item.value).ok().and_then(|text| text.trim_end().parse().ok());
-    number.map(Some).ok_or_else(|| Status::data_loss("a value that nobody wrote is stored"))
+    number.map(Some).ok_or_else(|| Status::data_loss("read a value that no client has written"))
 }
 
 fn encode(key: u64, change: Change, value_bytes: usize, stale: bool) -> Asked {

@@ -242,7 +242,7 @@ impl Cluster {
                 && !faults.clone().any(is_told)
             {
                 violations.push(format!(
-                    "node {} ended by itself ({status}): {}",
+                    "node {} exited unexpectedly ({status}): {}",
                     node.id,
                     node.last_error()
                 ));

@@ -37,7 +37,7 @@ pub enum Kind {
     FullDisk,
     /// All disks are nearly full, and the nodes fill them with large values.
     LogGrowth,
-    /// The name server hangs, and all connections between nodes break.
+    /// The name server hangs, and all connections between nodes are reset.
     Names,
     /// A wall clock is wrong.
     Clock,
@@ -314,45 +314,49 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Kill(node) => write!(f, "node {node} is killed"),
-            Self::Pause(node) => write!(f, "node {node} stalls"),
+            Self::Pause(node) => write!(f, "node {node} is paused"),
             Self::Partition(island) => {
-                write!(f, "{island:?} and the others do not hear each other")
+                write!(f, "nodes {island:?} are partitioned from the others")
             }
-            Self::OneWay { from, to } => write!(f, "node {from} is not heard by {to:?}"),
-            Self::Ring => write!(f, "each node hears its neighbours only"),
-            Self::Delay(delay) => write!(f, "everything between nodes comes {delay:?} later"),
-            Self::Reset => write!(f, "all connections between nodes break"),
+            Self::OneWay { from, to } => {
+                write!(f, "packets from node {from} to nodes {to:?} are dropped")
+            }
+            Self::Ring => write!(f, "each node reaches only its neighbours"),
+            Self::Delay(delay) => write!(f, "traffic between nodes is delayed by {delay:?}"),
+            Self::Reset => write!(f, "all connections between nodes are reset"),
             Self::SlowDisk(node, longer) | Self::CrawlingDisk(node, longer) => {
-                write!(f, "each sync of node {node} takes {longer:?} longer")
+                write!(f, "each fsync on node {node} takes {longer:?} longer")
             }
-            Self::StalledDisk(node) => write!(f, "no sync of node {node} ends"),
+            Self::StalledDisk(node) => write!(f, "fsync hangs on node {node}"),
             Self::AllDisksSlow(longer) => {
-                write!(f, "each sync of all nodes takes {longer:?} longer")
+                write!(f, "each fsync on all nodes takes {longer:?} longer")
             }
             Self::FullDisk { node, entirely: true } => {
-                write!(f, "node {node} has no room on its disk")
+                write!(f, "the disk of node {node} is full")
             }
             Self::FullDisk { node, entirely: false } => {
-                write!(f, "node {node} has little room on its disk")
+                write!(f, "the disk of node {node} is almost full")
             }
-            Self::LogGrowth => write!(f, "values of 1 MB fill the last room on all disks"),
-            Self::Names => write!(f, "the name server hangs, and all nodes dial again"),
+            Self::LogGrowth => write!(f, "values of 1 MB fill all disks"),
+            Self::Names => write!(f, "the name server hangs, and all nodes reconnect"),
             Self::Clock(node, ahead) => write!(f, "the clock of node {node} is {ahead} s ahead"),
-            Self::Regroup => write!(f, "a group is removed and added anew, node after node"),
+            Self::Regroup => write!(f, "a group is removed and added again, one node at a time"),
             Self::OldCopy(node) => write!(
                 f,
-                "the data folder of node {node} is copied, and replaced by the copy later"
+                "the data directory of node {node} is copied, and later replaced by the copy"
             ),
             Self::Silent => {
-                write!(f, "all connections between nodes stay open and carry nothing any more")
+                write!(f, "all connections between nodes stay open, but drop all data")
             }
             Self::Large => write!(f, "clients write and read values of 1 MB"),
             Self::SlowLinks(mbit) => write!(f, "values of 1 MB go over links of {mbit} Mbit/s"),
-            Self::Stop(node) => write!(f, "node {node} is told to stop"),
-            Self::Lead => write!(f, "leaders pass their groups on"),
-            Self::Members(_) => write!(f, "the members change"),
-            Self::Wipe(node) => write!(f, "node {node} is wiped, and gets --replaces later"),
-            Self::Replace(node) => write!(f, "node {node} is wiped, and gets --replaces"),
+            Self::Stop(node) => write!(f, "node {node} shuts down gracefully"),
+            Self::Lead => write!(f, "leaders transfer their leadership"),
+            Self::Members(_) => write!(f, "the membership changes"),
+            Self::Wipe(node) => {
+                write!(f, "node {node} is wiped, and later restarted with --replaces")
+            }
+            Self::Replace(node) => write!(f, "node {node} is wiped, and restarted with --replaces"),
         }
     }
 }

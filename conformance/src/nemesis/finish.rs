@@ -61,7 +61,7 @@ pub(super) async fn settle(
     {
         if !client.read(node, place).await {
             violations.push(format!(
-                "key {} of group {} cannot be read through node {}, and there is no fault",
+                "key {} of group {} cannot be read through node {}, although all faults have ended",
                 place.1, place.0, ids[node]
             ));
         }
@@ -99,7 +99,9 @@ async fn delivered(book: &Shared) -> Result<(), String> {
     let begun = Instant::now();
     while !book.lock().revisions.values().all(|revisions| revisions.are_delivered()) {
         if begun.elapsed() > DEADLINE {
-            return Err(format!("a watcher lacks changes {DEADLINE:?} after the last write"));
+            return Err(format!(
+                "a watcher is still missing events {DEADLINE:?} after the last write"
+            ));
         }
         sleep(LOOK).await;
     }
@@ -129,7 +131,7 @@ async fn level(options: &Options) -> Result<(), String> {
         }
         if begun.elapsed() > DEADLINE {
             return Err(format!(
-                "not all members have applied the same {DEADLINE:?} after the last write: {told:?}"
+                "applied indices still differ {DEADLINE:?} after the last write: {told:?}"
             ));
         }
         sleep(LOOK).await;
@@ -143,7 +145,7 @@ async fn end(nodes: &mut [Node]) -> Vec<String> {
         for node in nodes.iter_mut() {
             match node.ended() {
                 Some(status) if !status.success() => violations.push(format!(
-                    "node {} was to end in order ({status}): {}",
+                    "node {} failed during a graceful shutdown ({status}): {}",
                     node.id,
                     node.last_error()
                 )),
@@ -151,7 +153,7 @@ async fn end(nodes: &mut [Node]) -> Vec<String> {
             }
         }
         if begun.elapsed() > DEADLINE {
-            violations.push(format!("not all nodes end within {DEADLINE:?}"));
+            violations.push(format!("not all nodes have shut down within {DEADLINE:?}"));
             break;
         }
         sleep(LOOK).await;

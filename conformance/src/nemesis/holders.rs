@@ -59,7 +59,7 @@ pub(super) async fn run(
         };
         if renewals.confirm().await && has_lost_lock {
             let case = format!("the key of lease {lease:x} in group {group} is gone");
-            visitor.report("a client loses a lock while its lease lives", &case);
+            visitor.report("a client loses a lock before its lease expires", &case);
         }
         revoke(&visitor, group, lease, turn).await;
     }
@@ -82,7 +82,9 @@ async fn hold(visitor: &Visitor, group: i32, lease: i64, mut turn: usize) -> boo
             Ok(answer) => match first(answer) {
                 Some(first) if first == key => visitor.count(|kept| &mut kept.locks),
                 first => {
-                    let case = format!("{key:?} has that of group {group}, behind {first:?}");
+                    let case = format!(
+                        "{key:?} holds the lock of group {group}, but is queued behind {first:?}"
+                    );
                     visitor.report("a lock has two holders", &case);
                 }
             },

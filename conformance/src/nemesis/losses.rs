@@ -34,7 +34,10 @@ pub(super) struct Losses {
 impl Losses {
     /// Of a cluster that has just started.
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
-        Self { waits: addresses.into_iter().map(is_met).collect(), what: "all nodes meet".into() }
+        Self {
+            waits: addresses.into_iter().map(is_met).collect(),
+            what: "all nodes to connect".into(),
+        }
     }
 
     fn wait(&mut self, what: String, until: impl Future<Output = ()> + Send + 'static) {
@@ -65,7 +68,9 @@ impl Losses {
     pub(super) async fn ready(&mut self) -> Option<String> {
         let all = async { while self.waits.join_next().await.is_some() {} };
         let is_late = timeout(DEADLINE, all).await.is_err();
-        is_late.then(|| format!("not within {DEADLINE:?} after the last fault: {}", self.what))
+        is_late.then(|| {
+            format!("timed out {DEADLINE:?} after the last fault, waiting for {}", self.what)
+        })
     }
 }
 
@@ -76,7 +81,7 @@ impl Cluster {
         node.kill();
         node.copy_data().await?;
         node.start()?;
-        self.losses.wait(format!("node {id} reaches all others"), is_met(self.address(id)));
+        self.losses.wait(format!("node {id} to reach all others"), is_met(self.address(id)));
         Ok(())
     }
 
@@ -92,7 +97,7 @@ impl Cluster {
 
     /// Starts a node on an empty folder, without `--replaces`.
     pub(super) async fn wipe(&mut self, id: u32) -> Result<(), Failed> {
-        self.losses.wait(format!("node {id} is replaced"), std::future::pending());
+        self.losses.wait(format!("node {id} to be replaced"), std::future::pending());
         let node = self.node(id);
         node.kill();
         node.wipe_data().await?;
@@ -108,7 +113,7 @@ impl Cluster {
 
     fn bring_back(&mut self, id: u32) -> Result<(), Failed> {
         let back = is_back(self.address(id), self.addresses(), self.groups.clone());
-        self.losses.wait(format!("the members of node {id} have their data again"), back);
+        self.losses.wait(format!("the replicas of node {id} to recover"), back);
         self.node(id).start()
     }
 }

@@ -191,7 +191,7 @@ pub enum Failed {
         source: io::Error,
     },
     /// The namespaces cannot be made.
-    #[error("the network or the disks of the nodes cannot be made: {0}; try --ground loopback")]
+    #[error("failed to set up the nodes' network or disks: {0}; try --ground loopback")]
     Ground(String),
     /// What this kind of fault needs is missing.
     #[error("{0:?} needs {1}; leave it out of --faults, or fix that")]
@@ -200,10 +200,10 @@ pub enum Failed {
     #[error("pbft needs {PBFT_MEMBERS_MIN} nodes; raise --nodes")]
     TooFew,
     /// The cluster did not serve at first.
-    #[error("the cluster does not serve: {0}; the logs are in n*/log of the run's folder")]
+    #[error("the cluster failed to start: {0}; see n*/log in the run's directory")]
     NeverServed(String),
     /// The records.
-    #[error("the records cannot be checked: {0}")]
+    #[error("failed to replay the traces: {0}")]
     Records(#[from] Unreadable),
 }
 
@@ -270,7 +270,8 @@ pub async fn run(
     stop.send_replace(true);
     asking.join_all().await;
     if timeout(RELEASE_MAX, holding.join_all()).await.is_err() {
-        violations.push(format!("a lease cannot be given up {RELEASE_MAX:?} after the last fault"));
+        violations
+            .push(format!("a lease could not be revoked within {RELEASE_MAX:?} of the last fault"));
     }
     drop(probing);
     cluster.large.answered().await;
@@ -278,7 +279,9 @@ pub async fn run(
     let counted = counted.map_err(|why| violations.push(why)).unwrap_or_default();
     let accused = finish::accused(options).await;
     let wronged = accused.iter().filter(|node| Some(**node) != options.liar());
-    violations.extend(wronged.map(|node| format!("node {node} does not lie, and is accused")));
+    violations.extend(
+        wronged.map(|node| format!("node {node} is correct, but was reported as Byzantine")),
+    );
     let lasted = begun.elapsed();
     violations.extend(finish::settle(&mut cluster, &mut last, &book, options).await?);
     drop(watching);
@@ -293,7 +296,7 @@ pub async fn run(
         Ok(checked) => checked,
         Err(broken) => {
             violations.push(format!(
-                "{broken}; all of it is in {}",
+                "{broken}; the full history is in {}",
                 broken.keep(&options.folder)?.display()
             ));
             0
@@ -362,7 +365,7 @@ pub fn needs(kind: Kind, nodes: u32, ground: Ground, protocol: Protocol) -> Opti
         Kind::Lead if protocol == Protocol::Pbft => Some("--protocol raft"),
         Kind::Members if protocol == Protocol::Pbft && nodes < 5 => Some("five nodes (--nodes 5)"),
         _ if kind.loses_data() && protocol == Protocol::Pbft && nodes < 7 => {
-            Some("seven nodes (--nodes 7), since one lies already")
+            Some("seven nodes (--nodes 7), because one is already Byzantine")
         }
         Kind::Ring if nodes < 5 => Some("five nodes (--nodes 5)"),
         Kind::FullDisk | Kind::LogGrowth if ground == Ground::Loopback => {

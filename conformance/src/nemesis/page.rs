@@ -29,15 +29,15 @@ pub fn page(options: &Options, outcome: &Outcome) -> String {
                 h1 {
                     "Nemesis: "
                     span class=(if good { "good" } else { "bad" }) {
-                        (if good { "nothing is violated" } else { "VIOLATED" })
+                        (if good { "no violations" } else { "VIOLATED" })
                     }
                 }
                 @for violation in &outcome.violations { pre class="bad" { (violation) } }
                 (figures(options, outcome))
                 h2 { "Faults" } (faults(outcome))
                 h2 { "Leaders" } (leaders(options, outcome))
-                h2 { "Answers" } (answers(outcome))
-                h2 { "Errors that clients got instead of an answer" } (errors(outcome))
+                h2 { "Responses" } (answers(outcome))
+                h2 { "Errors returned to clients" } (errors(outcome))
             }
         }
     };
@@ -67,9 +67,9 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
             ),
         ),
         (
-            "lasted",
+            "duration",
             format!(
-                "{:.1} s with {} faults; {} leaderships",
+                "{:.1} s with {} faults; {} leader changes",
                 outcome.lasted.as_secs_f64(),
                 outcome.faults.len(),
                 outcome.leads()
@@ -78,7 +78,7 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
         (
             "requests",
             format!(
-                "{} answered; {} changes of unknown outcome",
+                "{} completed; {} writes with unknown outcome",
                 outcome.answered, outcome.unknown
             ),
         ),
@@ -86,17 +86,17 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
         ("members", outcome.kept.to_string()),
         ("histories", format!("{} operations checked, key by key", outcome.checked)),
         (
-            "answers took",
+            "latency",
             format!(
                 "p50 {:.1?}, p99 {:.1?}, max {:.1?}",
                 latencies.p50, latencies.p99, latencies.max
             ),
         ),
-        ("longest time without an answer", format!("{:.1?}", latencies.longest_gap)),
+        ("longest gap between responses", format!("{:.1?}", latencies.longest_gap)),
         (
             "records",
             format!(
-                "{} in {} boots, {} killed; {} steps executed again",
+                "{} from {} process starts, {} killed; {} steps replayed",
                 verdict.records, verdict.boots, verdict.killed, verdict.steps
             ),
         ),
@@ -199,7 +199,7 @@ fn answers(outcome: &Outcome) -> Markup {
         |took: Duration| PLOT * ((took.as_secs_f64().max(1e-4) / 1e-4).log10() / 5.0).min(1.0);
     html! {
         svg width=(WIDTH) height=(PLOT + LANE) {
-            text x="0" y="20" { "grey: answers, up to" }
+            text x="0" y="20" { "grey: responses, up to" }
             text x="0" y="34" {
                 (format!(
                     "{:.0} per second",

@@ -223,7 +223,7 @@ impl Node {
         log.lines()
             .rev()
             .find(|line| line.contains("ERROR") || line.contains("panicked"))
-            .unwrap_or("it says nothing")
+            .unwrap_or("its log has no error")
             .to_owned()
     }
 
@@ -292,7 +292,7 @@ impl Drop for Node {
 /// the nodes.
 #[expect(clippy::disallowed_methods, reason = "nothing else uses the pool of this program")]
 async fn aside(work: impl FnOnce() -> Result<(), Failed> + Send + 'static) -> Result<(), Failed> {
-    spawn_blocking(work).await.map_err(|error| Failed::io("a data folder")(error.into()))?
+    spawn_blocking(work).await.map_err(|error| Failed::io("a data directory")(error.into()))?
 }
 
 /// Replaces what a folder holds by a copy of what another one holds, or by nothing. The folder

@@ -37,7 +37,7 @@ pub(super) async fn run(visitor: Visitor, member: usize, groups: Vec<i32>) {
                     member.id,
                     POLL * POLLS
                 );
-                visitor.report("a node says that it is ready, and does not serve", &case);
+                visitor.report("a node reports ready, but does not serve requests", &case);
             },
         }
         drop(probes);

@@ -41,8 +41,8 @@ impl fmt::Display for Kept {
         let Self { renewals, excused_leases, locks, shown, served, .. } = self;
         write!(
             f,
-            "{renewals} renewals ({excused_leases} leases lost by late clients), {locks} looks at \
-             held locks, {shown} changes shown at once, {served} probes served\n\
+            "{renewals} renewals ({excused_leases} leases lost by late clients), {locks} lock \
+             checks, {shown} read-your-writes checks, {served} readiness checks\n\
              gaps between renewals were checked in {} % of the run, and {} were excused",
             self.silence_checked_percent, self.excused_silences
         )

@@ -145,7 +145,7 @@ impl Teller {
                 return self.fail(format!("member {missing} left no records here"));
             }
             if voters.is_empty() {
-                return self.fail("no records of it are here");
+                return self.fail("the trace has no records of it");
             }
             return self.fail(format!(
                 "no window begins behind event {}: the run has {}; one begins where nothing is \

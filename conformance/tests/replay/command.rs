@@ -37,7 +37,7 @@ fn a_run_that_conforms_ends_with_0() {
     let (code, out, error) = replay(folder.path(), &[]);
     assert_eq!((code, error.as_str()), (Some(0), ""));
     assert!(
-        out.starts_with("6 records of 2 nodes in 3 boots (0 killed)")
+        out.starts_with("6 records of 2 nodes from 3 process starts (0 killed)")
             && out.ends_with("verdict: conforms\n"),
         "{out}"
     );
@@ -103,7 +103,7 @@ fn a_group_without_records_has_no_module() {
         .unwrap();
     let error = String::from_utf8(stderr).unwrap();
     assert!(
-        status.code() == Some(2) && error.contains("group 3: no records of it are here"),
+        status.code() == Some(2) && error.contains("group 3: the trace has no records of it"),
         "{error}"
     );
 }
