@@ -5,7 +5,7 @@
 use crate::{
     auth,
     deployment::{Deployment, Layout},
-    language::{Sent, own_cases, scripts, sent},
+    language::{Sent, make_later_puts_valid, own_cases, scripts, sent},
     leases, locks, odd,
     protocols::on_both_protocols,
     random::Requests,
@@ -155,8 +155,18 @@ impl Pair {
     /// Returns etcd's answer.
     async fn compare(&mut self, name: &str, line: &str, to_etcd: Sent, to_us: Sent) -> String {
         let member = self.rng.random_range(0..MEMBERS);
-        let (expected, found) =
-            tokio::join!(self.etcd.ask(member, to_etcd), self.ours.ask(member, to_us));
+        let (mut expected, found) =
+            tokio::join!(self.etcd.ask(member, to_etcd.clone()), self.ours.ask(member, to_us));
+        // Of several invalid operations, we and etcd 3.6 report the first. etcd 3.5 checks all puts
+        // before any read, so it shows the error of an earlier read only once those puts are valid.
+        if let Sent::Txn(mut txn) = to_etcd
+            && expected != found
+            && expected.starts_with("! ")
+            && found.starts_with("! OutOfRange")
+            && make_later_puts_valid(&mut txn, false)
+        {
+            expected = self.etcd.ask(member, Sent::Txn(txn)).await;
+        }
         let meant = DIFFERENCES.iter().any(|(case, request, _)| (*case, *request) == (name, line));
         if (expected == found) == meant {
             let verdict = if meant { "is listed as a difference and is none" } else { "differs" };

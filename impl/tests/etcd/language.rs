@@ -84,6 +84,25 @@ fn visit_keys(txn: &mut pb::TxnRequest, visit: Visit<'_>) {
     }
 }
 
+/// Clears the lease and flags of each put that follows a read at a revision, so that the put cannot
+/// fail. `has_read` says whether such a read precedes the transaction; so does the result, for what
+/// follows it.
+pub(crate) fn make_later_puts_valid(txn: &mut pb::TxnRequest, has_read: bool) -> bool {
+    use request_op::Request::{RequestPut, RequestRange, RequestTxn};
+    let branch = |operations: &mut Vec<pb::RequestOp>| {
+        operations.iter_mut().fold(has_read, |has_read, operation| match &mut operation.request {
+            Some(RequestRange(it)) => has_read || it.revision != 0,
+            Some(RequestTxn(it)) => make_later_puts_valid(it, has_read),
+            Some(RequestPut(it)) if has_read => {
+                (it.lease, it.ignore_value, it.ignore_lease) = (0, false, false);
+                true
+            }
+            _ => has_read,
+        })
+    };
+    branch(&mut txn.success) | branch(&mut txn.failure)
+}
+
 /// A name and its requests, one a line.
 pub(crate) struct Case {
     pub(crate) name: String,

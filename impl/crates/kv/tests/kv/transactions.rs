@@ -134,6 +134,25 @@ table! {
         > txn [] [get a rev=3] [get a rev=9; put c 1 lease=9]
         @3 then [@3 #1 a=2(2,3,2)]"
 
+    /// As in etcd 3.6. The client table stores errors, so every release must choose the same one.
+    txn_reports_its_first_invalid_operation: r"
+        > put a 1
+        @2
+        > put a 2
+        @3
+        > compact 3
+        @3
+        > txn [] [get a rev=2; put b 1 lease=9] []
+        ! etcdserver: mvcc: required revision has been compacted
+        > txn [] [put b 1 lease=9; get a rev=2] []
+        ! etcdserver: requested lease not found
+        > txn [] [txn [] [get a rev=9] []; put b '' ignore_value] []
+        ! etcdserver: mvcc: required revision is a future revision
+        > txn [] [get a rev=3; txn [] [put b '' ignore_value] []; get a rev=9] []
+        ! etcdserver: key not found
+        > get b
+        @3 #0"
+
     /// All compares look at the data before the transaction, nested ones too.
     nested_txns: r"
         > txn [] [put a 1; txn [ver a = 0] [put b 1; get a] [put c 1]; get b] []
