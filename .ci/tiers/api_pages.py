@@ -1,7 +1,7 @@
 """Checks that every type of ours in a documented signature has a page in the rustdoc of `roadstead`.
 
-Run it after `cargo doc --no-deps`. Rustdoc links a type without such a page to the crate that defines it, or not at
-all. Trait implementations are not checked.
+Run it after `cargo doc --no-deps`, without `--document-private-items`, which adds private fields to the pages. Rustdoc
+links a type without such a page to the crate that defines it, or not at all. Trait implementations are not checked.
 """
 
 import html

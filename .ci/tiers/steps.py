@@ -299,8 +299,8 @@ PARTS = {
         light(
             "docs",
             "rustdoc finds nothing, private items included; every type in the API has a page",
-            "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --document-private-items"
-            " && python3 .ci/tiers/api_pages.py",
+            "export RUSTDOCFLAGS='-D warnings'; cargo doc --workspace --no-deps --document-private-items; "
+            "cargo doc --package roadstead --lib --no-deps; python3 .ci/tiers/api_pages.py",
         ),
         light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
         ignored_tests("sim-tests", "the simulation's regressions and injected bugs", " ".join(SIM_TESTS)),
