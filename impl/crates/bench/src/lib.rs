@@ -111,7 +111,7 @@ pub struct Args {
     allow_load: bool,
     /// Directory in which to measure raw fsync latency; it should be on the same disk as the nodes'
     /// data
-    #[arg(long, value_name = "FOLDER", default_value = ".")]
+    #[arg(long, value_name = "DIR", default_value = ".")]
     disk: PathBuf,
     #[command(flatten)]
     connection: Writer,
