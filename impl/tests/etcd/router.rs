@@ -1,6 +1,7 @@
 //! Requests and watches that reach their group through another node, their deadlines and their cost.
 
 use crate::{
+    protocols,
     proxy::next_key,
     support::{Alone, Cluster, NODES, get, group, put, routes, until},
     users::Client,
@@ -122,6 +123,42 @@ async fn a_proxied_watch_keeps_up_with_compaction() {
         }
     }
     cluster.shutdown().await;
+}
+
+/// A poll is a linearizable read, which takes as much of a PBFT group's log as a write.
+#[tokio::test]
+async fn a_proxied_watch_receives_events_without_polling() {
+    const EVENTS: usize = 20;
+    let mut nodes = Nodes::new(5);
+    let ids = nodes.ids();
+    let (proxy, members) = ids.split_last().unwrap();
+    for id in &ids {
+        let mut options = nodes.options(*id);
+        options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
+        options.etcd = routes(1, &[]);
+        if id != proxy {
+            options.groups.push(protocols::group(Protocol::Pbft, 1, "kv", members));
+        }
+        nodes.launch(options).await;
+    }
+    let writer = Client::of(nodes.address(ONE)).await;
+    writer.put("first").await.unwrap();
+    let commit = async || nodes.node(ONE).handle().group(group(1)).await.unwrap().commit;
+    let before = commit().await;
+    for _ in 0..EVENTS {
+        writer.put("a").await.unwrap();
+    }
+    let unwatched = commit().await - before;
+
+    let mut watch = Client::of(nodes.address(*proxy)).await.watch("a").await;
+    let before = commit().await;
+    for _ in 0..EVENTS {
+        writer.put("a").await.unwrap();
+        assert_eq!(next_key(&mut watch).await, "a");
+    }
+    let watched = commit().await - before;
+    assert!(2 * watched < 3 * unwatched, "{watched} entries with the watch, {unwatched} without");
+    nodes.shutdown().await;
 }
 
 /// Background tasks query groups too, so each step counts with its cheapest round.
