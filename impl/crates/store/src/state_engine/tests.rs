@@ -217,6 +217,7 @@ fn a_journal_after_a_lost_batch_is_never_replayed() {
     put_unjournaled(&engine, "c");
     until(|| lock(&engine.shared.writer).time_to_seal() == Some(Duration::ZERO));
     put(&engine, "d");
+    assert!(lock(&engine.shared.writer).time_to_seal().is_some(), "only a flush makes c durable");
     engine.shared.seal(&mut lock(&engine.shared.writer));
     put(&engine, "e");
     assert_eq!(keys(&engine), "abcde", "reads do not wait for the tree");
