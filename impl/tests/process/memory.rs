@@ -68,6 +68,9 @@ impl Site {
             let config = fs::read_to_string(node.config()).unwrap();
             fs::write(node.config(), config.replace("profile = \"fast\"", timers) + groups)
                 .unwrap();
+            // The figures count allocated bytes. How many freed pages are still resident depends on
+            // the speed of the load.
+            node.set("_RJEM_MALLOC_CONF", "dirty_decay_ms:0");
             node.start();
         }
         let site = Self(cluster);
