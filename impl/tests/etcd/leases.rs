@@ -183,6 +183,29 @@ async fn a_borrowed_lease_is_one_with_its_original(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
+/// A grant in the log could follow the lease's expiry, and inherit its keys in the routed group.
+#[tokio::test]
+async fn a_grant_of_an_id_with_routed_keys_is_refused_before_it_is_proposed() {
+    let cluster = Cluster::start().await;
+    let node = cluster.leader(1).await;
+    let (mut leases, mut kv) =
+        (LeaseClient::new(cluster.channel(node).await), cluster.kv(node).await);
+    leases.lease_grant(grant(7, 600)).await.unwrap();
+    kv.put(with_lease(ROUTED, 7)).await.unwrap();
+    let commit = async || cluster.node(node).handle().group(group(1)).await.unwrap().commit;
+    // Background tasks also write to the log, but not in every round.
+    for round in 0.. {
+        let before = commit().await;
+        let refused = leases.lease_grant(grant(7, 600)).await.unwrap_err();
+        assert_eq!(refused.message(), "etcdserver: lease already exists");
+        if commit().await == before {
+            break;
+        }
+        assert!(round < 100, "every grant was proposed");
+    }
+    cluster.shutdown().await;
+}
+
 /// Goal: a client with many leases does not wait for a sync per lease.
 async fn renewals_of_one_stream_share_entries(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;

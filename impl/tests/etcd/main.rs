@@ -40,6 +40,7 @@ mod support;
 mod tenant_cluster;
 mod tenants;
 mod users;
+mod valve;
 mod watch;
 
 use roadstead_harness::protocols;

@@ -5,6 +5,7 @@ use crate::{
     proxy::next_key,
     support::{Alone, Cluster, NODES, get, group, put, routes, until},
     users::Client,
+    valve::Valve,
 };
 use roadstead::{
     Goal, GroupOptions, Index, NodeId, NodeSet,
@@ -15,7 +16,10 @@ use roadstead_proto::{
     etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
-use std::net::TcpListener;
+use std::{
+    net::{SocketAddr, TcpListener},
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -26,20 +30,22 @@ const ONE: NodeId = NODES[0];
 const TWO: NodeId = NODES[1];
 const THREE: NodeId = NODES[2];
 
+/// Starts a node that dials some of its peers at other addresses.
+async fn start(nodes: &mut Nodes, id: NodeId, redirects: &[(NodeId, SocketAddr)]) {
+    let mut options = nodes.options(id);
+    options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
+    options.etcd = routes(1, &[]);
+    options.groups.extend((id == ONE).then(|| GroupOptions::raft(group(1), "kv", &[ONE])));
+    options.peers.extend(redirects.iter().map(|(peer, address)| (*peer, address.to_string())));
+    nodes.launch(options).await;
+}
+
 /// Node 1 is the only voter, and so stays the leader. It has no connection with node 3, since each
 /// dials the returned listener in place of the other.
 async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
     let (mut nodes, void) = (Nodes::new(3), TcpListener::bind("127.0.0.1:0").unwrap());
-    let start = async |nodes: &mut Nodes, id, unreachable: Option<NodeId>| {
-        let mut options = nodes.options(id);
-        options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
-        options.etcd = routes(1, &[]);
-        options.groups.extend((id == ONE).then(|| GroupOptions::raft(group(1), "kv", &[ONE])));
-        options.peers.extend(unreachable.map(|it| (it, void.local_addr().unwrap().to_string())));
-        nodes.launch(options).await;
-    };
     for id in NODES {
-        start(&mut nodes, id, None).await;
+        start(&mut nodes, id, &[]).await;
     }
     Client::of(nodes.address(THREE)).await.put("first").await.unwrap();
     let mut goal = Goal { voters: NodeSet::of(ONE), learners: NodeSet::new() };
@@ -52,8 +58,8 @@ async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
     for id in [THREE, ONE] {
         nodes.stop_node(id).await;
     }
-    start(&mut nodes, ONE, Some(THREE)).await;
-    start(&mut nodes, THREE, Some(ONE)).await;
+    start(&mut nodes, ONE, &[(THREE, void.local_addr().unwrap())]).await;
+    start(&mut nodes, THREE, &[(ONE, void.local_addr().unwrap())]).await;
     (nodes, void)
 }
 
@@ -102,6 +108,29 @@ async fn a_watch_on_a_cut_off_member_obeys_the_newest_users() {
     at_leader.turn_users_on().await.put("a").await.unwrap();
     let ended = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
     assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
+    nodes.shutdown().await;
+}
+
+/// The detour ends between the two reads that create a watch, so the second one is local.
+#[tokio::test]
+async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
+    const WATCHED: &str = "only the watch names this key";
+    let (mut nodes, void) = without_link(&[TWO, THREE]).await;
+    let valve = Valve::new(nodes.address(TWO), WATCHED).await;
+    nodes.stop_node(THREE).await;
+    start(&mut nodes, THREE, &[(ONE, void.local_addr().unwrap()), (TWO, valve.address)]).await;
+    let client = Client::of(nodes.address(THREE)).await;
+    let written = client.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap();
+
+    let hasty = nodes.group(THREE, 1).await.with_timeout(Duration::from_millis(20));
+    let lose_detour = until("the detour to end", || async {
+        // A member that lets a request time out no longer serves as the detour.
+        let _ = hasty.barrier().await;
+        (!nodes.node(THREE).handle().has_detour(group(1))).then_some(())
+    });
+    let ((created, _), ()) =
+        tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour));
+    assert_eq!(created.revision, written.revision);
     nodes.shutdown().await;
 }
 

@@ -129,6 +129,14 @@ impl Client {
 
     /// A watch that has begun.
     pub(crate) async fn watch(&self, key: &str) -> Streaming<pb::WatchResponse> {
+        self.create_watch(key).await.1
+    }
+
+    /// The same with the header of the response that confirms it.
+    pub(crate) async fn create_watch(
+        &self,
+        key: &str,
+    ) -> (pb::ResponseHeader, Streaming<pb::WatchResponse>) {
         let create = pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() };
         let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let request = self.request(tokio_stream::once(create));
@@ -136,6 +144,6 @@ impl Client {
             WatchClient::new(self.channel.clone()).watch(request).await.unwrap().into_inner();
         let first = watch.message().await.unwrap().unwrap();
         assert!(first.created && !first.canceled, "{first:?}");
-        watch
+        (first.header.unwrap(), watch)
     }
 }
