@@ -50,11 +50,17 @@ impl Opening {
     }
 
     /// The opening of an entry that must stay empty, since the legacy header may carry it. Followers
-    /// take it from the [`Summary`] that comes with the entry, so some never learn it. The nonce of a
-    /// log's first entry is part of the cluster id that clients see, and is therefore left out.
+    /// take it from the [`Summary`] that comes with the entry, so some never learn it. It is marked
+    /// by a nonce whose upper half is zero.
     #[must_use]
-    pub fn detached(self) -> Self {
-        if self.after.index == Index(0) { Self { nonce: [0; 8], ..self } } else { self }
+    pub fn detached(mut self) -> Self {
+        self.nonce[4..].fill(0);
+        self
+    }
+
+    /// Whether this is a [detached](Self::detached) opening.
+    pub fn is_detached(&self) -> bool {
+        self.nonce[4..] == [0; 4]
     }
 
     /// The payload of its entry.
@@ -100,6 +106,18 @@ impl History {
     /// The openings, oldest first.
     pub fn openings(&self) -> &[Opening] {
         &self.0
+    }
+
+    /// The nonce of the log's first entry, or 0 unless all members know it. It is part of the
+    /// cluster id that clients see.
+    pub fn lineage(&self) -> u64 {
+        let first = self.0.first().filter(|it| it.after.index == Index(0) && !it.is_detached());
+        first.map_or(0, |it| u64::from_le_bytes(it.nonce))
+    }
+
+    /// Drops a detached opening of the first entry, which release 0.3 would take for the lineage.
+    pub fn hide_detached_lineage(&mut self) {
+        self.0.retain(|it| it.after.index != Index(0) || !it.is_detached());
     }
 
     /// An opening was appended to the log.
@@ -355,6 +373,21 @@ mod tests {
         ] {
             assert!(diverge(&group, &other), "{what}");
         }
+    }
+
+    #[test]
+    fn a_detached_first_opening_tells_histories_apart_and_is_no_lineage() {
+        let founded = |nonce| {
+            let (history, state) = member(&[(1, 7, nonce)], 7);
+            (History(history.0.iter().map(|it| it.detached()).collect()), state)
+        };
+        let (mut one, mut attached) = (founded(1), member(&[(1, 7, 1)], 7).0);
+        assert!(diverge(&one, &founded(2)) && !diverge(&one, &founded(1)));
+        assert_eq!(one.0.lineage(), 0);
+        one.0.hide_detached_lineage();
+        attached.hide_detached_lineage();
+        assert!(one.0.is_empty());
+        assert_eq!(attached.lineage(), u64::from_le_bytes([1; 8]));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use crate::{
     engine::breadth::Limits,
 };
 use roadstead_spec::{
-    NodeId,
-    history::{Check, Peer, Rank},
+    Index, NodeId,
+    history::{Check, Opening, Peer, Rank},
     raft::{Config, HardState, Leader, Message, Rules, step_with},
     wire::negotiation::Loss,
 };
@@ -27,15 +27,23 @@ const QUICK: Budget = Budget {
 /// The founder's copy is one term old, so it leads the group's current term again.
 const RESTORED: Histories = Histories {
     founding: Founding::Alone,
+    is_led: true,
     prefix: &[What::Copy, What::Restart, What::Grow(2)],
     budget: Budget { timeouts: 0, changes: 2, compactions: 0, probes: 1, delays: 1, ..QUICK },
     decisions: Decisions::PRODUCTION,
 };
 const DETACHED: Histories = Histories {
     founding: Founding::Together,
+    is_led: true,
     prefix: &[What::Copy],
     budget: Budget { timeouts: 2, changes: 0, compactions: 0, ..QUICK },
     decisions: Decisions::PRODUCTION,
+};
+/// The copy is older than the first election, so the first term can be led twice.
+const FIRST_TERM: Histories = Histories {
+    is_led: false,
+    budget: Budget { writes: 2, restarts: 0, ..DETACHED.budget },
+    ..DETACHED
 };
 const OLDER: Histories = Histories { founding: Founding::WithoutOpenings, ..DETACHED };
 
@@ -189,6 +197,18 @@ const TRUST_BUGS: &[Bug<Decisions>] = &[
             }
         },
     },
+    Bug {
+        id: "B-Y36",
+        mechanism: "the detached opening of the first term has no nonce",
+        source: "Roadstead, before its fix",
+        invariants: &["I-Y1"],
+        put_in: |decisions| {
+            decisions.detach = |it| match it.after.index {
+                Index(0) => Opening { nonce: [0; 8], ..it },
+                _ => it.detached(),
+            }
+        },
+    },
 ];
 
 struct ReplicatesAtOnce;
@@ -213,6 +233,8 @@ pub fn register(catalog: &mut Catalog) {
     model.search("histories-restored", Tier::Quick, words, RESTORED).golden(8_181, 7);
     let words = "3 founders with detached openings, 1 loss, 2 timeouts";
     model.search("histories-detached", Tier::Quick, words, DETACHED).golden(30_189, 6);
+    let words = "3 founders, a copy from before the first term, 2 writes, 2 timeouts";
+    model.search("histories-first", Tier::Quick, words, FIRST_TERM).golden(20_169, 6);
     let words = "3 founders without openings, 1 loss, 2 timeouts";
     model.search("histories-older", Tier::Quick, words, OLDER).golden(22_532, 6);
     bug::register(model, BUGS, |mutant, put_in| {
@@ -230,6 +252,7 @@ pub fn register(catalog: &mut Catalog) {
                 return;
             }
             "B-Y35" => ("as histories-older", OLDER),
+            "B-Y36" => ("as histories-first", FIRST_TERM),
             _ => ("as histories-restored", RESTORED),
         };
         put_in(&mut model.decisions);

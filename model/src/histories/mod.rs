@@ -15,7 +15,7 @@ use crate::{Invariant, Model, Moved, Seen, Sometimes, Step, model::plain_fingerp
 use roadstead_spec::{
     NodeId, Term,
     fence::Witnesses,
-    history::{Check, Peer, Rank, Summary, Trust, Verdict},
+    history::{Check, Opening, Peer, Rank, Summary, Trust, Verdict},
     invariants::Broken,
     raft::{self, Event, HardState, Limits, Message, Params},
     wire::negotiation::Loss,
@@ -37,6 +37,7 @@ struct Decisions {
     accepts_snapshot: fn(&Trust, &raft::State, Peer, Term) -> bool,
     /// Overrules [`Trust::verdict`].
     verdict: Option<fn(Rank, Rank) -> Verdict>,
+    detach: fn(Opening) -> Opening,
     adopts_detached: bool,
     fences: fn(Loss) -> bool,
     stores_fence: bool,
@@ -52,6 +53,7 @@ impl Decisions {
         trusts_leader: Trust::trusts_leader,
         accepts_snapshot: Trust::accepts_snapshot,
         verdict: None,
+        detach: Opening::detached,
         adopts_detached: true,
         fences: |_| true,
         stores_fence: true,
@@ -89,6 +91,8 @@ enum Founding {
 #[derive(Clone, Copy, Debug)]
 struct Histories {
     founding: Founding,
+    /// Whether the founder has won the first term before the prefix.
+    is_led: bool,
     /// What has happened when the search begins. It counts against the budget.
     prefix: &'static [What],
     budget: Budget,
@@ -248,9 +252,11 @@ impl Model for Histories {
         };
         let mut seen = Seen::default();
         let mut turn = Turn::new(self, &mut world, 0, &mut seen);
-        turn.happen(FOUNDER, Event::ElectionTimeout)
-            .and_then(|()| turn.deliver_all())
-            .expect("no faults");
+        if self.is_led {
+            turn.happen(FOUNDER, Event::ElectionTimeout)
+                .and_then(|()| turn.deliver_all())
+                .expect("no faults");
+        }
         self.prefix.iter().try_for_each(|what| turn.take(*what)).expect("no faults");
         world
     }

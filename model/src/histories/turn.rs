@@ -263,7 +263,7 @@ impl<'a> Turn<'a> {
         let World { budget, losses, .. } = *self.world;
         // Two starts of the founder never draw the same.
         let (value, nonce) = (budget.writes + 1, [losses, budget.restarts, 0, 0, 0, 0, 0, 0]);
-        let (founding, adopts_detached) = (self.founding, self.decisions.adopts_detached);
+        let (founding, Decisions { detach, adopts_detached, .. }) = (self.founding, self.decisions);
         let Member { state, trust: Trust { own: history, .. }, values, .. } = self.member(id);
         if let Some(from) = truncate_from {
             values.truncate(from.0 as usize - 1);
@@ -288,7 +288,7 @@ impl<'a> Turn<'a> {
                 let opening = Opening { after, term: state.hard.term, nonce };
                 match founding {
                     Founding::Alone => history.push(opening),
-                    Founding::Together => history.push(opening.detached()),
+                    Founding::Together => history.push(detach(opening)),
                     Founding::WithoutOpenings => {}
                 }
             }

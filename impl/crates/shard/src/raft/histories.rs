@@ -8,10 +8,10 @@ use crate::{
     legacy,
 };
 use roadstead_spec::{
-    Index, NodeId, Term,
+    GroupId, Index, NodeId, Term,
     history::{Check, History, Opening, Peer, Rank, Summary, Trust, Verdict},
     raft::Message,
-    wire::{FEATURE_HISTORY, Lane},
+    wire::{FEATURE_HISTORY, Lane, body::FEATURE_REJOIN},
 };
 use roadstead_store::{Entry, EntryKind};
 
@@ -36,11 +36,7 @@ impl Histories {
 
     /// See [`crate::Condition::lineage`]: the nonce of the group's first entry.
     pub(super) fn lineage(&self, core: &Core) -> u64 {
-        match self.trust.own.openings().first() {
-            _ if core.state.commit == Index(0) => UNKNOWN_LINEAGE,
-            Some(first) if first.after.index == Index(0) => u64::from_le_bytes(first.nonce),
-            _ => 0,
-        }
+        if core.state.commit == Index(0) { UNKNOWN_LINEAGE } else { self.trust.own.lineage() }
     }
 
     /// The summary that goes with a message to `to`.
@@ -51,8 +47,14 @@ impl Histories {
         to: NodeId,
         message: &Message,
     ) -> Option<Summary> {
-        let reads_it = peers.features.has(to, FEATURE_HISTORY);
-        reads_it.then(|| self.trust.own.summary_with(&core.params, &core.state, to, message))?
+        if !peers.features.has(to, FEATURE_HISTORY) {
+            return None;
+        }
+        let mut summary = self.trust.own.summary_with(&core.params, &core.state, to, message)?;
+        if core.group == GroupId::DEFAULT && !peers.features.has(to, FEATURE_REJOIN) {
+            summary.history.hide_detached_lineage();
+        }
+        Some(summary)
     }
 
     /// See [`Trust::check`]. A sender with another history gets this member's summary.
