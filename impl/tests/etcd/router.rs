@@ -134,6 +134,41 @@ async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
     nodes.shutdown().await;
 }
 
+/// The node still follows another node's replica when its own appears, without any data yet.
+#[tokio::test]
+async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
+    const UNSEEN: &str = "only the log names this key";
+    let mut nodes = Nodes::new(3);
+    start(&mut nodes, THREE, &[]).await;
+    let valve = Valve::new(nodes.address(THREE), UNSEEN).await;
+    start(&mut nodes, ONE, &[(THREE, valve.address)]).await;
+    let at_leader = Client::of(nodes.address(ONE)).await;
+    let joiner = Client::of(nodes.address(THREE)).await;
+    let mut proxied = joiner.watch("a").await;
+    let unseen = pb::DeleteRangeRequest { key: UNSEEN.into(), ..Default::default() };
+    at_leader.kv().delete_range(unseen).await.unwrap();
+    let mut last = 0;
+    for _ in 0..2 {
+        last =
+            at_leader.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap().revision;
+        assert_eq!(next_key(&mut proxied).await, "a");
+    }
+
+    let goal = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(THREE) };
+    let add = nodes.node(ONE).handle().change_members(group(1), Index(0), &goal);
+    let mut resumed = None;
+    let resume = valve.while_holding(async { resumed = Some(joiner.watch_from("a", last).await) });
+    tokio::join!(add, resume).0.unwrap();
+    match timeout(DEADLINE, resumed.unwrap().1.message()).await.unwrap() {
+        Ok(response) => {
+            let first = response.unwrap().events.remove(0).kv.unwrap();
+            assert_eq!(first.mod_revision, last);
+        }
+        Err(status) => assert_eq!(status.code(), tonic::Code::Unavailable, "{status}"),
+    }
+    nodes.shutdown().await;
+}
+
 #[tokio::test]
 async fn a_proxied_watch_keeps_up_with_compaction() {
     let groups = vec![(1, vec![TWO])];

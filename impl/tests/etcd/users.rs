@@ -137,7 +137,16 @@ impl Client {
         &self,
         key: &str,
     ) -> (pb::ResponseHeader, Streaming<pb::WatchResponse>) {
-        let create = pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() };
+        self.watch_from(key, 0).await
+    }
+
+    pub(crate) async fn watch_from(
+        &self,
+        key: &str,
+        start_revision: i64,
+    ) -> (pb::ResponseHeader, Streaming<pb::WatchResponse>) {
+        let key = key.to_owned().into();
+        let create = pb::WatchCreateRequest { key, start_revision, ..Default::default() };
         let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let request = self.request(tokio_stream::once(create));
         let mut watch =

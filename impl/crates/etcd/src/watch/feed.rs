@@ -163,7 +163,7 @@ impl Feeds {
     pub(super) fn users(&self, group: GroupId) -> Option<u64> {
         let feed = self.known(group)?;
         let state = feed.lock();
-        state.ahead.is_none().then_some(state.users)
+        feed.is_local_in(&state).then_some(state.users)
     }
 
     /// The scan for a watch that is behind the window of its feed.
@@ -353,7 +353,12 @@ impl Feed {
 
     /// Whether a stale read sees all changes and users that watches have been given.
     pub(super) fn is_local(&self) -> bool {
-        self.lock().ahead.is_none()
+        self.is_local_in(&self.lock())
+    }
+
+    /// A node without a replica can get one at any time, and that one starts out behind.
+    fn is_local_in(&self, state: &State) -> bool {
+        self.asked.scope == Scope::Members && state.ahead.is_none()
     }
 
     /// The next revision to read, and whether previous values are wanted.
@@ -370,7 +375,18 @@ impl Feed {
         (from, prev_kv): (i64, bool),
     ) -> Result<Changes, Status> {
         let Wanted { key, range_end } = wanted.clone();
-        self.fetch(etcd, ChangesRequest { key, range_end, from, prev_kv }, self.is_local()).await
+        let request = ChangesRequest { key, range_end, from, prev_kv };
+        let (through, serializable) = {
+            let state = self.lock();
+            (state.window.through, state.ahead.is_none())
+        };
+        let changes = self.fetch(etcd, request, serializable).await?;
+        // A new replica has answered, so the feed is about to end. Its answer would move the watch
+        // back to events that the client has seen.
+        if changes.revision < through {
+            return Err(etcd.0.redact(remote::has_moved_here(self.group)));
+        }
+        Ok(changes)
     }
 
     async fn fetch(
@@ -391,7 +407,6 @@ impl Feed {
     /// Decodes changes that may come from another replica.
     pub(super) fn received(&self, answered: &Answered, prev_kv: bool) -> Result<Changes, Status> {
         let (changes, mut state) = (Changes::decode(answered, prev_kv)?, self.lock());
-        // Without a local replica, all reads are linearizable.
         if self.asked.scope == Scope::Members
             && state.ahead.is_none_or(|(revision, _)| revision <= changes.revision)
         {

@@ -7,6 +7,7 @@ use super::{
 };
 use roadstead_rt::time::{Interval, sleep};
 use roadstead_shard::Trouble;
+use roadstead_spec::GroupId;
 use std::{sync::Weak, time::Duration};
 use tonic::Status;
 
@@ -26,9 +27,7 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
             }
             sleep(CHECK_INTERVAL).await;
         }
-        Status::unavailable(format!(
-            "roadstead: group {group} has moved to this node; restart the watch"
-        ))
+        has_moved_here(group)
     };
     let ended = tokio::select! {
         biased;
@@ -38,6 +37,13 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
     if let (Err(why), Some(feed)) = (ended, feed.upgrade()) {
         feed.end(etcd.0.redact(why));
     }
+}
+
+/// Clients resume their watches after this error.
+pub(super) fn has_moved_here(group: GroupId) -> Status {
+    Status::unavailable(format!(
+        "roadstead: group {group} has moved to this node; restart the watch"
+    ))
 }
 
 /// Feeds a group whenever its local replica is cut off. Returns once nobody watches it.
