@@ -48,6 +48,8 @@ impl Traffic {
             }
             if body.len() >= DATA_FRAME_BYTES_MIN {
                 *self.data_bytes.entry(node).or_default() += body.len() as u64;
+                let (group, from, kind) = (header.group, header.src, header.message_type);
+                tracing::debug!(%group, ?from, ?kind, bytes = body.len(), "received a data frame");
             }
             if header.message_type == MessageType::InstallSnapshot
                 && let Ok((_, chunk, _)) = SnapshotChunk::decode(header, body)

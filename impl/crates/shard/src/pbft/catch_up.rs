@@ -169,11 +169,12 @@ impl CatchUp {
         // Otherwise a view change may wait for the entries, which a faulty source must not delay.
         let is_behind = peers.committed(core).max(self.committed.index) > core.committed();
         if let Some(it) = &mut self.in_flight {
-            if is_behind && it.timer.is_late(ctx, 0) {
+            if it.timer.is_late(ctx, 0) {
                 it.timer.ping_if_due(ctx, core);
             }
             let has_expired = |ctx: &Context, doublings| {
                 it.timer.is_late(ctx, doublings)
+                    && !it.timer.is_congested(ctx, core, doublings)
                     && !(is_behind && it.timer.is_delayed(ctx, core, it.source, doublings))
             };
             if has_expired(ctx, 0) {
@@ -226,10 +227,9 @@ impl CatchUp {
 
     /// The pong of another member suffices if the source has fallen silent.
     pub(super) fn on_pong(&mut self, peers: &Peers, from: NodeId, number: u64) {
-        if let Some(it) = &mut self.in_flight
-            && (from == it.source || peers.last_heard.get(&it.source) < Some(&it.timer.since))
-        {
-            it.timer.on_pong(number);
+        if let Some(it) = &mut self.in_flight {
+            let is_silent = peers.last_heard.get(&it.source) < Some(&it.timer.since);
+            it.timer.on_pong(number, from == it.source || is_silent);
         }
     }
 
@@ -241,6 +241,8 @@ impl CatchUp {
         offset: u64,
         done: bool,
     ) -> Option<Bytes> {
+        // The parts of an abandoned fetch occupy the link too.
+        ctx.transfers.received = ctx.now;
         let it = self.in_flight.as_mut().filter(|it| {
             (from, reply.after, reply.wanted) == (it.source, it.fetch.after, it.fetch.wanted)
                 && (offset == 0 || offset == it.parts.len() as u64)
@@ -250,7 +252,6 @@ impl CatchUp {
         it.parts.truncate(offset as usize);
         it.parts.extend_from_slice(reply.entries);
         it.timer.on_part();
-        ctx.transfers.received = ctx.now;
         done.then(|| std::mem::take(&mut it.parts).into())
     }
 
@@ -270,6 +271,7 @@ impl CatchUp {
             proof,
         });
         self.last = Some((source, since, false));
+        tracing::debug!(group = %core.group, %source, after = %fetch.after, "fetching entries");
         ctx.transfers.sent(id(core, core.state.id), FETCH_BYTES);
         core.send(ctx, source, Lane::Control, &PbftBody::Fetch(fetch));
         if wanted.is_none() {

@@ -22,6 +22,8 @@ pub(super) struct FetchTimer {
     ping: Option<(u64, Millis)>,
     /// A pong has shown that no small response is still on its way.
     has_pong: bool,
+    /// Some member has sent a pong, so the link to this node is not congested.
+    has_any_pong: bool,
 }
 
 impl FetchTimer {
@@ -37,8 +39,11 @@ impl FetchTimer {
         self.parts += 1;
     }
 
-    pub(super) fn on_pong(&mut self, number: u64) {
-        self.has_pong |= self.ping.is_some_and(|(own, _)| own == number);
+    pub(super) fn on_pong(&mut self, number: u64, speaks_for_source: bool) {
+        if self.ping.is_some_and(|(own, _)| own == number) {
+            self.has_any_pong = true;
+            self.has_pong |= speaks_for_source;
+        }
     }
 
     /// Whether the time for a small response has passed.
@@ -60,10 +65,18 @@ impl FetchTimer {
         (self.is_announced || awaits_pong) && !ctx.is_overdue(self.since, earned, doublings)
     }
 
-    /// Finds out whether a small response is lost or delayed.
+    /// Whether no member's pong gets through, so that another source would fare no better. A faulty
+    /// source cannot bring this about: f + 1 members include a correct one.
+    pub(super) fn is_congested(&self, ctx: &Context, core: &Core, doublings: u32) -> bool {
+        !self.has_any_pong
+            && core.upgraded(ctx).count() >= core.weak_quorum()
+            && !ctx.is_overdue(self.since, 0, doublings)
+    }
+
+    /// Finds out whether a response is lost or delayed.
     pub(super) fn ping_if_due(&mut self, ctx: &mut Context, core: &Core) {
         let is_due = self.ping.is_none_or(|(_, at)| ctx.now.since(at) >= timeout_ms(ctx) / 2);
-        if is_due && !self.is_announced && !self.has_pong {
+        if is_due && !self.has_pong && !(self.is_announced && self.has_any_pong) {
             let number = self.ping.map_or_else(|| ctx.number(), |(number, _)| number);
             self.ping = Some((number, ctx.now));
             core.multicast_to_upgraded(ctx, &PbftBody::Ping(number));

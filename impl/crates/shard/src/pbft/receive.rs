@@ -111,6 +111,10 @@ impl Replica {
                 self.state_receiver.accept(ctx, core, transfer, Proof { at, view, state, votes });
             }
             PbftBody::State(StateTransfer::Piece { number, sequence, done, items }) => {
+                // The chunks of an abandoned transfer occupy the link too. A probe is empty.
+                if !items.is_empty() {
+                    ctx.transfers.received = ctx.now;
+                }
                 let transfer = TransferId { sender: from, number };
                 let chunk = |id| Chunk::new(id, sequence, frame.slice_ref(items), done);
                 self.state_receiver.stage(ctx, core, transfer, chunk);

@@ -39,6 +39,8 @@ struct Outgoing {
     offered: Option<Proof>,
     /// Once the receiver has accepted the offer.
     stream: Option<Stream>,
+    /// The boot in which it has done so.
+    boot: Option<u64>,
 }
 
 impl Outgoing {
@@ -52,6 +54,11 @@ impl Outgoing {
             (Some((snapshot, _)), None) => snapshot.close(ctx, core),
             (None, None) => {}
         }
+    }
+
+    /// A receiver that has restarted ignores the chunks, which would delay its next transfer.
+    fn is_orphaned(&self, ctx: &Context) -> bool {
+        self.stream.is_some() && ctx.peers.boots.get(&self.to).copied() != self.boot
     }
 
     fn is_over(&self, ctx: &Context) -> bool {
@@ -88,9 +95,13 @@ impl StateSender {
         for it in self.0.iter_mut().filter(|it| is_hashing && it.offered.is_none()) {
             it.admitted = it.admitted.and(Some(ctx.now));
         }
-        let over = Vec::from_iter(self.0.iter().filter(|it| it.is_over(ctx)).map(|it| it.to));
-        self.end(ctx, core, |it| over.contains(&it.to));
+        self.end_if(ctx, core, Outgoing::is_over);
         self.pump(ctx, core);
+    }
+
+    fn end_if(&mut self, ctx: &mut Context, core: &Core, is_over: fn(&Outgoing, &Context) -> bool) {
+        let over = Vec::from_iter(self.0.iter().filter(|it| is_over(it, ctx)).map(|it| it.to));
+        self.end(ctx, core, |it| over.contains(&it.to));
     }
 
     fn end(&mut self, ctx: &mut Context, core: &Core, is_over: impl Fn(&Outgoing) -> bool) {
@@ -110,8 +121,8 @@ impl StateSender {
         // It has given up on the chunks so far.
         self.end(ctx, core, |it| it.to == to && it.stream.is_some());
         if !self.serves(to) {
-            let (admitted, snapshot, offered, stream) = Default::default();
-            self.0.push(Outgoing { to, heard: ctx.now, admitted, snapshot, offered, stream });
+            let (admitted, snapshot, offered, stream, boot) = Default::default();
+            self.0.push(Outgoing { to, heard: ctx.now, admitted, snapshot, offered, stream, boot });
         }
         let Some(it) = self.0.iter_mut().find(|it| it.to == to) else { return };
         it.heard = ctx.now;
@@ -168,6 +179,9 @@ impl StateSender {
             return;
         };
         it.heard = ctx.now;
+        if it.stream.is_none() {
+            it.boot = ctx.peers.boots.get(&from).copied();
+        }
         let stream =
             it.stream.get_or_insert(Stream::new(ctx.now, core.key, from, snapshot.id(core)));
         let next = sequence & !REFUSAL;
@@ -200,6 +214,7 @@ impl StateSender {
 
     /// Notes whose turn has come, and sends what the window allows.
     pub(super) fn pump(&mut self, ctx: &mut Context, core: &Core) {
+        self.end_if(ctx, core, Outgoing::is_orphaned);
         for it in &mut self.0 {
             if ctx.transfers.is_admitted(id(core, it.to)) {
                 it.admitted.get_or_insert(ctx.now);

@@ -214,7 +214,6 @@ impl StateReceiver {
         }
         it.heard = ctx.now;
         if it.verify(&chunk) {
-            ctx.transfers.received = ctx.now;
             if chunk.done {
                 self.timeouts = 0;
                 it.ask(ctx, core, it.next);

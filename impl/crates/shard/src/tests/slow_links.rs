@@ -2,6 +2,7 @@
 
 use super::group::{Group, Kind, between, on};
 use roadstead_base::{api_types::NamedAlarm, settings::Limits};
+use roadstead_spec::wire::body::{PbftBody, StateTransfer};
 
 on! {
     delay_causes_no_resend: Raft Pbft;
@@ -103,6 +104,49 @@ fn a_source_that_trickles_is_replaced() {
     assert!(group.sent("Part").iter().all(|it| it.from == source));
     group.pass(20_000);
     assert!(group.sent("Part").iter().any(|it| it.from != source));
+}
+
+/// The member cannot tell that the entries are committed, so its source gets no extension.
+#[test]
+fn a_fetch_is_not_repeated_while_nothing_gets_through() {
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 2, 100_000).upgraded();
+    let third = group.third;
+    group.lose(move |sent| sent.to == third && !sent.name.contains("Prepare"));
+    group.fill(1, 10);
+    group.within(1_000, |group| !group.sent("Fetch").is_empty());
+    group.lose(move |sent| sent.to == third);
+    group.pass(5_000);
+    assert_eq!(group.sent("Fetch").len(), 1);
+    let source = group.sent("Fetch")[0].to;
+    group.lose(move |sent| sent.to == third && (sent.from == source || sent.name != "Pong"));
+    group.within(1_000, |group| group.sent("Fetch").len() > 1);
+}
+
+#[test]
+fn a_restarted_pbft_member_gets_no_chunks_of_its_earlier_transfer() {
+    let mut group = left_behind(Kind::Pbft, short_logs(), 40, 1_000);
+    group.pass(2_000);
+    assert!(!group.sent("Piece").is_empty());
+    let third = group.third;
+    group.restart(third);
+    group.hosts.values_mut().for_each(|host| _ = host.shard.ctx.peers.boots.insert(third, 2));
+    group.sent.clear();
+    group.within(5_000, |group| !group.sent("Offer").is_empty());
+    assert_eq!(group.sent("Piece").len(), 0);
+    group.level(10_000);
+}
+
+#[test]
+fn a_transfer_waits_behind_the_chunks_of_an_abandoned_one() {
+    let mut group = left_behind(Kind::Pbft, short_logs(), 10, 1_000);
+    group.lose(|sent| sent.name == "Piece");
+    group.within(5_000, |group| group.hosts[&group.third].asked("StageBegin") == 1);
+    for sequence in 0..15 {
+        let piece = StateTransfer::Piece { number: 0, sequence, done: false, items: b"old" };
+        group.say(group.follower, &[group.third], &PbftBody::State(piece));
+        group.pass(1_000);
+    }
+    assert_eq!(group.hosts[&group.third].asked("StageAbort"), 0);
 }
 
 #[test]

@@ -156,7 +156,7 @@ impl Peer {
 pub(crate) struct Transfers {
     peers: BTreeMap<NodeId, Peer>,
     tickets: u64,
-    /// When a PBFT group of this node last received a large response or chunk that it had asked for.
+    /// When a PBFT group of this node last received a chunk, or a part of a large response.
     pub(crate) received: Millis,
 }
 
