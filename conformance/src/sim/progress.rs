@@ -47,21 +47,33 @@ impl Cluster {
         what: &str,
         mut is_done: impl FnMut(&mut Self) -> bool,
     ) -> bool {
+        // A quorum that needs a faulty node may still make slow progress, and replace that node.
+        // The bound applies only from then on.
+        let mut needed_faulty = None;
         while self.evidence.broken.is_none() && !self.waiting.contains(&group) {
             if is_done(self) {
                 return true;
             } else if self.now <= self.deadline {
+                if self.needs_faulty_node(group) {
+                    needed_faulty = Some(self.now);
+                }
                 self.run(self.now + POLL);
             } else if let Some(excuse) = self.may_wait(group) {
                 self.tally.excuse(excuse);
                 self.waiting.insert(group);
                 self.deadline = self.now + BOUND;
+            } else if let Some(until) = needed_faulty.take() {
+                self.deadline = self.deadline.max(until + BOUND);
             } else {
                 let (seconds, states) = (BOUND / SECOND, self.states(group));
                 self.violated(None, format!("within {seconds} s group {group} {what}:{states}"));
             }
         }
         false
+    }
+
+    fn needs_faulty_node(&self, group: GroupId) -> bool {
+        self.plan.ending == Ending::Permanent && self.may_wait(group) == Some(Excuse::NoQuorum)
     }
 
     fn may_wait(&self, id: GroupId) -> Option<Excuse> {

@@ -65,7 +65,8 @@ impl Etcd {
         let mut old = self.session().in_group(self.spaces[0].group);
         for node in nodes {
             retry(async || {
-                old.disarm().await?;
+                // An activation that has timed out may take effect late, and in only one group.
+                self.session().disarm().await?;
                 old.send(&self.spaces[0], delete(below(PREFIX))).await.ok()?;
                 self.session_at(node).send_routed(read(below(PREFIX))).await.ok()
             })
