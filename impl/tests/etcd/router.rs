@@ -134,7 +134,7 @@ async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
     nodes.shutdown().await;
 }
 
-/// The node still follows another node's replica when its own appears, without any data yet.
+/// The node still follows another node's replica when its own, which was removed, is added again.
 #[tokio::test]
 async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
     const UNSEEN: &str = "only the log names this key";
@@ -142,7 +142,22 @@ async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
     start(&mut nodes, THREE, &[]).await;
     let valve = Valve::new(nodes.address(THREE), UNSEEN).await;
     start(&mut nodes, ONE, &[(THREE, valve.address)]).await;
+    let (leader, third) = (nodes.node(ONE).handle(), nodes.node(THREE).handle());
+    // A node that has left all its groups would turn clients away.
+    third.add_group(GroupOptions::raft(group(2), "kv", &[THREE]), None).await.unwrap();
+    let set_learners = async |learners| {
+        let on = leader.condition(group(1)).unwrap().configured_at;
+        let goal = Goal { voters: NodeSet::of(ONE), learners };
+        leader.change_members(group(1), on, &goal).await.unwrap();
+    };
     let at_leader = Client::of(nodes.address(ONE)).await;
+    at_leader.put("first").await.unwrap();
+    set_learners(NodeSet::of(THREE)).await;
+    let node = nodes.node(THREE);
+    until("a replica", || async { node.group(group(1)).await?.barrier().await.ok() }).await;
+    set_learners(NodeSet::new()).await;
+    until("the removal", || async { third.condition(group(1))?.trouble }).await;
+
     let joiner = Client::of(nodes.address(THREE)).await;
     let mut proxied = joiner.watch("a").await;
     let unseen = pb::DeleteRangeRequest { key: UNSEEN.into(), ..Default::default() };
@@ -154,11 +169,9 @@ async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
         assert_eq!(next_key(&mut proxied).await, "a");
     }
 
-    let goal = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(THREE) };
-    let add = nodes.node(ONE).handle().change_members(group(1), Index(0), &goal);
     let mut resumed = None;
     let resume = valve.while_holding(async { resumed = Some(joiner.watch_from("a", last).await) });
-    tokio::join!(add, resume).0.unwrap();
+    tokio::join!(set_learners(NodeSet::of(THREE)), resume);
     match timeout(DEADLINE, resumed.unwrap().1.message()).await.unwrap() {
         Ok(response) => {
             let first = response.unwrap().events.remove(0).kv.unwrap();
