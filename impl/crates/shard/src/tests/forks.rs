@@ -2,7 +2,10 @@
 
 use super::group::{Group, Kind};
 use crate::Lifecycle;
-use roadstead_spec::{NodeId, wire::FEATURE_HISTORY};
+use roadstead_spec::{
+    NodeId,
+    wire::{FEATURE_HISTORY, body::FEATURE_REJOIN},
+};
 
 impl Group {
     /// Waits until the connected members have made `node` their leader, and writes through it.
@@ -58,4 +61,18 @@ fn a_member_of_group_0_yields_to_a_leader_that_lacks_its_entries() {
 #[test]
 fn a_member_of_group_0_yields_although_terms_and_indices_match() {
     [0, 3, 9].into_iter().for_each(|writes| yields(true, writes));
+}
+
+/// Release 0.3 would put the nonce into its cluster id.
+#[test]
+fn an_older_peer_does_not_get_the_nonce_of_the_first_term() {
+    let mut group = Group::new(Kind::Raft);
+    let [old, new] = [FEATURE_HISTORY, FEATURE_REJOIN].map(|feature| {
+        group.announce(feature);
+        group.pass(20);
+        group.sent.clear();
+        group.fill(1, 10);
+        group.sent("AppendEntries")[0].bytes
+    });
+    assert!(new > old + 8, "{old} and {new} bytes");
 }
