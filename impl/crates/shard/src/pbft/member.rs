@@ -239,7 +239,9 @@ impl Member for Replica {
             )
         {
             self.clients.multicast(ctx, core);
-            self.step(ctx, Event::Impatient, &NO_PAYLOAD);
+            if !self.epoch.timer.is_ahead(ctx, core) {
+                self.step(ctx, Event::Impatient, &NO_PAYLOAD);
+            }
         }
         if !self.is_busy() {
             self.log.evict(ctx, self.apply.applied.index, false);

@@ -5,6 +5,9 @@
 //! for any network. More time does not help while members are absent, so views that fail without a
 //! quorum do not count, and a primary that is not connected gets no more time than at first.
 //!
+//! A member does not complain about a view that no quorum has reached. Otherwise a faulty member
+//! could echo its complaints, and keep it ahead of the others for good.
+//!
 //! The same clocks tell when to retransmit, and whether the group is stalled.
 
 use super::{
@@ -34,6 +37,8 @@ pub(super) struct ViewChangeTimer {
     idle: Millis,
     /// When this member moved to the current view, or entered it.
     view_changed: Millis,
+    /// The last tick at which it awaited a view that no quorum had reached.
+    ahead: Millis,
     complained: Millis,
     retransmitted: Millis,
     /// One bundle of each member that was relayed to the primary and is not in the log, and when.
@@ -113,6 +118,15 @@ impl ViewChangeTimer {
         if heard + 1 < core.quorum() {
             self.failed_views = 0;
         }
+        if core.state.phase == Phase::Changing && !has_quorum_in_view(core, peers) {
+            self.ahead = ctx.now;
+        }
+    }
+
+    /// Whether the awaited view has not yet had a quorum for long enough to begin.
+    pub(super) fn is_ahead(&self, ctx: &Context, core: &Core) -> bool {
+        core.state.phase == Phase::Changing
+            && ctx.now.since(self.ahead) < timeout_ms(ctx) << self.doublings()
     }
 
     /// Whether batches have been open for a whole timeout, and none was committed.
@@ -175,4 +189,13 @@ impl ViewChangeTimer {
         }
         is_due
     }
+}
+
+/// Whether a quorum is in this member's view, or in later ones.
+fn has_quorum_in_view(core: &Core, peers: &Peers) -> bool {
+    let has_arrived = |member: &NodeId| {
+        peers.standings.get(member).is_some_and(|it| it.view >= core.view())
+            || core.state.changes.iter().any(|(view, it)| it.by == *member && *view >= core.view())
+    };
+    core.others().filter(has_arrived).count() + 1 >= core.quorum()
 }

@@ -430,21 +430,36 @@ fn renewals_pass_a_tight_disk_and_a_full_queue(kind: Kind) {
     group.count(renewal, 100);
 }
 
-/// Goal: a group writes within five seconds after its quorum is back. Method: two members change
-/// views for minutes; one of the others returns, whoever is to lead then.
+/// Goal: a group writes within five seconds after its quorum is back, whoever is to lead then.
 #[test]
-fn the_backoff_of_views_ends_with_the_outage() {
-    for outage_ms in [130_000, 132_000, 134_000, 136_000] {
+fn a_group_writes_soon_after_a_long_outage() {
+    for (gone, back) in [([3, 4], 3), ([1, 2], 1), ([1, 2], 2), ([1, 3], 3)] {
         let mut group = Group::new(Kind::Pbft);
         group.fill(1, 10);
-        [3, 4].into_iter().for_each(|node| group.disconnect(NodeId(node)));
-        [1, 2].into_iter().for_each(|node| _ = group.write(NodeId(node), "a"));
-        group.pass(outage_ms);
-        assert!(group.epochs() > 7, "views have failed");
-        group.connect(NodeId(3));
-        let applied = group.status(NodeId(1)).applied;
-        group.within(5_000, |group| group.status(NodeId(1)).applied > applied);
+        gone.into_iter().for_each(|node| group.disconnect(NodeId(node)));
+        let present = group.nodes();
+        present.iter().for_each(|node| _ = group.write(*node, "a"));
+        group.pass(60_000);
+        group.connect(NodeId(back));
+        group.pass(4_500);
+        let write = group.write(present[0], "b");
+        group.count(write, 500);
     }
+}
+
+/// Method: views fail until their timeout is half a minute, and go on failing after the outage.
+#[test]
+fn the_backoff_of_views_ends_with_the_outage() {
+    let mut group = Group::new(Kind::Pbft);
+    let view = |group: &Group| group.status(NodeId(1)).epoch;
+    group.lose(|sent| sent.name == "Prepare");
+    group.write(NodeId(1), "a");
+    group.within(100_000, |group| view(group) == 6);
+    group.pass(100);
+    [3, 4].into_iter().for_each(|node| group.disconnect(NodeId(node)));
+    group.pass(5_000);
+    group.connect(NodeId(3));
+    group.within(5_000, |group| view(group) > 6);
 }
 
 /// Method: votes are lost for a minute, and the member that will be back has the shorter log.

@@ -51,6 +51,20 @@ fn a_group_that_was_idle_does_not_complain_about_its_next_write() {
     group.rests_with(20);
 }
 
+/// The two that hear each other stand for a correct member and a faulty one that echoes it.
+#[test]
+fn members_without_a_quorum_do_not_run_ahead_of_the_others() {
+    let mut group = Group::new(Pbft);
+    let pair = [group.follower, group.third];
+    group.lose(move |sent| pair.contains(&sent.from) != pair.contains(&sent.to));
+    group.pass(60_000);
+    assert_eq!(view(&group), 2);
+    group.lose(|_| false);
+    group.pass(1_000);
+    let write = group.write(group.third, "a");
+    assert_eq!((group.count(write, 200), view(&group)), (1, 2));
+}
+
 #[test]
 fn slow_state_machines_change_no_view() {
     let mut group = Group::new(Pbft);
