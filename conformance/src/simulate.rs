@@ -30,8 +30,8 @@ pub(crate) struct Options {
     /// Stop starting new seeds after this many minutes
     #[arg(long)]
     minutes: Option<u64>,
-    /// Inject only these of the seed's faults, by number
-    #[arg(long, value_delimiter = ',')]
+    /// Inject only these of the seed's faults, by number; without a value, none
+    #[arg(long, value_delimiter = ',', num_args = 0..=1)]
     faults: Option<Vec<usize>>,
     #[command(flatten)]
     mix: Mix,

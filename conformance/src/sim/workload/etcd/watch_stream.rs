@@ -115,6 +115,13 @@ impl<'a> WatchStream<'a> {
             && self.watches.values().all(|it| !it.is_canceling && it.through >= goal(it.space))
     }
 
+    /// How far each watch is, for the report of a violation.
+    pub(super) fn positions(&self) -> String {
+        let position = |it: &Watch<'_>| format!("{:?} at {}", it.request, it.through);
+        let all = Vec::from_iter(self.watches.values().map(position));
+        format!("{}; {} not created", all.join(", "), self.pending.len())
+    }
+
     /// `None` if nothing arrives in time, or the stream has ended.
     pub(super) async fn next(&mut self, patience: Duration) -> Option<Update> {
         let status = match timeout(patience, self.responses.as_mut()?.message()).await.ok()? {
@@ -134,6 +141,7 @@ impl<'a> WatchStream<'a> {
     fn receive(&mut self, mut response: pb::WatchResponse) -> Update {
         let (etcd, id, node) = (self.session.etcd, response.watch_id, self.session.node);
         let revision = response.header.unwrap_or_default().revision;
+        tracing::debug!(%node, opened = self.opened, ?response, "a watch stream has responded");
         if id == ALL && !response.created {
             self.watches.values_mut().for_each(|it| it.advance(revision, Vec::new(), 0));
             return Update::Events(Vec::new());

@@ -132,7 +132,8 @@ impl Etcd {
             && !may_be_dead(stream.session.node, stream.opened)
         {
             check(Check::EtcdWatch, now() < begun + 3 * SECOND || !self.is_calm(begun), || {
-                format!("watches on node {} do not reach {goals:?}", stream.session.node)
+                let (node, positions) = (stream.session.node, stream.positions());
+                format!("watches on node {node} do not reach {goals:?}: {positions}")
             });
             stream.request_progress();
             think(400).await;
