@@ -3,7 +3,7 @@
 use crate::{
     protocols,
     proxy::next_key,
-    support::{Alone, Cluster, NODES, get, group, put, routes, until},
+    support::{Alone, Cluster, NODES, connect, get, group, put, routes, until},
     users::Client,
     valve::Valve,
 };
@@ -13,7 +13,10 @@ use roadstead::{
 };
 use roadstead_harness::embedded::{DEADLINE, Nodes};
 use roadstead_proto::{
-    etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
+    etcdserverpb::{
+        self as pb, maintenance_client::MaintenanceClient, watch_client::WatchClient,
+        watch_request::RequestUnion,
+    },
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
 use std::{
@@ -202,10 +205,9 @@ async fn a_proxied_watch_keeps_up_with_compaction() {
     cluster.shutdown().await;
 }
 
-/// A poll is a linearizable read, which takes as much of a PBFT group's log as a write.
-#[tokio::test]
-async fn a_proxied_watch_receives_events_without_polling() {
-    const EVENTS: usize = 20;
+/// A PBFT group, and a node without a replica. Each read of that node takes as much of the group's
+/// log as a write.
+async fn with_proxy() -> (Nodes, NodeId) {
     let mut nodes = Nodes::new(5);
     let ids = nodes.ids();
     let (proxy, members) = ids.split_last().unwrap();
@@ -218,8 +220,38 @@ async fn a_proxied_watch_receives_events_without_polling() {
         }
         nodes.launch(options).await;
     }
+    Client::of(nodes.address(ONE)).await.put("first").await.unwrap();
+    (nodes, *proxy)
+}
+
+#[tokio::test]
+async fn progress_requests_do_not_hold_up_a_watch_that_catches_up() {
+    const REQUESTS: usize = 100;
+    let (nodes, proxy) = with_proxy().await;
+    let commit = async || nodes.node(ONE).handle().group(group(1)).await.unwrap().commit;
+    let before = commit().await;
+    let create =
+        pb::WatchCreateRequest { key: "first".into(), start_revision: 1, ..Default::default() };
+    let mut requests = vec![RequestUnion::CreateRequest(create)];
+    requests.resize(1 + REQUESTS, RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
+    let requests = requests.into_iter().map(|it| pb::WatchRequest { request_union: Some(it) });
+    let mut client = WatchClient::new(connect(nodes.address(proxy)).await);
+    let mut watch =
+        client.watch(tonic::codegen::tokio_stream::iter(requests)).await.unwrap().into_inner();
+    assert!(watch.message().await.unwrap().unwrap().created);
+    assert_eq!(next_key(&mut watch).await, "first");
+    let progress = timeout(DEADLINE, watch.message()).await.unwrap().unwrap().unwrap();
+    assert_eq!((progress.watch_id, progress.header.unwrap().revision), (-1, 2));
+    let entries = commit().await - before;
+    assert!(entries < REQUESTS as u64, "{entries} entries");
+    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_proxied_watch_receives_events_without_polling() {
+    const EVENTS: usize = 20;
+    let (nodes, proxy) = with_proxy().await;
     let writer = Client::of(nodes.address(ONE)).await;
-    writer.put("first").await.unwrap();
     let commit = async || nodes.node(ONE).handle().group(group(1)).await.unwrap().commit;
     let before = commit().await;
     for _ in 0..EVENTS {
@@ -227,7 +259,7 @@ async fn a_proxied_watch_receives_events_without_polling() {
     }
     let unwatched = commit().await - before;
 
-    let mut watch = Client::of(nodes.address(*proxy)).await.watch("a").await;
+    let mut watch = Client::of(nodes.address(proxy)).await.watch("a").await;
     let before = commit().await;
     for _ in 0..EVENTS {
         writer.put("a").await.unwrap();

@@ -53,8 +53,10 @@ pub(super) struct Stream {
     /// The watch that sent last.
     last: i64,
     monitor: Monitor,
-    /// A progress request waits until the watches have caught up.
-    progress_asked: bool,
+    /// A progress request has arrived, and the revision that its answer must cover is not read yet.
+    progress_requested: bool,
+    /// That revision was read, and the answer waits until the watches have caught up.
+    progress_due: bool,
     /// The next progress notifications, from when a watch has asked for them.
     notify_at: Option<Instant>,
 }
@@ -101,7 +103,8 @@ impl Stream {
             permit,
             next_id: 0,
             last: i64::MIN,
-            progress_asked: false,
+            progress_requested: false,
+            progress_due: false,
             notify_at: None,
         }
     }
@@ -143,9 +146,7 @@ impl Stream {
                 },
                 () = waker.woken() => self.send_woken().await?,
             }
-            if self.progress_asked && waker.is_quiet() {
-                self.answer_progress();
-            }
+            self.serve_progress().await?;
             self.out.flush().await?;
         }
     }
@@ -157,7 +158,7 @@ impl Stream {
         match request.request_union {
             Some(RequestUnion::CreateRequest(create)) => self.create(create).await?,
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id, 0, ""),
-            Some(RequestUnion::ProgressRequest(_)) => self.ask_progress().await,
+            Some(RequestUnion::ProgressRequest(_)) => self.progress_requested = true,
             None => {}
         }
         Ok(())
@@ -355,7 +356,7 @@ impl Stream {
                     return Ok(());
                 };
                 _reserved = permit;
-                if self.progress_asked {
+                if self.progress_requested || self.progress_due {
                     // A watch that is ahead of the window would get no answer.
                     watch.feed.reached(read.through).await;
                 }
