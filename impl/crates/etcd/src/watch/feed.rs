@@ -1,62 +1,32 @@
 //! A cache of a group's recent changes, read from the store once for all watches on this node.
 
 use super::{
-    super::{
-        Etcd, answer,
-        answer::Answerer,
-        asked::{Asked, left},
-        error::{self, Cause},
-        shared::{Answered, query},
-    },
+    super::{Etcd, answer::Answerer, asked::Asked, shared::Answered},
+    changes::{Changes, read},
     cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
     remote,
-    scan::{Scan, Scans},
+    scan::Scans,
 };
-use roadstead_base::{
-    env::batch_size,
-    flow::AtomicQuota,
-    memory::{WATCH_CACHE_BYTES_MAX, WATCH_SCANS_BYTES_MAX},
-};
-use roadstead_kv::{ChangesRequest, ChangesResponse, NodeRequest, UsersVersion};
-use roadstead_node::router::{Retry, Scope};
-use roadstead_rt::time::{Instant, Interval};
-use roadstead_shard::Trouble;
+use roadstead_base::env::batch_size;
+use roadstead_kv::{ChangesRequest, NodeRequest};
+use roadstead_node::router::Scope;
 use roadstead_spec::{
     GroupId,
     watch::{Source, Window},
 };
 use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
-    time::Duration,
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use tokio::sync::Notify;
 use tonic::Status;
 
-/// Bytes of recent changes that one feed may keep, however many feeds there are.
-const FEED_BYTES_MIN: usize = 64 << 10;
 /// Memory of the batches that one step of a watch takes, and the rest of the last one. Most clients
 /// refuse a response of more than 4 MiB.
 const STEP_BYTES_MAX: usize = 512 << 10;
-/// How long a replica that has stopped may take to report why.
-const PAUSE: Duration = Duration::from_millis(20);
 
-/// The feeds of the groups that are watched on this node.
-#[derive(Debug)]
-pub(in super::super) struct Feeds {
-    all: Mutex<BTreeMap<GroupId, Weak<Feed>>>,
-    /// Memory of the scans of all of them.
-    scanned: AtomicQuota,
-}
-
-impl Default for Feeds {
-    fn default() -> Self {
-        Self { all: Mutex::default(), scanned: AtomicQuota::new(WATCH_SCANS_BYTES_MAX) }
-    }
-}
-
-/// One group's.
+/// The recent changes of one group, and the cursors of its watches.
 #[derive(Debug)]
 pub(super) struct Feed {
     pub(super) group: GroupId,
@@ -65,7 +35,7 @@ pub(super) struct Feed {
     state: Mutex<State>,
     /// The window has moved, or the feed has ended.
     moved: Notify,
-    scans: Scans,
+    pub(super) scans: Scans,
 }
 
 #[derive(Debug)]
@@ -108,155 +78,24 @@ pub(super) enum Step {
     Ended(Status),
 }
 
-impl Feeds {
-    /// The feed of a group; it is there as long as somebody holds it.
-    pub(super) async fn of(
-        &self,
-        etcd: &Etcd,
-        asked: &Asked,
+impl Feed {
+    /// A feed whose window begins after `revision`.
+    pub(super) fn new(
         group: GroupId,
-    ) -> Result<Arc<Feed>, Status> {
-        if let Some(feed) = self.known(group) {
-            return Ok(feed);
-        }
-        let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
-        let anywhere = etcd.0.member(group).is_none();
-        let scope = if anywhere { Scope::Proxy } else { Scope::Members };
-        let asked = &Asked { scope, ..asked.clone() };
-        let (revision, from) = retry(asked, || etcd.0.revision(asked, group, true)).await?;
-        let users: UsersVersion =
-            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion, true).await?.decode()?;
-        let mut feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
-        feeds.retain(|_, feed| feed.strong_count() > 0);
-        if let Some(feed) = running(&feeds, group) {
-            return Ok(feed); // another stream was faster
-        }
-        let state = State {
-            cursors: Cursors::default(),
-            window: Window::after(revision),
-            recent_bytes: 0,
-            recent: VecDeque::new(),
-            from,
-            users: users.stamp(),
-            ahead: None,
-            want_previous: 0,
-            is_ending: false,
-            ended: None,
-        };
-        let feed = Arc::new(Feed {
+        scope: Scope,
+        (revision, from): (i64, Answerer),
+        users: u64,
+    ) -> Self {
+        let require_leader = scope == Scope::Members;
+        Self {
             group,
-            asked: Asked { scope, require_leader: !anywhere, ..Asked::by_this_node() },
-            state: Mutex::new(state),
+            asked: Asked { scope, require_leader, ..Asked::by_this_node() },
+            state: Mutex::new(State::new(revision, from, users)),
             moved: Notify::new(),
             scans: Scans::default(),
-        });
-        feeds.insert(group, Arc::downgrade(&feed));
-        if anywhere {
-            roadstead_rt::spawn(remote::run(etcd.without_caller(), Arc::downgrade(&feed)));
-        } else {
-            roadstead_rt::spawn(run(etcd.without_caller(), Arc::downgrade(&feed), moved));
-        }
-        Ok(feed)
-    }
-
-    /// The [stamp](Feed::users) of a group's feed, if it has one and a stale read sees those users.
-    pub(super) fn users(&self, group: GroupId) -> Option<u64> {
-        let feed = self.known(group)?;
-        let state = feed.lock();
-        feed.is_local_in(&state).then_some(state.users)
-    }
-
-    /// The scan for a watch that is behind the window of its feed.
-    pub(super) fn scan(&self, feed: &Feed, wanted: &Wanted, with_previous: bool) -> Arc<Scan> {
-        feed.scans.join((wanted.clone(), with_previous), self.scanned.account())
-    }
-
-    fn known(&self, group: GroupId) -> Option<Arc<Feed>> {
-        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
-        running(&feeds, group)
-    }
-
-    /// Bytes that each feed may keep.
-    fn share(&self) -> usize {
-        let feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner).len();
-        batch_size(512, (WATCH_CACHE_BYTES_MAX / feeds.max(1)).max(FEED_BYTES_MIN))
-    }
-}
-
-fn running(feeds: &BTreeMap<GroupId, Weak<Feed>>, group: GroupId) -> Option<Arc<Feed>> {
-    feeds.get(&group).and_then(Weak::upgrade).filter(|feed| feed.lock().ended.is_none())
-}
-
-/// Reads on whenever the group has applied something, until nobody watches it any more.
-async fn run(
-    etcd: Etcd,
-    feed: Weak<Feed>,
-    mut moved: tokio::sync::watch::Receiver<roadstead_spec::Index>,
-) {
-    let asked = &Asked::by_this_node();
-    let mut stopped = moved.clone();
-    let follow = async {
-        let mut checks = Interval::new(Instant::now(), remote::CHECK_INTERVAL);
-        loop {
-            let Some(held) = feed.upgrade() else { return };
-            match held.read_on(&etcd, true).await {
-                Ok(newest) if held.now().1 < newest => continue,
-                Ok(_) => {}
-                Err(refused) => return held.end(refused),
-            }
-            drop(held);
-            tokio::select! {
-                biased;
-                changed = moved.changed() => if changed.is_err() {
-                    return std::future::pending().await;
-                },
-                () = remote::while_cut_off(&etcd, &feed, &mut checks) => return,
-            }
-        }
-    };
-    tokio::select! {
-        biased;
-        _ = stopped.wait_for(|_| false) => {}
-        () = follow => return,
-    }
-    // If only this member has gone, clients resume at another. If the group is deleted or begins
-    // again, its revisions may be those of another history.
-    let Some(feed) = feed.upgrade() else { return };
-    feed.lock().is_ending = true;
-    roadstead_rt::time::sleep(PAUSE).await;
-    let probe = query(NodeRequest::UsersVersion.encode(), true);
-    let refused = etcd.0.ask(asked, feed.group, probe).await.err();
-    let trouble = etcd.0.handle.condition(feed.group).and_then(|condition| condition.trouble);
-    let goes_on_elsewhere = |why: &Status| {
-        matches!(trouble, Some(Trouble::Removed | Trouble::Failed | Trouble::NuRaft))
-            || error::has_stopped(why)
-            // A tenant's group is never founded again, so its replica has moved.
-            || (etcd.0.is_tenant() && error::is_absent(why))
-    };
-    let another_history = || etcd.0.redact(error::another_history(feed.group));
-    feed.end(refused.filter(goes_on_elsewhere).unwrap_or_else(another_history));
-}
-
-fn is_busy(status: &Status) -> bool {
-    matches!(Cause::of(status), Some(Cause::Overloaded | Cause::TimedOut | Cause::Restoring))
-}
-
-/// Repeats a read of this member's store while the member is too busy for it, or is being
-/// restored. Clients give up a watch that is canceled.
-pub(super) async fn retry<T, F>(asked: &Asked, read: impl Fn() -> F) -> Result<T, Status>
-where
-    F: Future<Output = Result<T, Status>>,
-{
-    let mut retry = Retry::within(asked.deadline.map_or(Duration::MAX, left));
-    loop {
-        match read().await {
-            Err(status) if is_busy(&status) && retry.pause().await => {}
-            outcome => return outcome,
         }
     }
-}
 
-impl Feed {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -270,6 +109,15 @@ impl Feed {
     /// Whether the feed ends its watches itself, with a reason of its own.
     pub(super) fn is_ending(&self) -> bool {
         self.lock().is_ending
+    }
+
+    /// Makes failed watches wait for the reason that [`Self::end`] will give.
+    pub(super) fn begin_ending(&self) {
+        self.lock().is_ending = true;
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.lock().ended.is_some()
     }
 
     /// Why a watch ends whose step has failed. If the group has gone meanwhile, the feed finds out
@@ -353,12 +201,14 @@ impl Feed {
 
     /// Whether a stale read sees all changes and users that watches have been given.
     pub(super) fn is_local(&self) -> bool {
-        self.is_local_in(&self.lock())
+        self.local_users().is_some()
     }
 
-    /// A node without a replica can get one at any time, and that one starts out behind.
-    fn is_local_in(&self, state: &State) -> bool {
-        self.asked.scope == Scope::Members && state.ahead.is_none()
+    /// The [stamp](Self::users) of the users, if the feed [is local](Self::is_local). That of a node
+    /// without a replica never is: the node can get one at any time, and it starts out behind.
+    pub(super) fn local_users(&self) -> Option<u64> {
+        let state = self.lock();
+        (self.asked.scope == Scope::Members && state.ahead.is_none()).then_some(state.users)
     }
 
     /// The next revision to read, and whether previous values are wanted.
@@ -458,6 +308,21 @@ impl Feed {
 }
 
 impl State {
+    fn new(revision: i64, from: Answerer, users: u64) -> Self {
+        Self {
+            cursors: Cursors::default(),
+            window: Window::after(revision),
+            recent: VecDeque::new(),
+            recent_bytes: 0,
+            from,
+            users,
+            ahead: None,
+            want_previous: 0,
+            is_ending: false,
+            ended: None,
+        }
+    }
+
     /// The batches of one step, from the one with this revision on.
     fn batches(&self, from: i64) -> Vec<Arc<Batch>> {
         let first = self.recent.partition_point(|batch| batch.through < from);
@@ -501,62 +366,13 @@ impl Batch {
     }
 }
 
-async fn read(
-    etcd: &Etcd,
-    asked: &Asked,
-    group: GroupId,
-    request: NodeRequest,
-    serializable: bool,
-) -> Result<Answered, Status> {
-    let query = query(request.encode(), serializable);
-    retry(asked, || etcd.0.ask(asked, group, query.clone())).await
-}
-
-/// Changes as the store has them.
-pub(super) struct Changes {
-    pub(super) from: Answerer,
-    pub(super) revision: i64,
-    pub(super) through: i64,
-    pub(super) compact_revision: i64,
-    /// The stamp of the users when they were read.
-    pub(super) users: u64,
-    pub(super) events: Arc<Events>,
-}
-
-impl Changes {
-    fn decode(answered: &Answered, prev_kv: bool) -> Result<Self, Status> {
-        let (users, response): (u64, ChangesResponse<&[u8]>) = answered.decode()?;
-        let ChangesResponse { revision, through, compact_revision, changes } = response;
-        let events = changes.into_iter().map(|change| answer::event(change, &answered.bytes));
-        Ok(Self {
-            from: answered.from,
-            revision,
-            through,
-            compact_revision,
-            users,
-            events: Arc::new(Events::new(events, prev_kv)),
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_batch_beyond_the_share_is_left_to_the_store() {
-        let mut state = State {
-            cursors: Cursors::default(),
-            window: Window::after(1),
-            recent: VecDeque::new(),
-            recent_bytes: 0,
-            from: Answerer { cluster_id: 1, member_id: 1, raft_term: 1 },
-            users: 0,
-            ahead: None,
-            want_previous: 0,
-            is_ending: false,
-            ended: None,
-        };
+        let mut state = State::new(1, Answerer { cluster_id: 1, member_id: 1, raft_term: 1 }, 0);
         let batch = |through| Batch { through, events: Events::new([].into_iter(), false).into() };
         let bytes = batch(0).bytes();
         state.push(batch(2), bytes);

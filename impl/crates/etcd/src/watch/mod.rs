@@ -7,8 +7,11 @@
 //! the same way ([`changed()`]). Watches that are behind the feed share a [`scan`](scan::Scan).
 
 mod changed;
+mod changes;
 mod cursors;
 mod feed;
+mod feeds;
+mod local;
 mod message;
 mod outgoing;
 mod remote;
@@ -24,7 +27,7 @@ use tonic::{
     metadata::GRPC_CONTENT_TYPE,
 };
 
-pub(super) use self::{changed::changed, cursors::Wanted, feed::Feeds};
+pub(super) use self::{changed::changed, cursors::Wanted, feeds::Feeds};
 
 /// The service's one method.
 pub(super) fn serve<B>(etcd: Etcd, request: Request<B>, message_bytes_max: usize) -> Response<Body>

@@ -2,12 +2,7 @@
 //!
 //! Watches of other keys have nothing to share: the store finds their changes by its index.
 
-use super::{
-    super::Etcd,
-    cursors::Wanted,
-    feed::{Changes, Feed},
-    message::Events,
-};
+use super::{super::Etcd, changes::Changes, cursors::Wanted, feed::Feed, message::Events};
 use roadstead_base::flow::{Account, Permit};
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},
