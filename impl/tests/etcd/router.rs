@@ -137,52 +137,80 @@ async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
     nodes.shutdown().await;
 }
 
-/// The node still follows another node's replica when its own, which was removed, is added again.
-#[tokio::test]
-async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
+/// Node 3 has lost its replica. A new one stops before the entries that follow, while the valve holds.
+async fn with_removed_replica() -> (Nodes, Valve) {
     const UNSEEN: &str = "only the log names this key";
     let mut nodes = Nodes::new(3);
     start(&mut nodes, THREE, &[]).await;
     let valve = Valve::new(nodes.address(THREE), UNSEEN).await;
     start(&mut nodes, ONE, &[(THREE, valve.address)]).await;
-    let (leader, third) = (nodes.node(ONE).handle(), nodes.node(THREE).handle());
+    let third = nodes.node(THREE);
     // A node that has left all its groups would turn clients away.
-    third.add_group(GroupOptions::raft(group(2), "kv", &[THREE]), None).await.unwrap();
-    let set_learners = async |learners| {
-        let on = leader.condition(group(1)).unwrap().configured_at;
-        let goal = Goal { voters: NodeSet::of(ONE), learners };
-        leader.change_members(group(1), on, &goal).await.unwrap();
-    };
+    third.handle().add_group(GroupOptions::raft(group(2), "kv", &[THREE]), None).await.unwrap();
     let at_leader = Client::of(nodes.address(ONE)).await;
     at_leader.put("first").await.unwrap();
-    set_learners(NodeSet::of(THREE)).await;
-    let node = nodes.node(THREE);
-    until("a replica", || async { node.group(group(1)).await?.barrier().await.ok() }).await;
-    set_learners(NodeSet::new()).await;
-    until("the removal", || async { third.condition(group(1))?.trouble }).await;
-
-    let joiner = Client::of(nodes.address(THREE)).await;
-    let mut proxied = joiner.watch("a").await;
+    set_learners(&nodes, NodeSet::of(THREE)).await;
+    until("a replica", || async { third.group(group(1)).await?.barrier().await.ok() }).await;
+    set_learners(&nodes, NodeSet::new()).await;
+    until("the removal", || async { third.handle().condition(group(1))?.trouble }).await;
     let unseen = pb::DeleteRangeRequest { key: UNSEEN.into(), ..Default::default() };
     at_leader.kv().delete_range(unseen).await.unwrap();
+    (nodes, valve)
+}
+
+async fn set_learners(nodes: &Nodes, learners: NodeSet) {
+    let leader = nodes.node(ONE).handle();
+    let on = leader.condition(group(1)).unwrap().configured_at;
+    let goal = Goal { voters: NodeSet::of(ONE), learners };
+    leader.change_members(group(1), on, &goal).await.unwrap();
+}
+
+/// `writer` writes at the leader and watches through node 3. Then that node gets a replica, and an
+/// anonymous client watches from the last write. Returns its revision and the response, or `None`
+/// if the client is to retry.
+async fn resume_at_new_replica(
+    (nodes, valve): &(Nodes, Valve),
+    writer: &Client,
+) -> Option<(i64, pb::WatchResponse)> {
+    let nobody = Client::of(nodes.address(THREE)).await;
+    let mut proxied = Client { token: writer.token.clone(), ..nobody.clone() }.watch("a").await;
     let mut last = 0;
     for _ in 0..2 {
-        last =
-            at_leader.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap().revision;
+        let written = writer.kv().put(writer.request(put("a", ""))).await.unwrap();
+        last = written.into_inner().header.unwrap().revision;
         assert_eq!(next_key(&mut proxied).await, "a");
     }
-
     let mut resumed = None;
-    let resume = valve.while_holding(async { resumed = Some(joiner.watch_from("a", last).await) });
-    tokio::join!(set_learners(NodeSet::of(THREE)), resume);
+    let resume = valve.while_holding(async { resumed = Some(nobody.watch_from("a", last).await) });
+    tokio::join!(set_learners(nodes, NodeSet::of(THREE)), resume);
     match timeout(DEADLINE, resumed.unwrap().1.message()).await.unwrap() {
-        Ok(response) => {
-            let first = response.unwrap().events.remove(0).kv.unwrap();
-            assert_eq!(first.mod_revision, last);
+        Ok(response) => Some((last, response.unwrap())),
+        Err(status) => {
+            assert_eq!(status.code(), tonic::Code::Unavailable, "{status}");
+            None
         }
-        Err(status) => assert_eq!(status.code(), tonic::Code::Unavailable, "{status}"),
     }
-    nodes.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
+    let setup = with_removed_replica().await;
+    let writer = Client::of(setup.0.address(ONE)).await;
+    if let Some((last, response)) = resume_at_new_replica(&setup, &writer).await {
+        assert_eq!(response.events[0].kv.as_ref().unwrap().mod_revision, last);
+    }
+    setup.0.shutdown().await;
+}
+
+/// The new replica does not know yet that authentication is enabled.
+#[tokio::test]
+async fn a_watch_obeys_the_newest_users_when_its_node_gets_a_replica() {
+    let setup = with_removed_replica().await;
+    let root = Client::of(setup.0.address(ONE)).await.turn_users_on().await;
+    if let Some((_, response)) = resume_at_new_replica(&setup, &root).await {
+        assert!(response.canceled && response.events.is_empty(), "{response:?}");
+    }
+    setup.0.shutdown().await;
 }
 
 #[tokio::test]
