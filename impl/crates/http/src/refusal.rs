@@ -38,6 +38,8 @@ pub enum Refusal {
     NoToken,
     /// The caller shows only what another member may have, too.
     NotOwner,
+    /// The caller could be the node's owner, but users are on and it is not root.
+    OwnerNotRoot(AuthError),
     /// The caller has shown no certificate.
     NoCertificate,
     /// It comes from another machine, and proves nothing.
@@ -133,6 +135,15 @@ impl From<Refusal> for ApiError {
                 "send this node's admin token (--token), or present this node's own certificate; \
                  if the node has no admin token, present a client certificate, or send the \
                  request from the node's machine",
+            ),
+            Refusal::OwnerNotRoot(why) => forbidden(
+                &format!(
+                    "authentication is enabled, and approving a PBFT change requires the root \
+                     role ({why}); operators in the catalog cannot approve, because any member \
+                     can add one"
+                ),
+                "also authenticate as a user with the root role (--user NAME:PASSWORD), or \
+                 present this node's own certificate (--cert and --key)",
             ),
             Refusal::NoCertificate => forbidden(
                 "administrative changes require a client certificate or the admin token",

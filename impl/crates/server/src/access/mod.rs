@@ -297,7 +297,14 @@ impl Access {
             _ => Standing::Off,
         };
         let is_known = match (cluster, own) {
-            (Standing::Refused(why), _) | (_, Standing::Refused(why)) => return Err(why),
+            (Standing::Refused(why), _) | (_, Standing::Refused(why)) => {
+                return Err(match why {
+                    Refusal::NotRoot(why) if claim.rule == Rule::Owner => {
+                        Refusal::OwnerNotRoot(why)
+                    }
+                    why => why,
+                });
+            }
             (_, Standing::Root) if claim.rule == Rule::Log => return Ok(named("user")),
             (Standing::Unknown, _) | (_, Standing::Unknown) => false,
             _ => true,
