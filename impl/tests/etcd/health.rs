@@ -4,6 +4,7 @@ use crate::{
     fault_file,
     protocols::{self, on_both_protocols},
     support::{Cluster, ROUTED, connect, get, group, pairs, put, refusal, routes, until, with},
+    users::Client,
 };
 use roadstead::{
     NodeId,
@@ -23,7 +24,13 @@ use roadstead_proto::{
     v3electionpb::{LeaderRequest, election_client::ElectionClient},
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
-use std::{fs, net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    fmt::Debug,
+    fs,
+    net::SocketAddr,
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 use tonic::{
     Code, Status, Streaming,
@@ -185,6 +192,12 @@ async fn a_follower_shows_what_it_has_acknowledged(protocol: Protocol) {
     }
 }
 
+async fn waits_for_an_election<T: Debug>(call: impl Future<Output = Result<T, Status>>) {
+    let begun = Instant::now();
+    assert_eq!(refusal(call.await), "Unavailable etcdserver: no leader");
+    assert!(begun.elapsed() > Duration::from_secs(1));
+}
+
 async fn calls_that_require_a_leader_end_without_one(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol).await;
     let last = cluster.follower(1).await;
@@ -200,6 +213,18 @@ async fn calls_that_require_a_leader_end_without_one(protocol: Protocol) {
     assert!(!patient.is_finished(), "it does not require a leader");
     let read = cluster.kv(last).await.range(with("hasleader", "true", stale("key"))).await;
     assert_eq!(refusal(read), "Unavailable etcdserver: no leader");
+    // A client whose member has died logs in here, and resumes its watch.
+    let resumed = async {
+        watches
+            .watch(with("hasleader", "true", open(watch("key"))))
+            .await?
+            .get_mut()
+            .message()
+            .await
+    };
+    let mut auth = Client::at(&cluster, last).await.auth();
+    let login = auth.authenticate(with("hasleader", "true", pb::AuthenticateRequest::default()));
+    tokio::join!(waits_for_an_election(resumed), waits_for_an_election(login));
     patient.abort();
     cluster.shutdown().await;
 }
@@ -282,6 +307,27 @@ async fn a_member_whose_disk_stalls_steps_aside(protocol: Protocol) {
     })
     .await;
     assert_eq!(pairs(kv.range(stale("key")).await.unwrap().get_ref())[0].1, "new");
+}
+
+/// etcd's clients retry a watch after this error, but not after "no leader".
+#[tokio::test]
+async fn a_lagging_member_without_a_leader_rejects_watches_for_its_lag() {
+    let mut cluster = Sick::start(Protocol::Raft).await;
+    let (leader, sick) = (cluster.nodes.leader(1).await, cluster.nodes.follower(1).await);
+    let client = Client::of(cluster.nodes.address(leader)).await;
+    let root = Client { channel: cluster.channel(sick).await, ..client.turn_users_on().await };
+    let watching = end(root.watch("key").await);
+    cluster.disk(sick, "stall commit");
+    root.put("key").await.unwrap();
+    let why = "the member's disk is slow or stalled";
+    all_end(vec![("a watch", watching)], &[why]).await;
+    for id in cluster.nodes.ids().into_iter().filter(|id| *id != sick) {
+        cluster.nodes.stop_node(id).await;
+    }
+    let mut request = root.request(open(watch("key")));
+    request.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    let resumed = WatchClient::new(root.channel).watch(request).await.unwrap();
+    all_end(vec![("a new watch", end(resumed.into_inner()))], &[why]).await;
 }
 
 /// Goal: a client that renews through a follower sees no error, and keeps its lease.

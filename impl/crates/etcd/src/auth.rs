@@ -1,6 +1,6 @@
 //! etcd's gRPC service `Auth`.
 
-use super::{Etcd, Share, asked::Asked, copies, error};
+use super::{Etcd, Share, asked::Asked, copies, error, monitor::outlast_election};
 use roadstead_kv::{Access, AuthError, AuthRequest, Permission};
 use roadstead_proto::{
     authpb::{self, permission::Type},
@@ -62,7 +62,9 @@ impl auth_server::Auth for Etcd {
             Some(group) if self.has_logins_of_its_own(group).await => group,
             _ => self.0.first_group()?,
         };
-        let (header, token) = self.login(asked, group, &by, name, password).await?;
+        // etcd's client logs in whenever it opens a stream, also to resume its watches.
+        let login = || self.login(asked, group, &by, name.clone(), password.clone());
+        let (header, token) = outlast_election(asked, login).await?;
         if let Some(share) = &share {
             Share::prove_login(share, asked.left()).await?;
         }

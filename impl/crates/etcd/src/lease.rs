@@ -3,7 +3,13 @@
 //! etcd's single keyspace may be split across groups here. The first routed group grants, renews
 //! and expires a lease. The others [borrow](super::borrowed) it when one of their keys uses it.
 
-use super::{Etcd, asked::Asked, error, monitor::Monitor, shared::Answered};
+use super::{
+    Etcd,
+    asked::Asked,
+    error,
+    monitor::{Monitor, outlast_election},
+    shared::Answered,
+};
 use futures_util::future::{join, join_all};
 use roadstead_base::env::random;
 use roadstead_kv as kv;
@@ -86,7 +92,7 @@ impl lease_server::Lease for Etcd {
         roadstead_rt::spawn(async move {
             let renewals = async {
                 while let Some(ids) = arrived(&mut requests).await {
-                    for response in etcd.renew(&asked, ids).await? {
+                    for response in outlast_election(&asked, || etcd.renew(&asked, &ids)).await? {
                         if out.send(Ok(response)).await.is_err() {
                             return Ok(());
                         }
@@ -183,9 +189,9 @@ impl Etcd {
     async fn renew(
         &self,
         asked: &Asked,
-        ids: Vec<i64>,
+        ids: &[i64],
     ) -> Result<Vec<pb::LeaseKeepAliveResponse>, Status> {
-        let homes = self.homes_of(asked, &ids).await?;
+        let homes = self.homes_of(asked, ids).await?;
         let mut responses = Vec::from_iter(
             ids.iter().map(|id| pb::LeaseKeepAliveResponse { id: *id, ..Default::default() }),
         );

@@ -1,7 +1,12 @@
 //! Ends streams and waiting calls that this member cannot serve any more. They end with
 //! *Unavailable*, on which etcd's clients go on with another member.
 
-use super::{asked::Asked, error, shared::Shared};
+use super::{
+    asked::Asked,
+    error::{self, Cause},
+    shared::Shared,
+};
+use roadstead_node::router::Retry;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Trouble};
 use roadstead_spec::GroupId;
@@ -12,6 +17,25 @@ use tonic::Status;
 pub(super) const INTERVAL: Duration = Duration::from_millis(500);
 /// How often in a row a stream that requires a leader may find none. An election takes less.
 const LEADERLESS_MAX: u32 = 3;
+
+/// Repeats a step of a stream that finds no leader, for as long as [`Monitor`] would let the stream
+/// go on. etcd's clients give up a stream after "no leader", so an election must not cause it.
+pub(super) async fn outlast_election<T, F>(asked: &Asked, step: impl Fn() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    let (mut retry, begin) = (None, || Retry::within(INTERVAL * LEADERLESS_MAX));
+    loop {
+        match step().await {
+            // Other calls have waited for a leader already.
+            Err(status)
+                if asked.require_leader
+                    && Cause::of(&status) == Some(Cause::NoLeader)
+                    && retry.get_or_insert_with(begin).pause().await => {}
+            outcome => return outcome,
+        }
+    }
+}
 
 /// Watches over one stream.
 #[derive(Debug)]
@@ -116,9 +140,35 @@ impl Shared {
         }
     }
 
+    /// Refuses a new stream that this member would end at its next look because it lags.
+    pub(super) fn keeps_up(&self, group: GroupId) -> Result<(), Status> {
+        let lag = self.member(group).and_then(|it| it.trouble).filter(|it| it.is_lag());
+        lag.map_or(Ok(()), |lag| Err(self.trouble(group, lag)))
+    }
+
     /// Refuses what only this member's own state can answer, if that is not up to date.
     pub(super) fn applies(&self, group: GroupId) -> Result<(), Status> {
         let trouble = self.member(group).and_then(|condition| condition.trouble);
         trouble.map_or(Ok(()), |trouble| Err(self.trouble(group, trouble)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[tokio::test]
+    async fn only_a_step_that_did_not_wait_for_a_leader_is_repeated() {
+        for (require_leader, failure, is_repeated) in [
+            (true, error::no_leader(), true),
+            (true, error::stopped(), false),
+            (false, error::no_leader(), false),
+        ] {
+            let asked = Asked { require_leader, ..Asked::by_this_node() };
+            let failure = Cell::new(Some(failure));
+            let step = || std::future::ready(failure.take().map_or(Ok(()), Err));
+            assert_eq!(outlast_election(&asked, step).await.is_ok(), is_repeated);
+        }
     }
 }

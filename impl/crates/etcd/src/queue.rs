@@ -3,7 +3,13 @@
 //! queue. Source: etcd's `client/v3/concurrency`.
 
 use super::{
-    Etcd, asked::Asked, error, lease::DEFAULT_TTL, monitor::Monitor, shared::Answered, watch,
+    Etcd,
+    asked::Asked,
+    error,
+    lease::DEFAULT_TTL,
+    monitor::{Monitor, outlast_election},
+    shared::Answered,
+    watch,
 };
 use bytes::Bytes;
 use roadstead_kv as kv;
@@ -114,7 +120,8 @@ impl Queue {
         };
         self.etcd.0.undisputed(&self.asked, &[(&range.key, &range.range_end)])?;
         let request = Request::Range(range);
-        let answered = self.etcd.0.query(&self.asked, self.group, &request, false).await?;
+        let query = || self.etcd.0.query(&self.asked, self.group, &request, false);
+        let answered = outlast_election(&self.asked, query).await?;
         let kv::Response::Range(range) = answered.response()? else {
             return Err(answered.foreign());
         };

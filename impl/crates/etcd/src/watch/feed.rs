@@ -1,7 +1,7 @@
 //! A cache of a group's recent changes, read from the store once for all watches on this node.
 
 use super::{
-    super::{Etcd, answer::Answerer, asked::Asked, shared::Answered},
+    super::{Etcd, answer::Answerer, asked::Asked, monitor::outlast_election, shared::Answered},
     changes::{Changes, read},
     cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
@@ -230,7 +230,8 @@ impl Feed {
             let state = self.lock();
             (state.window.through, state.ahead.is_none())
         };
-        let changes = self.fetch(etcd, request, serializable).await?;
+        let fetch = || self.fetch(etcd, request.clone(), serializable);
+        let changes = outlast_election(&self.asked, fetch).await?;
         // A new replica has answered, so the feed is about to end. Its answer would move the watch
         // back to events that the client has seen.
         if changes.revision < through {

@@ -9,7 +9,7 @@ use super::{
         asked::Asked,
         error,
         limits::WatchLimits,
-        monitor::{self, Monitor},
+        monitor::{self, Monitor, outlast_election},
     },
     changes::retry,
     cursors::{CursorId, Waker, Wanted},
@@ -82,6 +82,15 @@ struct Watch {
     bytes: usize,
     /// Counts it against its tenant's limit.
     _slot: Option<Slot>,
+}
+
+/// Where a new watch begins.
+struct Start {
+    feed: Arc<Feed>,
+    /// The stamp of the users that have permitted it, if that is known.
+    permitted: Option<u64>,
+    from: Answerer,
+    revision: i64,
 }
 
 impl Drop for Watch {
@@ -192,21 +201,8 @@ impl Stream {
         // Copies: a part of the request would keep all that was read with it.
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let wanted = Wanted { key, range_end: Bytes::copy_from_slice(&request.range_end) };
-        // As in etcd, a watch needs no leader. It ends if its route turns out to be disputed.
-        let ranges = [(&wanted.key, &wanted.range_end)];
-        let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
-        let permitted = self.etcd.0.feeds.users(group);
-        let acknowledged = self.may_begin(group, &wanted).await?;
-        let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
-        // Not the feed's revision, which may be behind: a client has seen its own writes. A member
-        // that lags answers without them, and it may begin or cease to lag during the read.
-        self.etcd.0.applies(group)?;
-        let is_current = || !self.etcd.0.handle.has_detour(group);
-        let (revision, from) =
-            retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
-        self.etcd.0.applies(group)?;
-        // A replica that has just lost its detour lacks the writes that took it.
-        let revision = revision.max(acknowledged);
+        let Start { feed, permitted, from, revision } =
+            outlast_election(&self.asked, || self.start(&wanted)).await?;
         *now = (from, revision);
         if wanted.is_empty() {
             return Err(Status::invalid_argument("mvcc: watcher range is empty"));
@@ -222,7 +218,7 @@ impl Stream {
         let next = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         let has = |filter| request.filters.contains(&(filter as i32));
         let cursor = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
-        self.feeds.entry(group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
+        self.feeds.entry(feed.group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
         if request.progress_notify {
             self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
         }
@@ -249,6 +245,27 @@ impl Stream {
         };
         self.watches.insert(id, watch);
         Ok(id)
+    }
+
+    /// The reads that precede a new watch.
+    async fn start(&self, wanted: &Wanted) -> Result<Start, Status> {
+        // As in etcd, a watch needs no leader. It ends if its route turns out to be disputed.
+        let ranges = [(&wanted.key, &wanted.range_end)];
+        let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
+        // Before any read: a member that lags needs the leader for those, and may not reach it.
+        self.etcd.0.keeps_up(group)?;
+        let permitted = self.etcd.0.feeds.users(group);
+        let acknowledged = self.may_begin(group, wanted).await?;
+        let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
+        // Not the feed's revision, which may be behind: a client has seen its own writes. A member
+        // that lags answers without them, and it may begin or cease to lag during the read.
+        self.etcd.0.applies(group)?;
+        let is_current = || !self.etcd.0.handle.has_detour(group);
+        let (revision, from) =
+            retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
+        self.etcd.0.applies(group)?;
+        // A replica that has just lost its detour lacks the writes that took it.
+        Ok(Start { feed, permitted, from, revision: revision.max(acknowledged) })
     }
 
     /// Where users are on, the newest ones decide: this member may be behind. Where it knows of
@@ -431,9 +448,8 @@ impl Watch {
     /// Whether the users of this member still permit it.
     async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
         let request = may_read(&self.wanted);
-        let answered =
-            retry(asked, || etcd.0.query(asked, self.feed.group, &request, self.feed.is_local()))
-                .await?;
+        let query = || etcd.0.query(asked, self.feed.group, &request, self.feed.is_local());
+        let answered = outlast_election(asked, || retry(asked, query)).await?;
         // The user may be able to log in again, as after a change of the key that signs tokens.
         // etcd's clients do so when they open the next stream, and resume their watches.
         if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {
