@@ -130,8 +130,8 @@ impl From<Refusal> for ApiError {
             ),
             Refusal::NotOwner => forbidden(
                 "only this node's own operator can approve a PBFT change on its behalf; another \
-                 node's certificate or root's password is not sufficient, because other members \
-                 may have those too",
+                 node's certificate or root's password alone is not sufficient, because other \
+                 members may have those too",
                 "send this node's admin token (--token), or present this node's own certificate; \
                  if the node has no admin token, present a client certificate, or send the \
                  request from the node's machine",
@@ -142,8 +142,7 @@ impl From<Refusal> for ApiError {
                      role ({why}); operators in the catalog cannot approve, because any member \
                      can add one"
                 ),
-                "also authenticate as a user with the root role (--user NAME:PASSWORD), or \
-                 present this node's own certificate (--cert and --key)",
+                "also authenticate as a user with the root role (--user NAME:PASSWORD)",
             ),
             Refusal::NoCertificate => forbidden(
                 "administrative changes require a client certificate or the admin token",

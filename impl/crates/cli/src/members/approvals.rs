@@ -94,10 +94,11 @@ impl Nodes {
             }
             _ => "those nodes are unreachable".to_owned(),
         };
-        let (done, verb) = if is_withdrawal {
-            ("cancelled", "cancel --own")
+        let (done, verb, code) = if is_withdrawal {
+            ("cancelled", "cancel --own", String::new())
         } else {
-            ("approved", "approve --change CODE")
+            let code = format!("; `roadstead group members {id}` shows the code");
+            ("approved", "approve --change CODE", code)
         };
         Err(Failure::unavailable(
             format!(
@@ -106,8 +107,10 @@ impl Nodes {
                 list(&others)
             ),
             format!(
-                "{quorum} members must agree; run the command again when they are up, or have \
-                 their operators run `roadstead group members {id} {verb}`"
+                "{quorum} members must agree; run the command again when they are up, with \
+                 credentials that each accepts (such as a client certificate, plus --user root \
+                 if authentication is enabled), or have each operator run `roadstead group \
+                 members {id} {verb} --endpoints OWN_NODE`{code}"
             ),
         ))
     }
