@@ -62,9 +62,9 @@ struct Report<'a> {
     nodes: Vec<NodeReport<'a>>,
     groups: Vec<GroupView>,
     tenants: Vec<TenantRow>,
-    /// Reports of single replicas that `problems` already quotes.
+    /// Reports of single replicas that `problems` already quotes or supersedes.
     #[serde(skip)]
-    quoted: BTreeSet<String>,
+    covered: BTreeSet<String>,
 }
 
 #[derive(Serialize)]
@@ -99,13 +99,15 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl<'a> Report<'a> {
     fn of(answers: &'a [NodeAnswer], cluster: &Cluster<'_>) -> Self {
         let (verdict, groups) = cluster.judge();
-        let explainer = Explainer::new(&cluster.survey, &verdict);
-        let (problems, notices) = explainer.all();
-        let mut quoted = BTreeSet::new();
+        let (problems, notices) = Explainer::new(&cluster.survey, &verdict).all();
+        let mut covered = BTreeSet::new();
         for (cause, ids) in &verdict.causes {
-            if let Cause::Member(node, _) = cause {
-                let advice = explainer.one(*cause, ids).advice;
-                quoted.extend(ids.iter().map(|id| format!("group {id}, node {node}: {advice}")));
+            if let Cause::Member(node, _) = cause
+                && let Some(replicas) = ids.first().and_then(|id| cluster.survey.replicas.get(id))
+                && let Some(replica) = replicas.iter().find(|it| it.node == *node)
+                && let Some(reason) = &replica.reason
+            {
+                covered.extend(ids.iter().map(|id| format!("group {id}, node {node}: {reason}")));
             }
         }
         let nodes = answers.iter().map(|NodeAnswer { endpoint, answer }| NodeReport {
@@ -115,7 +117,7 @@ impl<'a> Report<'a> {
         });
         let tenants = TenantRow::all(&verdict);
         let nodes = nodes.collect();
-        Self { health: verdict.health, problems, notices, nodes, groups, tenants, quoted }
+        Self { health: verdict.health, problems, notices, nodes, groups, tenants, covered }
     }
 
     fn errors(&self) -> impl Iterator<Item = Option<String>> {
@@ -325,7 +327,7 @@ fn problems(report: &Report<'_>, all: bool) -> impl Iterator<Item = String> {
         .chain(listed(&report.groups, all).into_iter().flat_map(move |group| {
             let tenant =
                 group.tenant.as_ref().map(|it| format!("tenant {it}, ")).unwrap_or_default();
-            let new = group.problems.iter().filter(move |it| !report.quoted.contains(*it));
+            let new = group.problems.iter().filter(move |it| !report.covered.contains(*it));
             new.map(move |problem| format!("{tenant}{problem}"))
         }))
         .filter(move |it| seen.insert(it.clone()))
@@ -336,7 +338,12 @@ mod tests {
     use super::{Cluster, NodeAnswer, Report};
     use crate::admin::AdminError;
     use crate::cluster::tests::{group, node};
-    use roadstead_base::api_types::{GroupState, NamedAlarm, Role};
+    use roadstead_base::{
+        api_types::{GroupState, NamedAlarm, Role},
+        health::Diagnostics,
+        restore::CLOSED,
+    };
+    use roadstead_spec::{GroupId, NodeId, cluster::health::Fault};
 
     fn text(answers: &[NodeAnswer], all: bool) -> String {
         super::text(&Report::of(answers, &Cluster::new(answers)), all)
@@ -419,6 +426,20 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
             .map(|(id, groups)| node(id, &[1, 2, 3], groups));
         let text = text(&answers, false);
         assert_eq!(reasons.map(|it| text.matches(it).count()), [1; 3], "{text}");
+    }
+
+    #[test]
+    fn a_completed_restore_is_not_to_be_retried_for_a_slow_member() {
+        let replica = |role| group(1, role, Some(1), 2, 5);
+        let mut slow = replica(Role::Follower);
+        slow.unavailable = Some(CLOSED.to_owned());
+        let answers = [(1, replica(Role::Leader)), (2, replica(Role::Follower)), (3, slow)]
+            .map(|(id, group)| node(id, &[1, 2, 3], vec![group]));
+        let (mut cluster, mut diagnostics) = (Cluster::new(&answers), Diagnostics::default());
+        diagnostics.faults.extend([(GroupId::new(1).unwrap(), Fault::Restoring)]);
+        diagnostics.add_to(&mut cluster.survey, NodeId(3));
+        let text = super::text(&Report::of(&answers, &cluster), false);
+        assert!(text.contains("wait for the node to catch up") && !text.contains(CLOSED), "{text}");
     }
 
     #[test]

@@ -17,6 +17,8 @@ use std::fmt;
 /// Groups that one problem names.
 const NAMED_MAX: usize = 8;
 const DAY_SECONDS: i64 = 24 * 3_600;
+const CATCH_UP: &str = "the other members serve clients; wait for the node to catch up, and if \
+                        this persists, check its disk and network";
 
 /// Puts causes into words, with details from the survey.
 #[derive(Clone, Copy, Debug)]
@@ -158,7 +160,7 @@ impl<'a> Explainer<'a> {
             Cause::NodeSilent(id) => {
                 let node = nodes.get(&id)?;
                 let reason = node.reason.as_deref().unwrap_or("other nodes are connected to it");
-                (format!("node {id} at {} has not answered", node.address), reason.to_owned())
+                (format!("node {id} at {} has not responded", node.address), reason.to_owned())
             }
             Cause::NodeReplaced(id) => say!(
                 "node {id} is dead, and no group needs it any more",
@@ -204,8 +206,9 @@ impl<'a> Explainer<'a> {
         Some(match cause {
             Cause::CatalogUnavailable => say!(
                 "the catalog has no quorum, or no leader",
-                "reads and writes do not need it, but repairs and administrative changes wait; \
-                 start its voters, or if most are lost, run `roadstead cluster adopt --rebuild`",
+                "reads and writes do not need it, but repairs and administrative changes wait; an \
+                 election takes a few seconds; if this persists, start its voters, and only if \
+                 most are permanently lost, run `roadstead cluster adopt --rebuild`",
             ),
             Cause::CatalogDegraded => say!(
                 "the catalog lacks a working replica, or depends on one zone",
@@ -267,7 +270,7 @@ impl<'a> Explainer<'a> {
             }
             Cause::Closed(Fault::Restoring) => say!(
                 "a restore has closed {groups}",
-                "wait for it, or repeat `roadstead {restores} restore` if it was interrupted",
+                "wait for it, or retry `roadstead {restores} restore` if it was interrupted",
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
                 "NuRaft still handles the writes of {groups}",
@@ -287,6 +290,14 @@ impl<'a> Explainer<'a> {
                 format!("a member sent conflicting proposals in {groups}"),
                 Equivocation::ADVICE.to_owned(),
             ),
+            // The leader serves again, so the replica's own advice is outdated. Retrying a
+            // completed restore would replace the data that is kept to undo it.
+            Cause::Member(node, Fault::Restoring) => {
+                say!("node {node} has not finished applying the restore of {groups}", "{CATCH_UP}")
+            }
+            Cause::Member(node, Fault::FollowsNuRaft) => {
+                say!("node {node} has not applied the NuRaft takeover of {groups}", "{CATCH_UP}")
+            }
             Cause::Member(node, it) => (
                 format!("node {node} has stopped applying entries in {groups}"),
                 reason(it, Some(node)),
@@ -297,7 +308,7 @@ impl<'a> Explainer<'a> {
                         "if it is not restored soon, replace it with `roadstead group members`"
                     }
                     None => {
-                        "repeat the `roadstead group add` or `group remove` that was interrupted"
+                        "retry the `roadstead group add` or `group remove` that was interrupted"
                     }
                 };
                 let mut replicas = self.survey.replicas.get(&first).into_iter().flatten();

@@ -125,6 +125,23 @@ fn only_a_pbft_member_that_may_have_lost_data_is_advised_to_rekey() {
 }
 
 #[test]
+fn a_member_that_lags_behind_a_restore_or_takeover_only_needs_time() {
+    for (trouble, command) in [
+        (Trouble::Restoring, "`roadstead backup restore`"),
+        (Trouble::FollowsNuRaft, "`roadstead nuraft status`"),
+    ] {
+        let mut nodes = three();
+        on(&mut nodes, 3).trouble = Some(trouble);
+        let [problem] = &overview(1, &nodes).problems[..] else { panic!("expected one problem") };
+        assert!(problem.advice.contains("wait for the node to catch up"), "{problem}");
+
+        on(&mut nodes, 1).trouble = Some(trouble);
+        let [problem] = &overview(1, &nodes).problems[..] else { panic!("expected one problem") };
+        assert!(problem.advice.contains(command), "{problem}");
+    }
+}
+
+#[test]
 fn rates_add_up_and_the_slowest_member_gives_the_lag() {
     let mut nodes = three();
     let writes = &mut on(&mut nodes, 1).writes;
