@@ -112,6 +112,10 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
         let forget = ["node", "forget", "4", "--own", "--endpoints", cluster.endpoint(1)];
         roadstead(&forget).status.success().then_some(())
     });
+    cluster.node(4).kill();
+    let with_dead = format!("{},{}", cluster.endpoint(2), cluster.endpoint(4));
+    let refused = roadstead(&["node", "forget", "4", "--own", "--endpoints", &with_dead]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("leave out those that are down"));
     assert!(cluster.node(1).peer(4).is_none() && cluster.node(2).peer(4).is_some());
     load.acknowledged(10);
     load.stop();

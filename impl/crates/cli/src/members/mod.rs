@@ -8,7 +8,7 @@ pub(crate) mod node;
 pub(super) mod recover;
 
 use super::{
-    admin::{Admin, UPGRADE},
+    admin::{Admin, AdminError, UPGRADE},
     copies::{Answers, ask_each, current},
     endpoints::Writer,
     failure::Failure,
@@ -150,7 +150,16 @@ impl Nodes {
         }
         let (admin, mut known) = (Admin::writer(writer)?, BTreeMap::new());
         for endpoint in writer.endpoints.nodes() {
-            known.insert(admin.get::<StatusAnswer>(&endpoint, "/v1/status").await?.node, endpoint);
+            match admin.get::<StatusAnswer>(&endpoint, "/v1/status").await {
+                Err(error @ AdminError::Unreachable { .. }) => {
+                    return Err(Failure::unavailable(
+                        format!("{error}; nothing was changed"),
+                        "this command acts on every node in --endpoints; leave out those that are \
+                         down, or check the address, the TLS options and --timeout",
+                    ));
+                }
+                status => known.insert(status?.node, endpoint),
+            };
         }
         let nodes = Self::at(admin, known, writer.endpoints.timeout).await;
         Ok(Self { are_own, ..nodes.with_groups().await })
