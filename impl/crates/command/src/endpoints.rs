@@ -149,7 +149,7 @@ fn secret(given: Option<&String>, file: Option<&Path>) -> Result<Option<String>,
     Ok(Some(text.trim_end_matches('\n').to_owned()))
 }
 
-/// Who asks, where users are on.
+/// The user to log in as, if authentication is enabled.
 #[derive(Args, Clone)]
 pub struct User {
     /// User to authenticate as; prompts if no password is given [default: the common name of

@@ -141,7 +141,7 @@ impl Shared {
     }
 
     /// Refuses a new stream that this member would end at its next look because it lags.
-    pub(super) fn keeps_up(&self, group: GroupId) -> Result<(), Status> {
+    pub(super) fn reject_if_lagging(&self, group: GroupId) -> Result<(), Status> {
         let lag = self.member(group).and_then(|it| it.trouble).filter(|it| it.is_lag());
         lag.map_or(Ok(()), |lag| Err(self.trouble(group, lag)))
     }

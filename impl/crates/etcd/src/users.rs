@@ -102,8 +102,8 @@ impl Etcd {
         Ok(answer(&self.0.write(asked, group, &Request::Auth(AuthRequest::Disable)).await?)?.0)
     }
 
-    /// Whether users are on in a group, and not those of the first one. A JWT holds in every group,
-    /// so only a password of the first one may earn it.
+    /// Whether a group authenticates with users other than the first group's. A JWT is valid in
+    /// every group, so only a password of the first group may obtain one.
     pub(super) async fn has_logins_of_its_own(&self, group: GroupId) -> bool {
         if self.0.policy.jwt.is_some() {
             return false;

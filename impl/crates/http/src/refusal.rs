@@ -32,19 +32,19 @@ pub enum Refusal {
         /// What the connection has.
         given: Protection,
     },
-    /// Users are on, and the caller is not root.
+    /// Authentication is enabled, and the caller is not root.
     NotRoot(AuthError),
     /// The admin token is missing or wrong.
     NoToken,
     /// The caller shows only what another member may have, too.
     NotOwner,
-    /// The caller could be the node's owner, but users are on and it is not root.
+    /// The caller could be the node's owner, but authentication is enabled and it is not root.
     OwnerNotRoot(AuthError),
     /// The caller has shown no certificate.
     NoCertificate,
     /// It comes from another machine, and proves nothing.
     NotNear,
-    /// This node cannot tell whether users are on.
+    /// This node cannot tell whether authentication is enabled.
     UsersUnknown,
     /// Too much waits for the disk, or for the check of passwords.
     Busy,

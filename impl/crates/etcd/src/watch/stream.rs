@@ -253,7 +253,7 @@ impl Stream {
         let ranges = [(&wanted.key, &wanted.range_end)];
         let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
         // Before any read: a member that lags needs the leader for those, and may not reach it.
-        self.etcd.0.keeps_up(group)?;
+        self.etcd.0.reject_if_lagging(group)?;
         let permitted = self.etcd.0.feeds.users(group);
         let acknowledged = self.may_begin(group, wanted).await?;
         let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
@@ -268,9 +268,9 @@ impl Stream {
         Ok(Start { feed, permitted, from, revision: revision.max(acknowledged) })
     }
 
-    /// Where users are on, the newest ones decide: this member may be behind. Where it knows of
-    /// none, it needs no leader; it shows nothing that was written after they were turned on
-    /// without [asking again](Watch::may_go_on).
+    /// With authentication enabled, the latest permissions decide, because this member may lag.
+    /// Otherwise no leader is needed: the watch [checks again](Watch::may_go_on) before it sends
+    /// anything that was written after authentication was enabled.
     ///
     /// Returns the revision of that read, which includes all writes that this node has acknowledged.
     async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<i64, Status> {

@@ -40,7 +40,7 @@ use std::{
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same for this member's disk.
 const DISK_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time between two looks at whether users are on, for the sake of a warning.
+/// How often to check whether unauthenticated peers call for a warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 const UNREADABLE: Rejection = Rejection::Busy("failed to read the group's users");
 
@@ -247,7 +247,7 @@ impl Users {
         })
     }
 
-    /// An error only if it is not known whether users are on, or the group has lost its quorum since.
+    /// Fails only if it is unknown whether authentication is enabled, or the group has no quorum.
     async fn standing(
         &self,
         group: GroupId,
@@ -276,7 +276,7 @@ impl Users {
             Ok(Ok(_)) => Ok(Standing::Off),
             Ok(Err(why)) => Ok(Standing::Refused(Refusal::NotRoot(why))),
             Err(rejection) if via == Via::Quorum => Err(rejection),
-            // Users are on: no failure may make that unknown again.
+            // Authentication is enabled: no failure may make that unknown again.
             Err(_) => Ok(Standing::Refused(Refusal::Busy)),
         }
     }
