@@ -46,7 +46,8 @@ pub(crate) struct Args {
     /// Wait until the change is complete
     #[arg(long)]
     wait: bool,
-    /// For pbft: contact only your own nodes, listed in --endpoints, as `approve` does
+    /// For pbft: contact only your own nodes, listed in --endpoints, as `approve` does; they must
+    /// all be running
     #[arg(long)]
     own: bool,
     /// For pbft: public key of a new or rekeyed member [default: the key that the node reports]

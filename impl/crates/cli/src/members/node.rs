@@ -40,9 +40,10 @@ Examples:
   roadstead node remove 5";
 
 const REPLACE_HELP: &str = "\
-Start the new node first, with a new id, an empty data directory, the other nodes as [[peer]] \
-entries, and no [[group]] entries. The old node may be down. Clients can keep writing while the \
-data is copied, at a rate limited by each leader's copy_bytes_per_second.
+Start the new node first, with `roadstead node --join`. If the cluster has no catalog, give it a \
+new id, an empty data directory, the other nodes as [[peer]] entries, and no [[group]] entries \
+instead. The old node may be down. Clients can keep writing while the data is copied, at a rate \
+limited by each leader's copy_bytes_per_second.
 
 If the cluster has a catalog, the operation continues even if you interrupt the command. \
 Otherwise, run the command again to resume it.
@@ -127,7 +128,8 @@ pub(crate) enum Command {
         /// Address that other nodes connect to
         #[arg(value_name = "HOST:PORT")]
         addr: HostPort,
-        /// Update only the nodes in --endpoints, if the other nodes have different operators
+        /// Update only the nodes in --endpoints, which must all be running; use this if the other
+        /// nodes have different operators
         #[arg(long)]
         own: bool,
         #[command(flatten)]
@@ -138,7 +140,8 @@ pub(crate) enum Command {
     Forget {
         /// Node id
         node: u32,
-        /// Update only the nodes in --endpoints, if the other nodes have different operators
+        /// Update only the nodes in --endpoints, which must all be running; use this if the other
+        /// nodes have different operators
         #[arg(long)]
         own: bool,
         #[command(flatten)]
