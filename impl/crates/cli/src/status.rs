@@ -341,7 +341,7 @@ mod tests {
     use roadstead_base::{
         api_types::{GroupState, NamedAlarm, Role},
         health::Diagnostics,
-        restore::CLOSED,
+        restore::{CLOSED, FOLLOWS},
     };
     use roadstead_spec::{GroupId, NodeId, cluster::health::Fault};
 
@@ -429,17 +429,24 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
     }
 
     #[test]
-    fn a_completed_restore_is_not_to_be_retried_for_a_slow_member() {
-        let replica = |role| group(1, role, Some(1), 2, 5);
-        let mut slow = replica(Role::Follower);
-        slow.unavailable = Some(CLOSED.to_owned());
-        let answers = [(1, replica(Role::Leader)), (2, replica(Role::Follower)), (3, slow)]
-            .map(|(id, group)| node(id, &[1, 2, 3], vec![group]));
-        let (mut cluster, mut diagnostics) = (Cluster::new(&answers), Diagnostics::default());
-        diagnostics.faults.extend([(GroupId::new(1).unwrap(), Fault::Restoring)]);
-        diagnostics.add_to(&mut cluster.survey, NodeId(3));
-        let text = super::text(&Report::of(&answers, &cluster), false);
-        assert!(text.contains("wait for the node to catch up") && !text.contains(CLOSED), "{text}");
+    fn a_member_that_lags_behind_a_restore_or_takeover_gives_no_outdated_advice() {
+        for (reason, fault) in [
+            (CLOSED, Fault::Restoring),
+            (CLOSED, Fault::Lagging),
+            (FOLLOWS, Fault::FollowsNuRaft),
+            (FOLLOWS, Fault::Lagging),
+        ] {
+            let replica = |role| group(1, role, Some(1), 2, 5);
+            let mut slow = replica(Role::Follower);
+            slow.unavailable = Some(reason.to_owned());
+            let answers = [(1, replica(Role::Leader)), (2, replica(Role::Follower)), (3, slow)]
+                .map(|(id, group)| node(id, &[1, 2, 3], vec![group]));
+            let (mut cluster, mut diagnostics) = (Cluster::new(&answers), Diagnostics::default());
+            diagnostics.faults.insert(GroupId::new(1).unwrap(), fault);
+            diagnostics.add_to(&mut cluster.survey, NodeId(3));
+            let text = super::text(&Report::of(&answers, &cluster), false);
+            assert!(text.contains("wait for the node") && !text.contains(reason), "{text}");
+        }
     }
 
     #[test]

@@ -211,8 +211,9 @@ impl<'a> Explainer<'a> {
                  most are permanently lost, run `roadstead cluster adopt --rebuild`",
             ),
             Cause::CatalogDegraded => say!(
-                "the catalog lacks a working replica, or depends on one zone",
-                "if this persists, check `/v1/groups/{id}` on the catalog's voters",
+                "the catalog works, but with reduced fault tolerance",
+                "a replica is missing or unhealthy, or the quorum depends on one zone; if this \
+                 persists, check `/v1/groups/{id}` on the catalog's voters",
             ),
             Cause::NoController => say!(
                 "the controller does not respond, so replicas are not repaired or moved",

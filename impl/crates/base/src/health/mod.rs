@@ -11,6 +11,7 @@ use crate::{
     api_types::{GroupState, GroupStatus, NamedAlarm, PeerState, PeerStatus, Role, StatusAnswer},
     catalog::{Head, Progress},
     env::clock::unix_time,
+    outcome::{Reason, reason_of_v0_3},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
@@ -73,8 +74,15 @@ impl Diagnostics {
         for (id, fault) in &self.faults {
             let replicas = survey.replicas.get_mut(id).into_iter().flatten();
             for replica in replicas.filter(|it| it.node == node) {
+                // A replica that is both closed and lagging reports the closure as its reason, and
+                // the lag as its fault. The lag has an alarm of its own.
+                let fault = match (*fault, replica.reason.as_deref().and_then(reason_of_v0_3)) {
+                    (Fault::Lagging, Some(Reason::Restoring)) => Fault::Restoring,
+                    (Fault::Lagging, Some(Reason::FollowsNuRaft)) => Fault::FollowsNuRaft,
+                    (fault, _) => fault,
+                };
                 if replica.fault.is_none_or(|it| it == Fault::Rejecting && fault.closes_group()) {
-                    replica.fault = Some(*fault);
+                    replica.fault = Some(fault);
                 }
             }
         }
