@@ -99,3 +99,28 @@ fn the_tree_behaves_like_an_ordered_map() {
         compare_with_model::<FANOUT>(seed);
     }
 }
+
+#[test]
+fn a_span_that_does_not_end_after_its_start_is_empty() {
+    let is_empty = |end: &str| Span::new(b"b", end.as_bytes()).bounds().is_none();
+    assert_eq!(["a", "b", "b\0", "", "\0"].map(is_empty), [true, true, false, false, false]);
+}
+
+#[test]
+fn changes_are_paged_by_whole_revisions() {
+    let random = &mut StdRng::seed_from_u64(1);
+    let (mut index, mut log, span) = (Index::default(), Vec::new(), Span::new(&[0], &[0]));
+    for main in 1..20 {
+        for (key, sub) in (0..5).filter(|_| main == 1 || random.random_ratio(1, 2)).zip(0..) {
+            index.put(&[key], Revision { main, sub }, 1);
+            log.push(Revision { main, sub });
+        }
+    }
+    for (from, count) in (1..22).flat_map(|from| (1..12).map(move |count| (from, count))) {
+        let mut page = Vec::from_iter(log.iter().copied().filter(|it| it.main >= from));
+        let through = page.get(count).map(|_| page[count - 1].main);
+        page.retain(|it| it.main <= through.unwrap_or(i64::MAX));
+        assert_eq!(index.changes(span, from, count, 5), Some((page, through)), "{from} {count}");
+        assert_eq!(index.changes(span, from, count, 4), None);
+    }
+}

@@ -176,3 +176,30 @@ fn a_range_scans_nearby_revisions_unless_much_lies_between_them() {
         assert!(error.contains("revision 30.0 is indexed"), "{error}");
     }
 }
+
+#[test]
+fn only_long_and_dense_runs_of_revisions_are_scanned() {
+    // The number of keys, the distance between their revisions, and the expected point reads.
+    // At a distance of 8, skipping costs more than it saves, so the scan stops early.
+    for (keys, distance, reads) in [(15, 1, 15), (16, 1, 0), (40, 5, 0), (16, 8, 10), (16, 9, 16)] {
+        for is_one_txn in [false, true] {
+            let (mut machine, mut state) = (Kv::default(), Memory::default());
+            for at in 0..keys * distance {
+                let (mod_revision, sub) = if is_one_txn { (2, at) } else { (2 + i64::from(at), 0) };
+                let key = format!("{}/{at}", at % distance).into();
+                let kv = crate::KeyValue {
+                    key,
+                    mod_revision,
+                    create_revision: 2,
+                    version: 1,
+                    ..Default::default()
+                };
+                state.items.extend(restore::item(&kv, sub, false));
+            }
+            machine.open(&state).unwrap();
+            state.reads.set(0);
+            machine.query(&Request::Range(RangeRequest::prefix("0/")).encode(), &state).unwrap();
+            assert_eq!(state.reads.get(), reads, "{keys} {distance} {is_one_txn}");
+        }
+    }
+}

@@ -5,23 +5,23 @@ use crate::member::Member;
 use roadstead_kv::*;
 
 /// Asks as somebody.
-fn ask(member: &mut Member, asker: &Asker, request: &Request) -> Answer {
+pub(crate) fn ask(member: &mut Member, asker: &Asker, request: &Request) -> Answer {
     decode(&member.apply([request.encode_for(asker)])[0]).unwrap()
 }
 
-fn auth(member: &mut Member, request: AuthRequest) -> Result<AuthResponse, KvError> {
+pub(crate) fn auth(member: &mut Member, request: AuthRequest) -> Result<AuthResponse, KvError> {
     match ask(member, &Asker::Node, &Request::Auth(request))? {
         Response::Auth(answer) => Ok(answer),
         other => panic!("{other:?}"),
     }
 }
 
-fn users(member: &mut Member) -> Box<Users> {
+pub(crate) fn users(member: &mut Member) -> Box<Users> {
     auth(member, AuthRequest::Read { newer_than: 0 }).unwrap().users.unwrap()
 }
 
 /// A member with the users root and ann, who may set what begins with `a`.
-fn member() -> Member {
+pub(crate) fn member() -> Member {
     let mut member = Member::default();
     let (key, range_end) = ("a".into(), "b".into());
     let permission = Permission { access: Access::Write, key, range_end };
@@ -39,11 +39,11 @@ fn member() -> Member {
     member
 }
 
-fn login(member: &mut Member, name: &str) -> Asker {
+pub(crate) fn login(member: &mut Member, name: &str) -> Asker {
     Asker::Token(auth(member, AuthRequest::Login(name.to_owned())).unwrap().login.unwrap().token)
 }
 
-fn put(key: &str) -> Request {
+pub(crate) fn put(key: &str) -> Request {
     Request::Put(PutRequest::new(key.to_owned(), ""))
 }
 

@@ -7,16 +7,23 @@
     reason = "tests use the real system"
 )]
 
+mod alarms;
 mod auth;
+mod backup;
 mod changes;
 mod compaction;
 mod copy;
 mod costs;
 mod leases;
+mod limits;
 mod member;
 mod model;
 mod naive;
+mod nodes;
+mod requests;
+mod restore;
 mod script;
 mod semantics;
 mod tenant;
 mod transactions;
+mod users;

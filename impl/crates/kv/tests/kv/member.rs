@@ -4,8 +4,9 @@ use bytes::Bytes;
 use roadstead_base::state_machine::{
     Command, StateMachine, StateMachineError, StateRead, StateWrite,
 };
-use roadstead_kv::{Answer, Kv, Request, decode};
+use roadstead_kv::{Answer, Kv, KvError, NodeRequest, Request, decode};
 use roadstead_spec::{EntryId, Index, Term};
+use serde::de::DeserializeOwned;
 use std::{collections::BTreeMap, ops::Bound, ops::ControlFlow, ops::Range, time::Duration};
 
 /// A group's data in memory.
@@ -45,7 +46,7 @@ impl StateWrite for Store {
 /// A state machine with its data.
 #[derive(Debug, Default)]
 pub(crate) struct Member {
-    machine: Kv,
+    pub(crate) machine: Kv,
     /// What a restart would find.
     pub(crate) store: Store,
     applied: u64,
@@ -79,6 +80,17 @@ impl Member {
     /// Applies one command.
     pub(crate) fn propose(&mut self, request: &Request) -> Answer {
         decode(&self.apply([request.encode()])[0]).expect("an answer")
+    }
+
+    /// Applies an internal command that must succeed.
+    pub(crate) fn node_command<T: DeserializeOwned>(&mut self, request: &NodeRequest) -> T {
+        decode::<Result<T, KvError>>(&self.apply([request.encode()])[0]).unwrap().unwrap()
+    }
+
+    /// Answers an internal query that must succeed.
+    pub(crate) fn node_query<T: DeserializeOwned>(&self, request: &NodeRequest) -> T {
+        let answer = self.machine.query(&request.encode(), &self.store).unwrap();
+        decode::<Result<T, KvError>>(&answer).unwrap().unwrap()
     }
 
     /// Answers a query with bytes that need not be a request.

@@ -5,11 +5,11 @@ use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_base::state_machine::{Command, Genesis, StateMachine};
 use roadstead_kv::{
-    Alarm, AlarmRequest, Answer, Asker, AuthError, AuthRequest, CompactRequest, DeleteRangeRequest,
-    KvError, LeaseRequest, NodeRequest, PutRequest, RangeRequest, Request, RequestOp, Response,
-    TxnRequest, UsersVersion, decode,
+    Alarm, AlarmRequest, Answer, Asker, AuthError, AuthRequest, ChangesRequest, CompactRequest,
+    DeleteRangeRequest, HashKvRequest, KvError, LeaseRequest, NodeRequest, PutRequest,
+    RangeRequest, Request, RequestOp, Response, TxnRequest, UsersVersion, decode,
     restore::{self, Opening},
-    tenant::{Refusal, Tenant, charge_of_record, envelop, genesis},
+    tenant::{Refusal, Tenant, charge_of_record, charge_of_users, envelop, genesis},
 };
 use roadstead_spec::{
     EntryId,
@@ -315,4 +315,83 @@ fn sweeps_are_not_postponed_near_the_quota() {
         member.write(&Request::Compact(CompactRequest { revision: 65 })).unwrap();
         assert_eq!(member.machine.time_passed(Duration::from_millis(100)).len(), sweeps);
     }
+}
+
+#[test]
+fn quota_admits_a_request_that_fits_exactly() {
+    let write = |key, bytes| RequestOp::Put(put(key, bytes));
+    let (success, failure) = (vec![write("b", 9)], vec![write("b", 3), write("cd", 4)]);
+    let password = AuthRequest::SetPassword { name: "root".into(), password: "longer hash".into() };
+    for (request, growth) in [
+        (Request::Put(put("abc", 10)), 64 + 13),
+        (Request::Put(PutRequest { ignore_value: true, ..put("a", 0) }), 64 + 21),
+        (Request::Txn(TxnRequest { compare: vec![], success, failure }), 2 * 64 + 10),
+        (grant(2), 64),
+        (Request::Auth(AuthRequest::AddRole("role".into())), 6),
+        (Request::Auth(password), 7),
+    ] {
+        let (mut member, users) = (Member::new(), crate::users::root("hash", 1, None));
+        let used = 2 * 64 + 21 + charge_of_users(&users);
+        member.apply(Opening { users: Some(users), ..Opening::default() }.command());
+        member.write(&Request::Put(put("a", 20))).unwrap();
+        member.write(&grant(1)).unwrap();
+        let size = member.machine.size().unwrap();
+        let charges = member.store.0.iter().map(|(key, value)| charge_of_record(key, value));
+        assert_eq!([size.bytes(), charges.sum()], [used; 2]);
+
+        member.set(|it| it.limits.quota_bytes = Some(used + growth - 1));
+        assert_eq!(member.write(&request), Err(KvError::NoSpace));
+        // Only a quota that is higher than before and leaves room clears the alarm.
+        for quota in [used + growth - 1, used - 1, used, used + growth] {
+            assert!(size.is_out_of_space());
+            member.set(|it| it.limits.quota_bytes = Some(quota));
+        }
+        assert!(!size.is_out_of_space());
+        member.write(&request).unwrap();
+    }
+}
+
+#[test]
+fn scheduling_sees_through_the_envelope() {
+    let mut member = Member::new();
+    (0..19).for_each(|_| drop(member.write(&Request::Put(put("a", 3)))));
+    let policy = member.next_policy(|_| ());
+    let Member { machine, store, .. } = &member;
+    let changes = |key: &'static str, from| {
+        let request = ChangesRequest { key: key.into(), from, ..ChangesRequest::default() };
+        NodeRequest::Changes(request).encode()
+    };
+    let hash = Request::HashKv(HashKvRequest::default()).encode();
+    let queries = [hash, changes("a", 3), changes("a", 4), changes("", 3)];
+    let is_long = queries.map(|it| machine.takes_long(&envelop(&caller(), &it), store));
+    assert_eq!(is_long, [true, true, false, false]);
+    let read = Request::Range(RangeRequest::prefix("a")).encode();
+    assert_eq!(machine.oversized_answer(&envelop(&caller(), &read), store, 9), Some(10));
+    assert_eq!(machine.oversized_answer(&read, store, 9), None);
+    assert_eq!(machine.changes(store).unwrap(), 19);
+    assert!(machine.makes_room()(&policy) && machine.is_for_nodes()(&read));
+    assert!(machine.describes()(&policy).unwrap().contains("policy"));
+}
+
+#[test]
+fn scheduling_of_sweeps_after_a_restore_stops_with_a_suspension() {
+    let mut member = Member::new();
+    let is_busy = |it: &Tenant| [it.has_background_work(), it.waits_for_time()];
+    assert_eq!(is_busy(&member.machine), [false; 2]);
+    let seal = member.machine.seal_for_restore(&mut member.store);
+    member.machine.resume_after_restore(&seal, &mut member.store).unwrap();
+    assert_eq!(is_busy(&member.machine), [true; 2]);
+    member.set(|it| it.state = TenantState::Suspended);
+    assert_eq!(is_busy(&member.machine), [false; 2]);
+}
+
+#[test]
+fn scheduling_of_expiries_allows_for_a_leader_change() {
+    let mut member = Member::new();
+    member.write(&grant(7)).unwrap();
+    let (machine, minute) = (&mut member.machine, Duration::from_secs(60));
+    machine.time_passed(minute);
+    machine.leader_changed();
+    assert!(machine.time_passed(minute).is_empty());
+    assert_eq!((machine.timed().unwrap().expiries)(&machine.time_passed(minute)[0]), [(7, 1)]);
 }
