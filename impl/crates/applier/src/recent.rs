@@ -39,3 +39,29 @@ impl Recent {
         self.bytes_max = 0;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chunk(sequence: u64, done: bool) -> Chunk {
+        Chunk { sequence, items: vec![0; 10].into(), done, crc: 0 }
+    }
+
+    #[test]
+    fn the_newest_chunks_are_kept_within_both_limits() {
+        let kept =
+            |it: &Recent| Vec::from_iter((0..400).filter(|at| matches!(it.get(*at), Some(Ok(_)))));
+        for (bytes_max, count) in [(5, 1), (29, 2), (30, 3), (9_999, RESUME_CHUNKS_MAX as u64 + 1)]
+        {
+            let mut recent = Recent::new(bytes_max);
+            (0..300).for_each(|sequence| recent.push(&chunk(sequence, false)));
+            assert_eq!(kept(&recent), Vec::from_iter(300 - count..300));
+            assert_eq!((recent.get(299), recent.get(300)), (Some(Ok(chunk(299, false))), None));
+            recent.keep_only_newest();
+            recent.push(&chunk(300, true));
+            assert_eq!(kept(&recent), [300]);
+            assert_eq!(recent.get(301), Some(Err(Gone::OutOfReach { wanted: 301, next: 301 })));
+        }
+    }
+}

@@ -421,4 +421,17 @@ mod tests {
         assert_eq!(scan(&view, b"", &beyond, 9).len(), 1, "the longest key lies before the bound");
         assert_eq!(scan(&view, &beyond, b"", 9), vec![(b"z".to_vec(), vec![])]);
     }
+
+    #[test]
+    fn bounds_around_the_longest_key_keep_their_order() {
+        let (engine, keys, mut overlay) = (MemoryEngine::new(), keys_of(1, 1), Overlay::default());
+        overlay.put(keys.prefix(), &vec![7; KEY_BYTES_MAX], Some(Bytes::new()));
+        commit(&engine, &mut overlay);
+        let count =
+            |start: &[u8], end: &[u8]| scan(&View::new(&engine, &keys), start, end, 9).len();
+        for (bytes, below) in [(KEY_BYTES_MAX - 1, 0), (KEY_BYTES_MAX, 0), (KEY_BYTES_MAX + 1, 1)] {
+            let bound = vec![7; bytes];
+            assert_eq!((count(&[], &bound), count(&bound, &[])), (below, 1 - below), "{bytes}");
+        }
+    }
 }

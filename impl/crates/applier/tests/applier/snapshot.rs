@@ -479,3 +479,14 @@ fn a_sync_does_not_complete_a_reception_that_began_after_it() {
         "not complete"
     );
 }
+
+#[test]
+fn only_the_completely_staged_epoch_is_installed() {
+    let (mut from, mut complete, mut partial) = (sender(10), receiver(), receiver());
+    let at = open_view(&mut from, transfer(1));
+    let staged = stage_all(&mut from, &mut complete, transfer(1), at);
+    partial.one(group(1), Work::StageBegin { transfer: transfer(1), at });
+    for (mut to, epoch) in [(partial, staged), (complete, StateEpoch(staged.0 + 1))] {
+        assert_eq!(*failure(&to.one(group(1), Work::Install { epoch })), Failure::NotStaged(epoch));
+    }
+}
