@@ -329,4 +329,18 @@ mod tests {
         drop(held);
         FolderLock::take(dir.path()).unwrap();
     }
+
+    #[test]
+    fn only_a_held_lock_is_retried_and_reported_as_in_use() {
+        crate::test_env::install();
+        let dir = tempfile::tempdir().unwrap();
+        for (kind, is_held) in
+            [(io::ErrorKind::WouldBlock, true), (io::ErrorKind::Unsupported, false)]
+        {
+            crate::test_env::LOCK_ERROR.set(Some(kind));
+            let (start, error) = (Instant::now(), FolderLock::take(dir.path()).unwrap_err());
+            assert_eq!(matches!(error, FormatError::InUse { .. }), is_held, "{error}");
+            assert_eq!(start.elapsed(), if is_held { LOCK_TIMEOUT } else { Duration::ZERO });
+        }
+    }
 }

@@ -61,6 +61,8 @@ pub mod stats;
 pub mod storage;
 pub mod submission;
 pub mod sweep;
+#[cfg(test)]
+mod test_env;
 pub mod thread;
 pub mod witness;
 pub mod witness_file;

@@ -88,4 +88,15 @@ mod tests {
         assert!((STOCK_MAX..=STOCK_MAX + BATCH).contains(&reused.len()));
         assert!(reused.iter().all(|it| it.is_empty() && it.capacity() == CAPACITY_MAX));
     }
+
+    #[test]
+    fn a_pool_keeps_one_batch_for_itself() {
+        static STOCK: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+        let mut pool = Pool { own: Vec::new(), stock: &STOCK };
+        (0..BATCH).for_each(|_| pool.put(vec![1]));
+        assert!(STOCK.lock().unwrap().is_empty());
+        pool.put(vec![1]);
+        assert!(pool.own.is_empty());
+        assert_eq!(pool.collect([2, 3]), [2, 3]);
+    }
 }

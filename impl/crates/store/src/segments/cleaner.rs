@@ -192,3 +192,6 @@ pub(super) fn copy(shared: &Shared, live: &[(Key, Location)]) -> io::Result<()> 
     });
     writer.append(shared, puts).map(drop)
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,7 @@
 //! Power cuts are tested on the simulation's disk, in `conformance`.
 
 use super::{index::Key, layout::*, *};
+use crate::test_env::{self, LOCK_ERROR, SPACE};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use std::{collections::BTreeMap, ops::ControlFlow};
 use tempfile::TempDir;
@@ -15,7 +16,24 @@ fn create() -> (TempDir, SegmentEngine) {
     (dir, engine)
 }
 
-fn reopen(dir: &TempDir, engine: SegmentEngine) -> SegmentEngine {
+pub(super) fn create_in_test_env(segment_bytes: u32) -> (TempDir, SegmentEngine) {
+    test_env::install();
+    let (dir, engine) = create();
+    (dir, engine.with_segment_bytes(segment_bytes))
+}
+
+/// Appends one put that takes `bytes` besides its frame. The cleaner's thread is not started.
+pub(super) fn append(engine: &SegmentEngine, key: u8, bytes: u64) {
+    let value = vec![7; bytes as usize - PUT_BYTES - 1];
+    let put = Operation { space: Space::Meta, key: &[key], value: Some(&value) };
+    engine.shared.writer.lock().append(&engine.shared, [put]).unwrap();
+}
+
+pub(super) fn numbers(dir: &TempDir) -> Vec<u32> {
+    directory::numbers(dir.path()).unwrap()
+}
+
+pub(super) fn reopen(dir: &TempDir, engine: SegmentEngine) -> SegmentEngine {
     drop(engine);
     SegmentEngine::open(dir.path()).unwrap().with_segment_bytes(SEGMENT)
 }
@@ -37,15 +55,15 @@ fn get(read: &dyn Read, index: u64) -> Option<Bytes> {
     read.get(Space::Log, &key(1, index)).unwrap()
 }
 
-fn rotate(engine: &SegmentEngine) {
+pub(super) fn rotate(engine: &SegmentEngine) {
     engine.shared.writer.lock().rotate(&engine.shared).unwrap();
 }
 
-fn keep_up(engine: &SegmentEngine) {
+pub(super) fn keep_up(engine: &SegmentEngine) {
     engine.shared.cleaner.lock().clean(&engine.shared, Goal::KeepUp, u64::MAX).unwrap();
 }
 
-fn flaw(dir: &TempDir) -> Option<Flaw> {
+pub(super) fn flaw(dir: &TempDir) -> Option<Flaw> {
     match SegmentEngine::open(dir.path()).err()? {
         LoadError::Damaged { why, .. } => Some(why),
         other => panic!("{other}"),
@@ -236,4 +254,92 @@ fn a_failed_write_is_final_but_a_refused_batch_is_not() {
     std::fs::remove_dir(&obstacle).unwrap();
     assert!(engine.commit(Batch::default(), Durability::Synced).is_err() && engine.sync().is_err());
     assert!(get(&reopen(&dir, engine), 1).is_some());
+}
+
+#[test]
+fn segments_are_smaller_on_a_disk_below_2_gib() {
+    let (dir, _) = create_in_test_env(SEGMENT);
+    for (total, bytes) in [(0, 16 << 20), (4 << 30, 16 << 20), (1 << 30, 8 << 20), (1, 64 << 10)] {
+        SPACE.set((0, total));
+        assert_eq!(SegmentEngine::open(dir.path()).unwrap().shared.segment_bytes(), bytes);
+    }
+}
+
+#[test]
+fn a_full_segment_starts_the_cleaner() {
+    let (_dir, engine) = create();
+    set(&engine, 1, Some(b"idle"));
+    set(&engine, 2, Some(&[1; SEGMENT as usize]));
+    assert!(lock(&engine.worker).is_none());
+    set(&engine, 2, None);
+    drop(lock(&engine.worker).take());
+    assert_eq!(engine.shared.index().oldest(), 2);
+}
+
+#[test]
+fn recovery_counts_the_records_and_locates_damage() {
+    let (dir, engine) = create_in_test_env(SEGMENT);
+    (0..2).for_each(|key| append(&engine, key, 68));
+    rotate(&engine);
+    append(&engine, 2, 168);
+    let engine = reopen(&dir, engine);
+    let [first, file] = [1, 2].map(|it| directory::segment(dir.path(), it));
+    assert_eq!(*engine.loaded(), Loaded { records: 3, file, end: 244, is_torn: false });
+    assert_eq!(engine.record_bytes(), 2 * 244);
+    drop(engine);
+    fs::open(&first, fs::Mode::Update).unwrap().set_len(243).unwrap();
+    let error = SegmentEngine::open(dir.path()).unwrap_err();
+    assert!(matches!(error, LoadError::Damaged { file, offset: 144, .. } if file == first));
+}
+
+#[test]
+fn only_a_held_lock_is_retried() {
+    let (dir, _) = create_in_test_env(SEGMENT);
+    for (kind, waits) in [(io::ErrorKind::WouldBlock, true), (io::ErrorKind::Unsupported, false)] {
+        LOCK_ERROR.set(Some(kind));
+        let start = env::Instant::now();
+        assert_eq!(Directory::lock(dir.path()).err().unwrap().kind(), kind);
+        assert_eq!(!start.elapsed().is_zero(), waits);
+    }
+}
+
+#[test]
+fn the_oldest_segments_and_the_last_one_read_stay_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let directory = Directory::lock(dir.path()).unwrap();
+    let reads =
+        |&segment: &u32| directory.read(index::Location { segment, offset: 0, length: 1 }).is_ok();
+    for number in 1..=60 {
+        std::fs::write(directory.segment(number), [7]).unwrap();
+        assert!(reads(&number));
+        (0..2).for_each(|_| directory.remove(number).unwrap());
+    }
+    directory.close(1);
+    assert_eq!(Vec::from_iter((1..=60).filter(reads)), Vec::from_iter((2..48).chain([60])));
+    std::fs::create_dir(directory.segment(1)).unwrap();
+    assert!(directory.remove(1).is_err());
+}
+
+#[test]
+fn a_frame_is_valid_only_at_its_own_offset() {
+    for salt in [0, u64::MAX] {
+        let bytes = Frame::SEAL.encode(Position { salt, offset: 32 }).repeat(3);
+        let is_valid = |offset| Frame::decode(&bytes, Position { salt, offset }).is_some();
+        assert_eq!([0, 32, 64].map(is_valid), [false, true, false]);
+    }
+}
+
+#[test]
+fn log_keys_of_another_length_and_unknown_tags_are_malformed() {
+    for (tag, length, is_valid) in [(0, 12, true), (1, 13, true), (1, 12, false), (4, 13, false)] {
+        let bytes = [&[tag, length, 0][..], &[7; 13]].concat();
+        assert_eq!(Operation::decode(&mut &bytes[..]).is_some(), is_valid);
+    }
+}
+
+#[test]
+fn a_record_holds_several_large_values() {
+    let (space, key) = (Space::Meta, &b"key"[..]);
+    let large = Operation { space, key, value: Some(&vec![0; 1 << 16]) };
+    large.encode(&mut vec![0; 1 << 16]).unwrap();
 }

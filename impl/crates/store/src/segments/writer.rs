@@ -196,3 +196,6 @@ fn pad(bytes: &mut Vec<u8>, start: usize) -> usize {
     bytes.extend_from_slice(&ZEROS[..padded - end]);
     padded
 }
+
+#[cfg(test)]
+mod tests;

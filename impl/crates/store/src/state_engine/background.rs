@@ -186,3 +186,63 @@ impl Shared {
         (self.layers().tables.table_bytes / 32).clamp(4 << 20, 64 << 20)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::tests::{override_tables, without_threads, write, write_table},
+        *,
+    };
+
+    #[test]
+    fn tables_grow_with_the_tree_within_bounds() {
+        let (_dir, shared) = without_threads();
+        for (tree, table) in [(0, 4 << 20), (320 << 20, 10 << 20), (1 << 40, 64 << 20)] {
+            override_tables(&shared, |it| it.table_bytes = tree);
+            assert_eq!(shared.table_size(), table);
+        }
+    }
+
+    #[test]
+    fn every_fourth_flush_is_followed_by_a_compaction() {
+        let (_dir, shared) = without_threads();
+        // The first table moves to the last level as it is.
+        for runs in [0, 1, 2, 3, 0] {
+            write_table(&shared, &[("a", Some(1))]);
+            shared.compact().unwrap();
+            assert_eq!(shared.layers().tables.new_runs, runs);
+        }
+    }
+
+    #[test]
+    fn a_flush_starts_unless_too_many_runs_await_a_compaction() {
+        let (_dir, shared) = without_threads();
+        write(&shared, &[("a", None)]);
+        shared.seal(&mut lock(&shared.writer));
+        for (runs, is_due, starts) in [(31, true, true), (32, false, true), (32, true, false)] {
+            override_tables(&shared, |it| it.new_runs = runs);
+            let mut writer = lock(&shared.writer);
+            (writer.phase, writer.flushing_since) = (Phase::Writing, None);
+            writer.is_compaction_due = is_due;
+            drop(writer);
+            std::thread::scope(|threads| {
+                let next = threads.spawn(|| shared.next_flush().unwrap());
+                // The thread sets this and decides while it holds the lock.
+                while lock(&shared.writer).flushing_since.is_none() && !next.is_finished() {
+                    std::thread::yield_now();
+                }
+                shared.stop();
+                assert_eq!(next.join().unwrap().is_some(), starts, "{runs}, {is_due}");
+            });
+        }
+    }
+
+    #[test]
+    fn an_io_error_during_a_full_compaction_is_final() {
+        let (dir, shared) = without_threads();
+        write_table(&shared, &[("a", Some(1))]);
+        drop(dir);
+        shared.compact_all(VecDeque::new()).unwrap_err();
+        shared.sync().unwrap_err();
+    }
+}

@@ -165,3 +165,22 @@ impl Memtable {
         chunks.flatten()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::batch, *};
+
+    #[test]
+    fn every_change_counts_but_only_new_keys_and_pinned_values_take_an_entry() {
+        let memtable = Memtable::default();
+        let growth = |key: &str| {
+            let before = memtable.bytes();
+            memtable.apply(batch([(key, Some("value".into()))]).changes);
+            (memtable.bytes() - before) as usize
+        };
+        let new = 8 + ENTRY_BYTES;
+        assert_eq!(["one", "two", "one"].map(growth), [new, new, 8]);
+        memtable.pin();
+        assert_eq!(["one", "one", "two", "six", "six"].map(growth), [new, 8, new, new, 8]);
+    }
+}

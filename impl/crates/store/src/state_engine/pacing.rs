@@ -147,3 +147,6 @@ impl CompactionFilter for Filter {
         Ok(Verdict::Keep)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -110,4 +110,24 @@ mod tests {
         [ways + 1; 2].into_iter().for_each(offer);
         assert!(!has(1) && (2..=ways + 1).all(has));
     }
+
+    #[test]
+    fn only_small_rows_are_cached() {
+        for (bytes, is_cached) in [(ROW_BYTES_MAX, true), (ROW_BYTES_MAX + 1, false)] {
+            let (rows, value) = (Rows::new(0), vec![7; bytes - 3]);
+            let item = InternalValue::from_components(b"key".to_vec(), value, 0, ValueType::Value);
+            (0..2).for_each(|_| rows.offer(u64::MAX, &item));
+            assert_eq!(rows.get(u64::MAX, b"key").is_some(), is_cached);
+        }
+    }
+
+    #[test]
+    fn the_largest_rows_fill_most_of_the_budget_and_no_more() {
+        let (rows, budget) = (Rows::new(100_000), 100_000 / ROW_BYTES_MAX);
+        let item = InternalValue::from_components(vec![1], vec![7], 0, ValueType::Value);
+        let hashes = (1..1000).map(|it| it << 32 | it);
+        hashes.clone().flat_map(|it| [it; 2]).for_each(|hash| rows.offer(hash, &item));
+        let cached = hashes.filter(|hash| rows.get(*hash, &[1]).is_some()).count();
+        assert!((budget * 3 / 4..budget).contains(&cached), "{cached}");
+    }
 }

@@ -14,7 +14,36 @@ fn open_small(dir: &Path) -> StateEngine {
     StateEngine::open(dir, sizes).unwrap()
 }
 
-fn batch(changes: impl IntoIterator<Item = (impl AsRef<[u8]>, Option<Bytes>)>) -> Batch {
+/// The test takes the steps of the background threads, and controls the clock.
+pub(super) fn without_threads() -> (TempDir, Shared) {
+    crate::test_env::install();
+    let dir = tempdir().unwrap();
+    let shared = open::open(dir.path(), Databases::default()).unwrap();
+    (dir, shared)
+}
+
+/// Commits values of these sizes, or deletions.
+pub(super) fn write(shared: &Shared, changes: &[(&str, Option<usize>)]) {
+    let changes = changes.iter().map(|&(key, size)| (key, size.map(|it| vec![7; it].into())));
+    shared.commit(batch(changes)).unwrap();
+}
+
+pub(super) fn write_table(shared: &Shared, changes: &[(&str, Option<usize>)]) {
+    write(shared, changes);
+    shared.seal(&mut lock(&shared.writer));
+    let buffer = lock(&shared.writer).sealed[0].clone();
+    shared.write_tables(&buffer).unwrap();
+    shared.finish_flush(buffer).unwrap();
+}
+
+/// Overrides the statistics of the tables until the next flush or compaction.
+pub(super) fn override_tables(shared: &Shared, change: impl FnOnce(&mut tables::Tables)) {
+    let mut tables = tables::Tables::of(&shared.tree, Arc::clone(&shared.files));
+    change(&mut tables);
+    Arc::make_mut(&mut lock(&shared.layers)).tables = Arc::new(tables);
+}
+
+pub(super) fn batch(changes: impl IntoIterator<Item = (impl AsRef<[u8]>, Option<Bytes>)>) -> Batch {
     let mut batch = Batch::default();
     for (key, value) in changes {
         match value {
@@ -349,4 +378,44 @@ fn a_bad_batch_changes_nothing_and_a_full_disk_is_named() {
     assert_eq!(keys(&engine), "");
     engine.shared.run(|_| Err(from_tree(io::Error::from(io::ErrorKind::StorageFull).into())));
     assert!(engine.sync().unwrap_err().to_string().contains("no space left on the disk"));
+}
+
+#[test]
+fn the_row_cache_takes_a_quarter_of_the_cache_up_to_a_limit() {
+    let dir = tempdir().unwrap();
+    for (state_cache, rows, blocks) in [(4000, 1000, 3000), (64 << 20, 8 << 20, 56 << 20)] {
+        let sizes = Databases { state_cache, ..Databases::default() };
+        let files = open::open(dir.path(), sizes).unwrap().files;
+        assert_eq!((files.row_cache_bytes, files.cache.capacity()), (rows, blocks));
+    }
+}
+
+#[test]
+fn the_engine_reports_its_size_and_how_long_a_flush_has_waited() {
+    let (dir, shared) = without_threads();
+    write_table(&shared, &[("a", Some(5000))]);
+    let engine =
+        StateEngine { shared: shared.into(), upkeep: Mutex::default(), workers: Vec::new() };
+    commit(&engine, [(vec![1; u16::MAX.into()], Some(vec![0; 4 << 20].into()))]);
+    engine.flush_early();
+    assert_eq!(engine.shared.layers().sealed.len(), 1);
+    let journal = dir.path().join("2.wal").metadata().unwrap().len();
+    assert_eq!(engine.disk_bytes().unwrap(), journal + engine.shared.tree.disk_space());
+    lock(&engine.shared.writer).flushing_since = Some(roadstead_base::env::Instant::now());
+    crate::test_env::advance(Duration::from_secs(3));
+    assert_eq!(engine.flush_wait(), Duration::from_secs(3));
+}
+
+#[test]
+fn tables_without_a_readable_manifest_are_kept() {
+    let (dir, shared) = without_threads();
+    write_table(&shared, &[("a", Some(1))]);
+    drop(shared);
+    let refusal = || open::open(dir.path(), Databases::default()).err().unwrap().kind();
+    let current = dir.path().join(TREE).join("current");
+    fs::remove_file(&current).unwrap();
+    assert_eq!(refusal(), io::ErrorKind::InvalidData);
+    fs::create_dir(&current).unwrap();
+    assert_eq!(refusal(), io::ErrorKind::IsADirectory);
+    assert!(current.with_file_name("tables/0").exists());
 }

@@ -14,6 +14,7 @@ mod failing_disk;
 mod fixture;
 mod log;
 mod migration;
+mod offline;
 mod old_journal;
 mod open;
 mod records;

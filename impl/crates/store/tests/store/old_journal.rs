@@ -212,3 +212,20 @@ fn unsynced_state_is_cut_at_the_first_hole() {
     assert!(matches!(error, OpenError::Journal(JournalError::State { .. })), "{error}");
     assert_eq!(check(sealed.path()).unwrap().identity.format, 3);
 }
+
+#[test]
+fn errors_give_the_operator_the_last_intact_and_the_last_synced_batch() {
+    let damage = roadstead_store::journal::Damage {
+        file: "0.jnl".into(),
+        offset: 0,
+        last_batch: Some(417),
+        intact_behind: false,
+        blocks: false,
+    };
+    let torn = JournalError::TornTail { damage: damage.clone(), witnessed: 416, dir: "dir".into() };
+    for (error, synced) in
+        [(torn, "416"), (JournalError::Damaged { damage, witnessed: 418 }, "418")]
+    {
+        assert!(["417", synced].iter().all(|it| error.to_string().contains(it)), "{error}");
+    }
+}

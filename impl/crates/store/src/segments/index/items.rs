@@ -88,3 +88,26 @@ fn search(run: &VecDeque<Slot>, index: u64) -> Result<usize, usize> {
     }
     run.binary_search_by_key(&index, |slot| slot.index)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn appends_fill_a_run_and_insertions_split_a_full_one() {
+        let at = Location { segment: 1, offset: 0, length: 0 };
+        for (keys, lengths) in [
+            (&[1, 2, 3, 4, 5, 6][..], &[4, 2][..]),
+            (&[1, 4, 3, 2], &[4]),
+            (&[1, 3, 4, 5, 2], &[3, 2]),
+            (&[1, 2, 3, 5, 4], &[4, 1]),
+            (&[1, 1 << 64, 2], &[2, 1]),
+        ] {
+            let mut items = Items::default();
+            assert!(keys.iter().all(|key| items.insert(*key, at).is_none()));
+            assert_eq!(Vec::from_iter(items.runs.values().map(VecDeque::len)), lengths);
+            assert!(keys.iter().all(|key| items.remove(*key) == Some(at)));
+            assert!(items.runs.is_empty());
+        }
+    }
+}

@@ -1,12 +1,13 @@
 use super::{
     super::{
         StateEngine,
-        tests::{commit, open},
+        tests::{batch, commit, open, override_tables, without_threads, write_table},
     },
     *,
 };
+use crate::test_env::{self, RANDOM, advance};
 use roadstead_base::engine::{Engine, Read, Space, cursor};
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 use tempfile::TempDir;
 
 const MIB: u64 = 1 << 20;
@@ -173,4 +174,143 @@ fn only_many_deletions_cut_the_pause_short() {
 fn a_large_database_has_shrunk_at_half_its_size() {
     let mut upkeep = Upkeep { largest: 4 * MIB, ..Upkeep::default() };
     assert_eq!([2 * MIB + 1, 2 * MIB, 0].map(|it| upkeep.has_shrunk(it)), [false, true, false]);
+}
+
+/// Whether `work` rewrites tables that report these table and blob bytes.
+fn rewrites(shared: &Shared, sizes: (u64, u64), work: impl FnOnce() -> io::Result<()>) -> bool {
+    override_tables(shared, |it| (it.table_bytes, it.blob_bytes) = sizes);
+    let before = Arc::clone(&shared.layers().tables);
+    work().unwrap();
+    !Arc::ptr_eq(&before, &shared.layers().tables)
+}
+
+/// Whether the live data is measured after a second with these writes.
+fn measures(upkeep: &mut Upkeep, shared: &Shared, written: Written, spare: u64) -> bool {
+    advance(Duration::from_secs(1));
+    lock(&shared.writer).written = written;
+    upkeep.tidy(shared, spare).unwrap();
+    upkeep.unmeasured.bytes == 0
+}
+
+#[test]
+fn writes_are_counted_per_batch_and_per_second() {
+    test_env::install();
+    let (mut written, mut upkeep) = (Written::default(), Upkeep::default());
+    let batch = batch([("one", Some("value".into())), ("two", None), ("six", None)]);
+    assert_eq!([(); 2].map(|()| written.add(&batch)), [14 + 3 * 16; 2]);
+    assert_eq!((written.bytes, written.puts, written.deletions), (124, 2, 4));
+    for (seconds, rate) in [(2, 62.0), (4, 31.0)] {
+        advance(Duration::from_secs(seconds));
+        assert_eq!(upkeep.count(written), rate);
+    }
+    assert_eq!((upkeep.unmeasured.bytes, upkeep.unmeasured.deletions), (248, 1 + 8));
+}
+
+#[test]
+fn a_busy_database_is_measured_only_if_it_is_mostly_blobs() {
+    let (_dir, shared) = without_threads();
+    write_table(&shared, &[("a", Some(1))]);
+    for (bytes, sizes, expected) in [
+        (MIB, (4 * MIB, 0), true),
+        (MIB, (4 * MIB - 1, 0), false),
+        (MIB + 1, (4 * MIB, 0), false),
+        (MIB + 1, (0, 128 * MIB), false),
+        (MIB + 1, (0, 128 * MIB + 1), true),
+        (MIB + 1, (200 * MIB, 200 * MIB), false),
+        (MIB + 1, (200 * MIB, 200 * MIB + 1), true),
+    ] {
+        override_tables(&shared, |it| (it.table_bytes, it.blob_bytes) = sizes);
+        let written = Written { bytes, ..Written::default() };
+        assert_eq!(measures(&mut Upkeep::default(), &shared, written, 0), expected, "{sizes:?}");
+    }
+}
+
+#[test]
+fn a_busy_database_with_free_space_postpones_a_limited_number_of_times() {
+    const SIZE: u64 = 200 * MIB;
+    let (_dir, shared) = without_threads();
+    override_tables(&shared, |it| it.blob_bytes = SIZE);
+    for (bytes, deletions, random, spare, calls) in [
+        (2 * MIB, 5, 1, SIZE + 1, 1),
+        (2 * MIB, 6, 1, SIZE + 1, POSTPONED_MAX),
+        (2 * MIB, 5, 2, SIZE + 1, POSTPONED_MAX),
+        (2 * MIB, 6, 2, SIZE, 1),
+        (MIB, 6, 2, SIZE + 1, 1),
+    ] {
+        RANDOM.set(random);
+        let (mut upkeep, written) = (Upkeep::default(), Written { bytes, deletions, puts: 5 });
+        let first = (1..100).find(|_| measures(&mut upkeep, &shared, written, spare));
+        assert_eq!(first, Some(calls), "{written:?}, {random}, {spare}");
+        // Without further deletions, only what a busy database has tolerated is measured again.
+        let quiet = Written { bytes: 1, ..Written::default() };
+        assert_eq!(measures(&mut upkeep, &shared, quiet, spare), bytes > MIB);
+    }
+}
+
+#[test]
+fn a_rewrite_must_fit_and_free_enough() {
+    let (_dir, shared) = without_threads();
+    write_table(&shared, &[("key", Some(100 - 3 - ITEM_OVERHEAD))]);
+    for (sizes, spare, is_busy, expected) in [
+        // It frees as much as it writes.
+        ((200, 0), 100, false, true),
+        ((199, 0), 100, false, false),
+        ((200, 0), 99, false, false),
+        // It frees a fifth of the database.
+        ((1100, 3900), 100, false, true),
+        ((1099, 3901), 100, false, false),
+        ((128 * MIB + 100, 0), 100, true, true),
+        ((128 * MIB + 99, 0), 100, true, false),
+    ] {
+        let collect = || Upkeep::default().collect(&shared, spare, is_busy);
+        assert_eq!(rewrites(&shared, sizes, collect), expected, "{sizes:?}, {spare}");
+    }
+}
+
+#[test]
+fn a_request_that_did_not_fit_waits_for_time_or_free_space() {
+    let (_dir, shared) = without_threads();
+    for (seconds, spare, expected) in [(299, 999, false), (300, 100, true), (0, 1000, true)] {
+        write_table(&shared, &[("key", Some(100 - 3 - ITEM_OVERHEAD)), ("old", None)]);
+        let mut upkeep = Upkeep::default();
+        assert!(!rewrites(&shared, (1000, 0), || upkeep.reclaim(&shared, 99)));
+        advance(Duration::from_secs(seconds));
+        assert_eq!(rewrites(&shared, (1000, 0), || upkeep.reclaim(&shared, spare)), expected);
+    }
+}
+
+#[test]
+fn a_request_without_deletions_needs_more_than_a_tenth_of_stale_blobs() {
+    let (_dir, shared) = without_threads();
+    write_table(&shared, &[("a", Some(2000)), ("b", Some(2000))]);
+    write_table(&shared, &[("a", Some(1))]);
+    shared.compact_all(VecDeque::new()).unwrap();
+    let stale = shared.tree.stale_blob_bytes();
+    for (bytes, expected) in [(10 * stale, false), (10 * stale - 1, true)] {
+        let reclaim = || Upkeep::default().reclaim(&shared, u64::MAX);
+        assert_eq!(rewrites(&shared, (0, bytes), reclaim), expected);
+    }
+    assert_eq!(shared.tree.stale_blob_bytes(), 0);
+}
+
+#[test]
+fn a_plan_accounts_for_its_files_and_moves_only_their_values() {
+    // A header, a key and a value.
+    const BLOB: u64 = 38 + 1 + 2000;
+    let (_dir, shared) = without_threads();
+    for keys in [["a", "b"], ["c", "d"], ["e", "f"]] {
+        write_table(&shared, &keys.map(|key| (key, Some(2000))));
+    }
+    write_table(&shared, &[("a", None), ("e", None)]);
+    let tables = &shared.layers().tables;
+    let plan = |spare| Plan::new(tables.range(ALL_KEYS, false), tables, 50, spare).unwrap();
+    let needed = plan(0).inline + 2 * BLOB;
+    assert_eq!(plan(needed - 1).written(), needed - BLOB);
+    let plan = plan(needed);
+    let size = |id| tables.blobs[&id].path().metadata().unwrap().len();
+    assert_eq!((plan.written(), plan.dead_blobs), (needed, size(0) + size(2) - 2 * BLOB));
+    plan.run(&shared).unwrap();
+    let tables = &shared.layers().tables;
+    let keys = tables.blobs.keys().map(|id| keys_in(tables, &[*id].into()).unwrap());
+    assert_eq!(Vec::from_iter(keys), [["c", "d"], ["b", "f"]]);
 }
