@@ -58,8 +58,13 @@ impl View<'_> {
             PAIR_BYTES_MIN + size.key as u64 + if range.keys_only { 0 } else { size.value.into() }
         };
         if !range.has_filters() && (range.sort_order == SortOrder::None || limit == usize::MAX) {
-            let sizes = self.index.sizes_at(Span::new(range.key, range.range_end), at);
-            return Ok(sizes.flatten().take(limit).map(bytes).sum());
+            let span = Span::new(range.key, range.range_end);
+            let mut sizes = self.index.sizes_at(span, at).flatten().map(bytes);
+            let first = sizes.by_ref().take(limit);
+            let (sum, largest) = first.fold((0, 0), |(sum, max), it| (sum + it, it.max(max)));
+            // As in etcd, the key after the limit is sorted too, so it may displace any other.
+            let next = sizes.next().filter(|_| range.sort_target != SortTarget::Key);
+            return Ok(sum - next.map_or(0, |next| largest.saturating_sub(next)));
         }
         // To sort by value is the work that this avoids, so there the smallest pairs count.
         let by_value = range.sort_target == SortTarget::Value;

@@ -74,6 +74,8 @@ fn a_response_is_oversized_only_if_its_pairs_exceed_the_limit() {
         sorted(SortOrder::Descend, SortTarget::Key, 0),
         sorted(SortOrder::Descend, SortTarget::Mod, 2),
         sorted(SortOrder::Ascend, SortTarget::Value, 2),
+        sorted(SortOrder::None, SortTarget::Value, 1),
+        sorted(SortOrder::None, SortTarget::Value, 2),
     ] {
         // Each of the six fields of a pair takes at least one byte.
         let kvs = range(&member, request.clone()).unwrap().kvs;
@@ -97,5 +99,27 @@ fn a_response_is_oversized_only_if_its_pairs_exceed_the_limit() {
         txn(vec![RequestOp::Range(all()), RequestOp::Put(PutRequest::new("c", ""))]),
     ] {
         assert_eq!(oversized(&request, 0), None, "{request:?}");
+    }
+}
+
+#[test]
+fn a_response_that_fits_is_never_oversized_in_any_order() {
+    let mut member = Member::default();
+    let pairs = [("a3", 400), ("a1", 1), ("a2", 100), ("a4", 200), ("a1", 9_000)];
+    member.apply(
+        pairs.map(|(key, bytes)| Request::Put(PutRequest::new(key, vec![0; bytes])).encode()),
+    );
+    use SortTarget::{Create, Key, Mod, Value, Version};
+    for sort_order in [SortOrder::None, SortOrder::Ascend, SortOrder::Descend] {
+        for sort_target in [Key, Version, Create, Mod, Value] {
+            for (limit, min_mod_revision) in (0..=5).flat_map(|it| [(it, 0), (it, 3)]) {
+                let all = RangeRequest { min_mod_revision, ..RangeRequest::prefix("a") };
+                let request = RangeRequest { sort_order, sort_target, limit, ..all };
+                let query = Request::Range(request.clone()).encode();
+                let size = member.machine.query(&query, &member.store).unwrap().len() as u64;
+                let oversized = member.machine.oversized_answer(&query, &member.store, size);
+                assert_eq!(oversized, None, "{request:?}");
+            }
+        }
     }
 }
