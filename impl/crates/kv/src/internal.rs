@@ -102,6 +102,7 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
         Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
         Ok(NodeRequest::SetPeerUrls { node, .. }) => format!("peer URLs of node {node}"),
         Ok(NodeRequest::SetPolicy(policy)) => format!("tenant policy, version {}", policy.version),
+        Ok(NodeRequest::Restored(_)) => "end of a restore".to_owned(),
         _ => "users and roles".to_owned(),
     })
 }
