@@ -280,9 +280,15 @@ impl ConditionHandler<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::{id, raft, run, stepped};
+    use crate::tests::{detached, head, id, led_by, node_record, raft, run, stepped};
 
     const LEADERLESS: i32 = 9;
+
+    impl Handle {
+        pub(crate) fn set_condition(&self, group: i32, condition: Option<Condition>) {
+            self.conditions.lock().set(id(group), condition);
+        }
+    }
 
     /// Groups 1 and 2 are routed.
     fn node(members: &[(i32, Option<Trouble>)]) -> Conditions {
@@ -387,5 +393,38 @@ mod tests {
                 [0, incarnation]
             );
         });
+    }
+
+    #[test]
+    fn an_empty_node_is_a_spare_unless_the_catalog_has_it_leave() {
+        let removed = Some(Trouble::Removed);
+        for (trouble, state, is_spare, has_left) in [
+            (removed, "active", true, false),
+            (removed, "draining", false, true),
+            (Some(Trouble::Lag), "active", false, false),
+        ] {
+            let handle = detached();
+            *handle.conditions.lock() =
+                Conditions { node: Some(NodeId(1)), ..node(&[(1, trouble)]) };
+            handle.set_catalog(head(1, 1), [node_record(1, state)]);
+            assert_eq!(
+                (handle.is_spare(), handle.is_ready(), handle.has_left()),
+                (is_spare, is_spare, has_left)
+            );
+        }
+    }
+
+    #[test]
+    fn a_leader_or_a_removal_ends_the_wait_for_the_first_leader() {
+        for (next, waits) in [
+            (led_by(None, Some(Trouble::Lag)), true),
+            (led_by(None, Some(Trouble::Removed)), false),
+            (led_by(Some(2), None), false),
+        ] {
+            let handle = detached();
+            handle.set_condition(1, Some(led_by(None, None)));
+            handle.set_condition(1, Some(next));
+            assert_eq!(handle.awaits_first_leader(id(1)), waits, "{next:?}");
+        }
     }
 }

@@ -10,6 +10,8 @@ mod retention;
 mod save;
 mod schedule;
 mod stream;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use remote::serve;
 pub use reserved::reserve_group;

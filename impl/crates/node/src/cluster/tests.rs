@@ -1,3 +1,6 @@
+mod messages;
+mod storage;
+
 use super::{
     message::{Call, Controller, Message, Reply, TenantCall, TenantVersion, send},
     store,
@@ -12,6 +15,12 @@ use roadstead_spec::{
     cluster::{Intent, Operator, Record, Request, TenantChange, TenantRequest, TenantSettings},
     tenant::TenantId,
 };
+
+impl Handle {
+    pub(crate) fn set_catalog(&self, head: Head, records: impl IntoIterator<Item = Record>) {
+        self.cluster.copy.current.send_replace(Some(crate::tests::catalog(head, records)));
+    }
+}
 
 /// Records as format 1 stores them. Later releases must read them like this.
 const FORMAT_1: &str = r#"[

@@ -193,3 +193,6 @@ impl Cursor {
 const fn stale(bytes: Bytes) -> Operation {
     Operation::Query { bytes, consistency: Consistency::Stale }
 }
+
+#[cfg(test)]
+mod tests;

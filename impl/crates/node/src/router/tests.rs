@@ -1,5 +1,8 @@
 //! The router against scripted peers.
 
+mod links;
+mod requests;
+
 use super::{
     changes::WINDOW,
     directory::{Host, Link, Path, ROUTING},

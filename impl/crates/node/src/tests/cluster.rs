@@ -12,7 +12,7 @@ use roadstead_shard::{Hop, Operation};
 use roadstead_spec::wire::body::{Purpose, RelayKind};
 
 /// Nodes 1 to `size`. The members of `group` have it.
-async fn cluster(size: u32, group: GroupOptions, header: HeaderPolicy) -> Vec<Handle> {
+pub(super) async fn cluster(size: u32, group: GroupOptions, header: HeaderPolicy) -> Vec<Handle> {
     let (mut nodes, mut addresses) = (Vec::new(), Vec::new());
     for node in (1..=size).map(NodeId) {
         let mut options = NodeOptions { node, keys: Some(keys(node.0)), ..options(&[]) };

@@ -1,29 +1,38 @@
 //! Fixtures: nodes that run, event loops that a test steps, and handles with scripted responses.
 
+mod clock;
 mod cluster;
 mod executor;
+mod gates;
 mod groups;
 mod logs;
 mod machines;
 mod peers;
+mod records;
 mod retries;
 mod single;
+mod surveys;
+mod tenants;
 
+pub(crate) use clock::Clock;
 pub(crate) use logs::logged;
 pub(crate) use machines::{Journal, Text};
 pub(crate) use peers::reserved;
+pub(crate) use records::*;
 
 use crate::{
     Data, Group, GroupOptions, Handle, NodeOptions, Resources, Services, StartError,
-    event_loop::EventLoop, handle::Command, nuraft::NuRaft,
+    event_loop::EventLoop, handle::Command, nuraft::NuRaft, relay::RelayCommand,
 };
 use bytes::Bytes;
 use roadstead_applier::database::DatabaseMachine;
 use roadstead_base::{
     keys::{Keyring, SecretKey},
+    outcome::Outcome,
     response::Response,
 };
-use roadstead_config::Protocol;
+use roadstead_config::{HeaderPolicy, Protocol};
+use roadstead_shard::{Condition, Hop, Operation, Trouble};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
     num::NonZero,
@@ -145,4 +154,42 @@ pub(crate) fn scripted(mut respond: impl FnMut(Command) + 'static) -> Handle {
 
 pub(crate) fn committed(answer: impl Into<Bytes>) -> Response {
     Response::Committed { index: Index(9), term: Term(1), answer: answer.into() }
+}
+
+pub(crate) fn answered(value: &impl serde::Serialize) -> Outcome {
+    answered_with(postcard::to_allocvec(value).unwrap())
+}
+
+pub(crate) fn answered_with(answer: impl Into<Bytes>) -> Outcome {
+    Response::Answered { applied: Index(9), term: Term(1), answer: answer.into() }.into()
+}
+
+/// A handle without an event loop.
+pub(crate) fn detached() -> Handle {
+    Handle::new(mpsc::channel(1).0)
+}
+
+/// A handle whose requests, local or through a peer, go to `respond`.
+pub(crate) fn responding(
+    mut respond: impl FnMut(Option<Hop>, Operation) -> Outcome + 'static,
+) -> Handle {
+    scripted(move |command| match command {
+        Command::Request { operation, reply, .. } => _ = reply.send(respond(None, operation)),
+        Command::Relay(RelayCommand::Request { via, operation, reply, .. }) => {
+            _ = reply.send(respond(via, operation))
+        }
+        _ => {}
+    })
+}
+
+/// Two connected nodes, of which only the first has group 1.
+pub(crate) async fn host_and_peer(service: &str) -> [Handle; 2] {
+    let nodes = cluster::cluster(2, raft(1, service, &[1]), HeaderPolicy::Auto).await;
+    until(async || nodes[0].is_connected_to(NodeId(2)) && nodes[1].is_connected_to(NodeId(1)))
+        .await;
+    nodes.try_into().unwrap()
+}
+
+pub(crate) fn led_by(leader: Option<u32>, trouble: Option<Trouble>) -> Condition {
+    Condition { leader: leader.map(NodeId), trouble, forwards: true, ..Condition::default() }
 }

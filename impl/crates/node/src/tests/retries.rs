@@ -222,7 +222,7 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
             let (mut node, mut views) = (stepped(&[raft(1, "text", &[1])]).await, 0);
             let handle = scripted(move |command| match command {
                 Command::Request { reply, .. }
-                | Command::Relay(crate::relay::RelayCommand::Request { reply, .. }) => {
+                | Command::Relay(RelayCommand::Request { reply, .. }) => {
                     reply
                         .send(
                             Response::Answered {

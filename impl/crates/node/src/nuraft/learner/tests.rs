@@ -232,3 +232,14 @@ fn a_node_that_cannot_follow_says_why() {
         }
     });
 }
+
+#[test]
+fn a_leader_is_silent_after_more_than_ten_seconds() {
+    let clock = crate::tests::Clock::stop();
+    let mut report = Report { leader: Some((NodeId(9), Instant::now())), ..Report::default() };
+    report.following.position.joined_at = Some(Index(1));
+    clock.advance_ms(10_000);
+    assert_eq!((report.status().heard_seconds_ago, report.status().problem), (Some(10.0), None));
+    clock.advance_ms(1);
+    assert_eq!(report.status().problem.unwrap(), SILENT);
+}
