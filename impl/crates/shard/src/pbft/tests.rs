@@ -1,6 +1,9 @@
 //! Tests of signatures, batches and pending bundles. The protocol as a whole is checked by
 //! `model/src/pbft`, and simulated by `conformance/src/sim`.
 
+mod fetches;
+mod timers;
+
 use super::{
     batch::{batch, bundle, check_bundle, checkpoint, is_batch, unpack, whole},
     bundles::{PendingBundle, PendingBundles, Waiter},
@@ -309,4 +312,46 @@ fn the_records_of_a_member_are_part_of_the_format() {
         [signer.epoch().name, signer.seat().key].map(short),
         ["f6ebdeb75e2ab714", "2a9081cb09f8aece"]
     );
+}
+
+#[test]
+fn only_a_quorum_of_commits_supersedes_earlier_ones() {
+    let commit = |by, at| signed(by, Message::Commit { view: Term(1), at });
+    let (mut kept, others) =
+        (Votes::default(), [at(4, 1), at(5, 2), at(6, 1)].map(|it| commit(4, it)));
+    others.iter().for_each(|it| kept.insert(QUORUM, it));
+    for by in [1, 2, 2, 3] {
+        assert!(others.iter().all(|it| kept.has_commit(it)) && kept.proof(QUORUM).is_none());
+        kept.insert(QUORUM, &commit(by, at(5, 1)));
+    }
+    assert_eq!(others.map(|it| kept.has_commit(&it)), [false, false, true]);
+    let mut restarted = Votes::default();
+    restarted.recover(kept.proof(QUORUM).unwrap());
+    let (end, proof) = restarted.committed(QUORUM).unwrap();
+    assert!(end == at(5, 1) && proof.eq(&[1, 2, 3].map(|by| commit(by, end))));
+}
+
+#[test]
+fn locks_and_view_changes_drop_outdated_votes() {
+    let mut kept = Votes::default();
+    let all = [1, 2, 3, 4].map(|view| Certificate { view: Term(view), at: at(5, 1) });
+    let lock = all[0];
+    for (by, Certificate { view, at }) in [1, 2, 3, 3].into_iter().zip(all) {
+        kept.insert(QUORUM, &signed(by, Message::Prepare { view, at }));
+        kept.insert(QUORUM, &signed(by, Message::ViewChange { view, lock }));
+    }
+    kept.new_view =
+        Some(signed(2, Message::NewView { view: Term(2), changes: Default::default() }));
+    kept.on_view_change(Term(2));
+    let has = |(by, view)| kept.view_change(Term(view), &Change { by: NodeId(by), lock }).is_some();
+    assert_eq!(
+        [(1, 1), (2, 2), (3, 3), (3, 4), (2, 4)].map(has),
+        [false, true, false, true, false]
+    );
+    assert_eq!(all.map(|it| kept.prepares(it).len()), [0, 1, 1, 1]);
+    kept.on_lock(all[2]);
+    assert_eq!(all.map(|it| kept.prepares(it).len()), [0, 0, 0, 1]);
+    assert!(kept.new_view.is_some());
+    kept.on_view_change(Term(3));
+    assert!(kept.new_view.is_none());
 }

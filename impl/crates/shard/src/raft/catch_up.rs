@@ -89,3 +89,44 @@ impl Replica {
         copies.retained_bytes = log.retained.bytes;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::parts::{context, raft_replica};
+
+    #[test]
+    fn a_follower_lags_while_it_advances_but_is_a_timeout_behind() {
+        let (mut ctx, mut detector) = (context(), LagDetector::default());
+        for (now, matched, commit, lags) in [
+            (0, 0, 10, false),
+            (999, 5, 20, false),
+            (1_000, 6, 20, true),
+            (1_100, 10, 30, true),
+            (1_200, 11, 30, true),
+            (2_099, 30, 40, false), // It has reached its target in time.
+            (3_099, 31, 50, true),
+            (3_100, 50, 50, false), // It has all entries.
+            (70_000, 50, 60, false),
+            (71_000, 50, 60, true), // Idle time is not a stall.
+            (80_000, 51, 60, true),
+            (139_999, 51, 60, true),
+            (140_000, 51, 60, false), // It has stalled.
+        ] {
+            ctx.now = Millis(now);
+            detector.update(&ctx, Index(matched), Index(commit));
+            assert_eq!(detector.is_lagging, lags, "at {now}");
+        }
+    }
+
+    #[test]
+    fn the_margin_counts_the_other_voters_that_are_connected_and_keep_up() {
+        let (mut ctx, Replica { core, .. }) = raft_replica();
+        assert_eq!(margin(&ctx, &core, NodeId(9)), Margin::LEARNER);
+        assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(3, 3));
+        ctx.peers.links.remove(&NodeId(3));
+        assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(2, 3));
+        ctx.transfers.follow_log(ctx.now, id(&core, NodeId(4)), Margin::LEARNER, 1);
+        assert_eq!(margin(&ctx, &core, NodeId(2)), Margin::new(1, 3));
+    }
+}

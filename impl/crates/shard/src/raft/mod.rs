@@ -32,6 +32,8 @@ mod snapshot_sender;
 pub(crate) mod space;
 mod status;
 mod step;
+#[cfg(test)]
+mod tests;
 
 use self::core::Core;
 use crate::{

@@ -102,3 +102,16 @@ fn thousands_of_awake_groups_keep_their_leaders_with_few_ticks_and_still_fail_ov
     cluster.run(3_000);
     assert!(cluster.members.values().all(|it| it.shard.ctx.sleepers.awake.is_empty()));
 }
+
+#[test]
+fn legacy_requests_and_responses_are_counted_by_their_receiver() {
+    let mut group = Group::new(Kind::Legacy);
+    let mut settle = || {
+        group.fill(2, 10);
+        group.within(200, |it| it.hosts.values().all(|host| host.inbox.is_empty()));
+        let counted = group.hosts.values().map(|it| it.shard.counters().frames_received);
+        (counted.sum::<u64>(), group.sent.len() as u64)
+    };
+    let (before, after) = (settle(), settle());
+    assert_eq!(after.0 - before.0, after.1 - before.1);
+}

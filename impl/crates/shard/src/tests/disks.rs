@@ -168,3 +168,23 @@ fn a_pbft_read_without_the_log_waits_for_locked_entries() {
     group.lose(|_| false);
     assert_eq!(group.count(read, 2_000), 1);
 }
+
+#[test]
+fn a_follower_that_is_known_to_be_full_is_not_sent_even_the_first_write() {
+    let mut group = Group::new(Kind::Raft);
+    group.set_room(group.follower, Room::Full);
+    group.pass(500);
+    group.fill(1, 10);
+    assert!(group.sent("AppendEntries").iter().map(|it| it.to).eq([group.third]));
+}
+
+#[test]
+fn a_member_is_busy_while_it_waits_for_a_quorum_or_for_its_disk() {
+    let mut group = Group::new(Kind::Raft);
+    for node in [group.follower, group.third] {
+        group.host(node).disk_stalls = true;
+    }
+    group.write(group.leader, "a");
+    group.pass(50);
+    assert!(group.hosts.values().all(|it| !it.shard.is_quiet()));
+}

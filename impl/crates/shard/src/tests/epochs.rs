@@ -20,7 +20,10 @@ use roadstead_spec::{
         Message, Position,
         epoch::{Seat, Stage, VIEWS},
     },
-    wire::body::{Ballot, EpochBody, EpochInvitation, PbftBody, Resolution, Vote},
+    wire::{
+        Lane,
+        body::{Ballot, EpochBody, EpochInvitation, PbftBody, Resolution, Vote},
+    },
 };
 use roadstead_store::{EntryKind, Registry, entry::Entry};
 
@@ -373,4 +376,38 @@ fn two_replaced_disks_of_seven_get_new_keys_one_after_the_other() {
     }
     let write = group.write(NodeId(7), "a");
     assert_eq!(group.count(write, 4_000), 4);
+}
+
+#[test]
+fn no_member_is_ready_to_sleep_while_an_approval_is_pending() {
+    let mut group = with_newcomer(Limits::default());
+    let is_ready = |group: &mut Group, node| {
+        let mut rest = None;
+        group.host(node).shard.with(super::parts::LOCAL, |member, ctx| rest = member.rest(ctx));
+        rest.is_some()
+    };
+    assert_eq!(BACKUPS.map(|it| is_ready(&mut group, it)), [true; 3]);
+    group.approve(&[2], &NEXT);
+    group.pass(500);
+    assert_eq!(BACKUPS.map(|it| is_ready(&mut group, it)), [false; 3]);
+}
+
+#[test]
+fn a_member_that_has_missed_a_change_is_invited_once_per_timeout_until_it_is_heard() {
+    let (mut group, absent) = (with_newcomer(Limits::default()), NodeId(3));
+    group.lose(move |it| it.from == absent || it.to == absent);
+    group.approve(&[1, 2, 4], &NEXT);
+    group.within(5_000, |it| it.are_in(1, &[1, 2, 5]));
+    for expected in [&[absent; 3][..], &[]] {
+        group.pass(2_000);
+        group.sent.clear();
+        group.pass(3_000);
+        let invitations = group
+            .sent("Members")
+            .into_iter()
+            .filter(|it| (it.from, it.lane) == (NodeId(1), Lane::Bulk));
+        assert_eq!(Vec::from_iter(invitations.map(|it| it.to)), expected);
+        group.lose(|_| false);
+    }
+    assert!(group.are_in(1, &NEXT));
 }

@@ -238,3 +238,18 @@ fn lost_addresses_are_sent_again() {
     assert!(!has_them(&group));
     group.within(5_100, has_them);
 }
+
+#[test]
+fn a_malformed_legacy_response_is_counted_and_closes_its_connection() {
+    let mut group = Group::new(Kind::Legacy);
+    let is_response = |it: &Input| matches!(it, Input::LegacyAnswers { .. });
+    group.within(200, |it| it.hosts[&it.leader].inbox.iter().any(is_response));
+    let (now, host) = (group.now, group.host(group.leader));
+    if let Some(Input::LegacyAnswers { frames, .. }) =
+        host.inbox.iter_mut().find(|it| is_response(it))
+        && let roadstead_spec::wire::Header::LegacyResponse(header) = &mut frames[0].header
+    {
+        header.term = u64::MAX;
+    }
+    assert_eq!((host.turn(now).closes.len(), host.shard.counters().malformed), (1, 1));
+}

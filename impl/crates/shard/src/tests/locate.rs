@@ -4,13 +4,14 @@ use super::{
     frames,
     group::{GROUP, Group, Kind},
     opening,
+    parts::{LOCAL, take_frames},
 };
 use crate::{Input, Lifecycle, pbft::signer::Statement};
 use roadstead_spec::{
     NodeId,
     wire::{
         Version,
-        body::{Address, FEATURE_REJOIN, Located, Members, Route, Vote},
+        body::{Address, FEATURE_REJOIN, Locate, Located, Members, Route, Vote},
     },
 };
 
@@ -99,5 +100,40 @@ fn a_raft_member_names_only_nodes_that_are_in_no_pbft_group() {
         group.host(CALLER).shard.ctx.peers.may_lie.insert(signer);
         set(&mut group, 2, 7, RIGHT);
         assert_eq!(learnt(&mut group), expected);
+    }
+}
+
+#[test]
+fn only_a_valid_address_from_a_member_is_believed() {
+    let (mut group, long) = (searching(Kind::Raft), format!("{}:7403", "a".repeat(256)));
+    assert_eq!(learnt(&mut group), None);
+    for (from, host_port, is_believed) in
+        [(9, RIGHT, false), (2, "no port", false), (2, &long, false), (2, RIGHT, true)]
+    {
+        let (shard, host_port) = (&mut group.host(CALLER).shard, host_port.to_owned());
+        let located = Located { caller: CALLER, node: SOUGHT, version: 1, host_port, vote: None };
+        shard.on_located(LOCAL, NodeId(from), located);
+        assert_eq!(shard.ctx.out.lifecycle.pop().is_some(), is_believed);
+    }
+}
+
+#[test]
+fn a_member_reveals_only_newer_addresses_and_only_within_its_group() {
+    for (kind, from, node, known, receivers) in [
+        (Kind::Raft, 1, 3, Some(4), &[1][..]),
+        (Kind::Raft, 1, 3, Some(5), &[]),
+        (Kind::Raft, 1, 9, None, &[]),
+        (Kind::Pbft, 1, 3, None, &[1, 3, 4]),
+        (Kind::Pbft, 4, 3, None, &[4]),
+    ] {
+        let mut group = searching(kind);
+        set(&mut group, 2, 5, RIGHT);
+        let shard = &mut group.host(NodeId(2)).shard;
+        shard.set_address(NodeId(9), Some(WRONG.to_owned()));
+        take_frames(&mut shard.ctx);
+        shard.on_locate(LOCAL, NodeId(from), Locate { caller: CALLER, node: NodeId(node), known });
+        let mut found = Vec::from_iter(take_frames(&mut shard.ctx).iter().map(|it| it.0));
+        found.sort_unstable();
+        assert_eq!(found, receivers);
     }
 }

@@ -6,6 +6,7 @@ use roadstead_base::{api_types::Role, settings::Limits};
 use roadstead_spec::{
     Index, NodeId,
     raft::Goal,
+    reach::{Report, STEADY_TIMEOUTS},
     wire::body::{Consistency, FEATURE_DISCOVERY, FEATURE_REACH},
 };
 
@@ -234,4 +235,18 @@ fn a_pbft_backup_that_is_cut_off_from_its_primary_catches_up_and_serves() {
     group.serves_through(group.third);
     group.level(5 * ELECTION_TIMEOUT_MS);
     group.serves_through(group.follower);
+}
+
+#[test]
+fn an_awake_leader_acts_on_steady_reports_with_its_next_tick() {
+    let mut group = Group::new(Kind::Raft);
+    let (follower, third, all) = (group.follower, group.third, group.nodes());
+    group.lose(|it| it.name == "Reach");
+    group.announce(FEATURE_REACH | FEATURE_DISCOVERY);
+    group.fill(1, 10);
+    let reach = &mut group.host(group.leader).shard.ctx.peers.nodes.topology.reach;
+    reach.receive(follower, &Report { hears_you: false, reaches: vec![third].into() });
+    reach.receive(third, &Report { hears_you: true, reaches: all.into() });
+    (0..=STEADY_TIMEOUTS).for_each(|_| _ = reach.age());
+    group.goes_to(third, 200);
 }

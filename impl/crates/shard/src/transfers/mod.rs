@@ -9,6 +9,8 @@
 pub(crate) mod retention;
 mod status;
 pub(crate) mod stream;
+#[cfg(test)]
+mod tests;
 mod window;
 
 use crate::{Shard, context::Context, timers::Millis};
