@@ -97,3 +97,38 @@ impl Handle {
         done.await.map_err(io::Error::other)?
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{detached, id, raft, run, stepped};
+
+    #[test]
+    fn only_contract_groups_older_than_the_file_accept_duplicates_by_default() {
+        run(async {
+            let node = stepped(&[1, 2, 3].map(|it| raft(it, "text", &[1]))).await;
+            let mut records = Vec::from_iter(node.registry.groups().cloned());
+            records[..2].iter_mut().for_each(|it| it.service = "contract".to_owned());
+            let dir = tempfile::tempdir().unwrap();
+            let data = Data::Folder(dir.path().to_owned());
+            let open = || Handle {
+                duplicates: Arc::new(Settings::open(&data, records.iter())),
+                ..detached()
+            };
+            let refuses = |node: &Handle| [1, 2, 3].map(|it| node.refuses_duplicates(id(it), 1));
+            let node = open();
+            assert_eq!(refuses(&node), [false, false, true]);
+            for (group, generation, value, expected) in [
+                (1, 1, true, [true, false, true]),
+                (3, 1, false, [true, false, false]),
+                (2, 2, false, [true, true, false]),
+            ] {
+                node.set_refuses_duplicates(id(group), generation, value).await.unwrap();
+                assert_eq!([&node, &open()].map(refuses), [expected; 2]);
+            }
+            std::fs::remove_file(dir.path().join(FILE)).unwrap();
+            std::fs::create_dir(dir.path().join(FILE)).unwrap();
+            assert_eq!(refuses(&open()), [true; 3], "an unreadable file is not a missing one");
+        });
+    }
+}

@@ -311,3 +311,6 @@ impl<'a> Driver<'a> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -185,3 +185,6 @@ async fn exchange(
         Err(_) => Err("the group's response is not a valid tenant policy".to_owned()),
     }
 }
+
+#[cfg(test)]
+mod tests;

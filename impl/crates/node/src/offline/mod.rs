@@ -82,3 +82,6 @@ fn registry_write(change: Change) -> Submission {
 fn group_write(record: &GroupRecord, write: Write) -> Submission {
     Submission { local: record.local, incarnation: record.incarnation, ticket: 0, write }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,6 +3,7 @@
 mod clock;
 mod cluster;
 mod executor;
+mod features;
 mod gates;
 mod groups;
 mod logs;
@@ -112,18 +113,21 @@ pub(crate) fn on_disk(dir: &Path, groups: &[GroupOptions]) -> NodeOptions {
     NodeOptions { data: Data::Folder(dir.to_owned()), reserve_bytes: Some(4096), ..options(groups) }
 }
 
-pub(crate) async fn try_open(
-    options: NodeOptions,
-    nuraft: Option<NuRaft>,
-) -> Result<(EventLoop, Handle), StartError> {
-    let resources = Resources {
+fn resources() -> Resources {
+    Resources {
         threads: 2,
         copy_bytes_per_second: NonZero::new(1 << 30).unwrap(),
         zone: Some("west".to_owned()),
         priorities: Default::default(),
         catalog: Default::default(),
-    };
-    Box::pin(crate::open(options, &Default::default(), resources, nuraft, |_, _| None)).await
+    }
+}
+
+pub(crate) async fn try_open(
+    options: NodeOptions,
+    nuraft: Option<NuRaft>,
+) -> Result<(EventLoop, Handle), StartError> {
+    Box::pin(crate::open(options, &Default::default(), resources(), nuraft, |_, _| None)).await
 }
 
 /// A node that does only what the test calls.

@@ -110,3 +110,32 @@ fn the_schedule_retries_until_it_has_a_new_backup() {
         until(async || !is_old()).await;
     });
 }
+
+#[test]
+fn the_age_of_a_backup_grows_and_is_shared_with_peers() {
+    let (clock, node) = (crate::tests::Clock::stop(), crate::tests::detached());
+    node.note_own_backup(Duration::from_secs(5));
+    clock.advance_ms(2_000);
+    assert_eq!(node.backup_age(), Some(Duration::from_secs(7)));
+    let report = serde_json::json!(lock(&node.backups.duty).as_ref().unwrap().report());
+    assert_eq!(report["age"]["secs"], 7);
+}
+
+#[test]
+fn an_empty_backup_yields_only_to_a_complete_one_of_its_cluster() {
+    run(async {
+        let node = start(options(&[])).await;
+        for (existing, is_saved, preserved) in [
+            ("n-node2-19700101T000001Z.backup", false, 0),
+            ("m-19700101T000001Z.backup", true, 0),
+            ("n-19700101T000001Z.backup.incomplete", true, 1),
+            ("n-19700101T000001Z.backup.part", true, 0),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join(existing), "").unwrap();
+            let mut schedule = schedule(dir.path(), Data::Memory);
+            assert_eq!(schedule.save(&node, DEADLINE).await.is_ok(), is_saved, "{existing}");
+            assert_eq!((schedule.preserved, kept(dir.path()).1), (preserved, preserved));
+        }
+    });
+}

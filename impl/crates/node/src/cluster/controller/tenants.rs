@@ -174,3 +174,35 @@ impl TenantInputs for Inputs<'_> {
         (genesis, salt)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::Clock;
+
+    #[test]
+    fn grace_periods_need_the_local_clock_and_a_majority() {
+        let (_clock, own) = (Clock::stop(), Clock::UNIX_SECONDS);
+        for (times, expected) in [
+            (&[][..], (0, own)),
+            (&[2_000, 5], (5, 2_000)),
+            (&[7, 5, 6], (6, own)),
+            (&[3_000, 5, 2_000], (own, 2_000)),
+            (&[3_000, 5, 2_000, 6], (6, 2_000)),
+        ] {
+            let mut clocks = Clocks::default();
+            clocks.set(NodeId(9), Some(1));
+            (1..).zip(times).for_each(|(node, it)| clocks.set(NodeId(node), Some(*it)));
+            clocks.set(NodeId(9), None);
+            assert_eq!((clocks.earliest(), clocks.latest()), expected, "{times:?}");
+        }
+    }
+
+    #[test]
+    fn decisions_see_the_time_and_the_outdated_nodes() {
+        let outdated = &BTreeSet::from([NodeId(2)]);
+        let inputs = Inputs { outdated, cluster: 3, now: 4, id: TenantId::new(5) };
+        assert_eq!([1, 2].map(|it| inputs.is_outdated(NodeId(it))), [false, true]);
+        assert_eq!((inputs.now(), inputs.new_id()), (4, TenantId::new(5)));
+    }
+}
