@@ -1,7 +1,10 @@
 //! Tests of signatures, batches and pending bundles. The protocol as a whole is checked by
 //! `model/src/pbft`, and simulated by `conformance/src/sim`.
 
+mod catch_up;
 mod fetches;
+mod member;
+mod states;
 mod timers;
 
 use super::{

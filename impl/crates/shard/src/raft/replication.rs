@@ -490,3 +490,6 @@ impl Sender<'_> {
         encoded(encode_raft_with(summary.as_ref(), &route, message, payloads, &limits, out));
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,7 @@
 //! Fixtures for tests that call one part of a shard directly. The timers are the default ones: a
 //! heartbeat interval of 100 ms, and an election timeout of 1,000 ms.
 
-use super::{frames, group::Kind, host::Host, options};
+use super::{frames, group::Kind, host::Host, options, sent::name};
 use crate::{
     Millis, Shard,
     context::Context,
@@ -72,4 +72,9 @@ pub(crate) fn first_time(
         ctx.now = Millis(*now);
         holds(ctx)
     })
+}
+
+/// Takes all frames, and returns the receivers of those with this [name].
+pub(crate) fn receivers(ctx: &mut Context, of: &str) -> Vec<u32> {
+    take_frames(ctx).iter().filter(|it| name(&it.2) == of).map(|it| it.0).collect()
 }

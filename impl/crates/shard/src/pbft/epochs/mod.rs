@@ -10,6 +10,8 @@ mod invitation;
 mod membership;
 mod operator;
 mod state;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 pub use invitation::Joining;

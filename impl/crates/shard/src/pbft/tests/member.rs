@@ -1,0 +1,137 @@
+//! Which frames a replica takes, and what it reports to its shard.
+
+use super::{at, signed};
+use crate::{
+    Millis,
+    member::Member,
+    tests::parts::{pbft_replica, receivers},
+};
+use bytes::Bytes;
+use roadstead_base::api_types::Role;
+use roadstead_spec::{
+    NodeId, Term,
+    pbft::{Certificate, Event, Log, Message, Phase},
+    wire::body::{FEATURE_PBFT_CONTROL, PbftBody, Signed, Standing},
+};
+use roadstead_store::space::Room;
+
+/// All signatures are wrong, so a message counts as malformed exactly if it is verified.
+#[test]
+fn only_a_message_that_could_change_something_is_verified() {
+    let prepare = |view, index| Message::Prepare { view: Term(view), at: at(index, 1) };
+    let commit = |view, index| Message::Commit { view: Term(view), at: at(index, 1) };
+    let lock = Certificate { view: Term(5), at: at(7, 1) };
+    let change = |view| Message::ViewChange { view: Term(view), lock };
+    let complaint = |view| Message::Complaint { view: Term(view) };
+    let propose = |end| Message::PrePrepare { view: Term(5), prev: at(5, 1), end: at(end, 1) };
+    let (mut ctx, mut it) = pbft_replica(2);
+    ctx.space.set(ctx.now, Room::Full);
+    let state = &mut it.core.state;
+    (state.hard.view, state.hard.lock, state.log) = (Term(5), lock, Log::new(at(5, 1), Vec::new()));
+    it.core.step(&mut ctx, Event::Receive { from: NodeId(4), message: prepare(5, 8) });
+    let entered = [
+        (3, prepare(5, 8), 1),
+        (4, prepare(5, 8), 0),
+        (2, prepare(5, 8), 0),
+        (5, prepare(5, 8), 0),
+        (3, prepare(5, 7), 0),
+        (3, prepare(6, 8), 0),
+        (3, commit(5, 6), 1),
+        (3, commit(4, 6), 1),
+        (3, commit(5, 5), 0),
+        (2, commit(5, 6), 1),
+        (2, commit(5, 5), 0),
+        (3, complaint(5), 1),
+        (3, complaint(4), 0),
+        (3, change(6), 1),
+        (3, change(5), 0),
+        (1, propose(6), 1),
+        (3, propose(6), 0),
+        (1, propose(99), 0),
+    ];
+    for rows in [&entered[..], &[(3, change(5), 1), (3, change(4), 0)]] {
+        for (by, message, checks) in rows {
+            let signed = Signed { by: NodeId(*by), ..signed(5, message.clone()) };
+            it.receive(
+                &mut ctx,
+                NodeId(3),
+                PbftBody::Signed { signed, entries: &[] },
+                &Bytes::new(),
+            )
+            .unwrap();
+            assert_eq!(
+                std::mem::take(&mut ctx.reports.counters.malformed),
+                *checks,
+                "{by}: {message:?}"
+            );
+        }
+        it.core.state.phase = Phase::Changing;
+    }
+}
+
+#[test]
+fn a_learner_may_only_ask_and_questions_do_not_count_towards_a_quorum() {
+    for (from, body, expected) in [
+        (2, PbftBody::Ping(1), (1, 0, false)),
+        (3, PbftBody::Ping(1), (0, 0, false)),
+        (5, PbftBody::Ping(1), (1, 0, false)),
+        (6, PbftBody::Ping(1), (0, 1, false)),
+        (2, PbftBody::Pong(1), (0, 0, true)),
+        (5, PbftBody::Pong(1), (0, 1, false)),
+    ] {
+        let ((mut ctx, mut it), from) = (pbft_replica(1), NodeId(from));
+        it.core.learners.push(NodeId(5));
+        ctx.peers.links.insert(from);
+        ctx.peers.features.announced.extend([2, 5, 6].map(|it| (NodeId(it), FEATURE_PBFT_CONTROL)));
+        it.receive(&mut ctx, from, body, &Bytes::new()).unwrap();
+        ctx.now = Millis(7);
+        it.hear_sleeper(&ctx, from);
+        let is_heard = it.peers.last_heard.get(&from) == Some(&ctx.now);
+        assert_eq!(
+            (receivers(&mut ctx, "Pong").len(), ctx.reports.counters.malformed, is_heard),
+            expected,
+            "{from}"
+        );
+    }
+}
+
+#[test]
+fn a_complaint_is_repeated_to_a_member_in_an_older_view_during_a_view_change() {
+    for (entered, view, complaints) in [(false, 1, 1), (true, 1, 0), (false, 2, 0), (false, 3, 0)] {
+        let (mut ctx, mut it) = pbft_replica(1);
+        (it.core.state.hard.view, it.core.state.hard.entered) = (Term(2), entered);
+        let body = PbftBody::Standing(Standing { view: Term(view), ..it.standing() });
+        it.receive(&mut ctx, NodeId(3), body, &Bytes::new()).unwrap();
+        assert_eq!(receivers(&mut ctx, "Complaint"), vec![3; complaints]);
+    }
+}
+
+#[test]
+fn the_status_says_why_there_is_no_leader() {
+    let mut status = crate::tests::parts::shard().status(roadstead_spec::GroupId::DEFAULT).unwrap();
+    for (absent, is_cut_off, entered, is_unserved, why) in [
+        (3, true, true, false, "not reachable: 3, 4"),
+        (4, true, true, false, "fewer are responding"),
+        (4, false, false, false, "view change"),
+        (4, false, true, true, "not being committed"),
+    ] {
+        let (mut ctx, mut it) = pbft_replica(1);
+        ctx.peers.links.remove(&NodeId(4));
+        it.absent_at(NodeId(absent));
+        (it.epoch.timer.is_cut_off, it.epoch.timer.is_unserved) = (is_cut_off, is_unserved);
+        it.core.state.hard.entered = entered;
+        it.fill(&mut status, &ctx);
+        assert_eq!((status.role, status.leader, it.leads()), (Role::Candidate, None, entered));
+        assert!(status.unavailable.as_ref().unwrap().contains(why), "{status:?}");
+    }
+}
+
+#[test]
+fn only_members_count_as_lost_or_towards_a_quorum() {
+    let (mut ctx, mut it) = pbft_replica(1);
+    for (peer, has_lost) in [(5, false), (2, true), (5, true)] {
+        it.unreachable(&mut ctx, NodeId(peer));
+        assert_eq!(it.checkpoints.has_lost_member, has_lost);
+    }
+    assert!(it.is_quorum(&|node| node.0 > 1) && !it.is_quorum(&|node| node.0 > 2));
+}
