@@ -239,3 +239,6 @@ impl ElectionTimer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

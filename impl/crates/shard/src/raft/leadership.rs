@@ -302,3 +302,6 @@ pub(super) fn decline(ctx: &mut Context, core: &Core, leader: NodeId, header: &E
     let answer = NotTaken { refused: header.message_type, index: header.index };
     encoded(answer.encode_busy(&core.route(leader), ctx.frames.to(leader, Lane::Control)));
 }
+
+#[cfg(test)]
+mod tests;

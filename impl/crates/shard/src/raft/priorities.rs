@@ -236,3 +236,6 @@ impl Replica {
         )
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -248,3 +248,6 @@ fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparis
         encoded(message.encode(&route, ctx.frames.to(to, Lane::Control)));
     }
 }
+
+#[cfg(test)]
+mod tests;

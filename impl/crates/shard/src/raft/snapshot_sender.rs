@@ -245,3 +245,6 @@ impl Outgoing {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,12 +1,18 @@
 //! The parts that save messages or pace them.
 
+mod intake;
+mod member;
+
 use super::{Replica, cadence::Cadence, commit_notice::LastResponse, copies::Allowance};
 use crate::{
     Millis,
     context::Context,
     tests::parts::{LOCAL, context, first_time, raft_replica},
 };
-use roadstead_spec::{Index, NodeId, Term, raft::Message};
+use roadstead_spec::{
+    Index, NodeId, Term,
+    raft::{Event, Message},
+};
 
 fn leading(groups: u64) -> Context {
     let mut ctx = context();
@@ -96,4 +102,22 @@ fn copies_share_the_bandwidth_unless_the_log_outruns_them() {
     ctx.peers.links.insert(learner);
     copies.forget_ended(&ctx.peers, &core);
     assert!(copies.peers().is_empty());
+}
+
+/// Node 1 as the leader of term 1 at time 0. All peers have its first entry, and all features.
+pub(super) fn leader() -> (Context, Replica) {
+    let ((mut ctx, mut it), term) = (raft_replica(), Term(1));
+    it.core.step(&mut ctx, Event::ElectionTimeout);
+    for message in [
+        Message::PreVoteResponse { term, granted: true },
+        Message::RequestVoteResponse { term, granted: true },
+        Message::AppendEntriesResponse { term, result: Ok(Index(1)), round: Default::default() },
+    ] {
+        for from in [2, 3, 4].map(NodeId) {
+            ctx.peers.features.announced.insert(from, !0);
+            it.core.step(&mut ctx, Event::Receive { from, message: message.clone() });
+        }
+    }
+    assert!(it.core.leads());
+    (ctx, it)
 }

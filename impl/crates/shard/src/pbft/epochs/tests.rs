@@ -6,11 +6,11 @@ use crate::{
     pbft::Replica,
     tests::parts::{first_time, pbft_replica, take_frames},
 };
-use roadstead_base::keys::SecretKey;
+use roadstead_base::keys::{Keyring, SecretKey};
 use roadstead_spec::{
     Index, NodeId,
     pbft::epoch::{Roster, Seat, Stage},
-    wire::body::{Ballot, EpochBody, Standing},
+    wire::body::{Ballot, EpochBody, EpochInvitation, Standing},
 };
 
 #[test]
@@ -110,4 +110,34 @@ fn a_connected_newcomer_is_invited_once_per_timeout_until_it_has_the_group() {
     assert_eq!(it.uninformed(&ctx), [node]);
     ctx.peers.links.remove(&node);
     assert_eq!(it.uninformed(&ctx), []);
+}
+
+#[test]
+fn an_invitation_needs_the_right_node_and_genesis_and_signatures_under_listed_keys() {
+    for (fault, reason) in [
+        ("", None),
+        ("node", Some("valid quorum")),
+        ("genesis", Some("valid quorum")),
+        ("key", Some("fewer than three")),
+        ("signature", Some("fewer than three")),
+    ] {
+        let (_, it) = adding(&[2, 3, 4]);
+        let mut wanted = it.epoch.handover.ballots.resolution(Stage::Approve, it.next().unwrap());
+        let (mut keys, mut genesis, mut node) =
+            (Keyring::clone(it.core.signer.keys()), it.genesis.clone(), NodeId(5));
+        match fault {
+            "node" => node = NodeId(6),
+            "genesis" => genesis.push('x'),
+            "key" => keys.nodes.extend([(NodeId(2), keys.own.public())]),
+            "signature" => wanted.ballot.stage = Stage::Begun,
+            _ => {}
+        }
+        let invitation =
+            EpochInvitation { epochs: it.membership.epochs.clone(), genesis, wanted: Some(wanted) };
+        let route = (node, it.core.group, it.core.key.incarnation);
+        match (super::invitation::check(&keys, route, &invitation).err(), reason) {
+            (Some(found), Some(reason)) => assert!(found.contains(reason), "{fault}: {found}"),
+            (found, _) => assert_eq!(found, reason, "{fault}"),
+        }
+    }
 }

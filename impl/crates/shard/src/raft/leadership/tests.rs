@@ -1,0 +1,41 @@
+//! When a peer counts as a transfer target.
+
+use super::{Millis, NodeId, NotPassedOn, TransferTargets, may_lead, transfer_to};
+use crate::raft::tests::leader;
+
+const PEER: NodeId = NodeId(2);
+
+#[test]
+fn a_peer_that_declines_is_avoided_for_five_seconds_or_until_it_reconnects() {
+    let mut it = TransferTargets::default();
+    it.declined(Millis(100), PEER);
+    assert_eq!([5_099, 5_100].map(|now| it.stops(Millis(now), PEER)), [true, false]);
+    it.up(Millis(200), PEER, false);
+    assert!(!it.stops(Millis(200), PEER));
+}
+
+#[test]
+fn a_peer_gets_groups_back_after_thirty_seconds_of_connection() {
+    let mut it = TransferTargets::default();
+    it.up(Millis(100), PEER, true);
+    it.up(Millis(100), NodeId(3), false);
+    assert_eq!([30_099, 30_100].map(|now| it.settled(Millis(now)).len()), [0, 1]);
+    it.down(PEER);
+    assert!(it.settled(Millis(30_100)).is_empty());
+}
+
+#[test]
+fn an_operator_learns_why_a_target_is_unfit() {
+    let (mut ctx, it) = leader();
+    assert!(may_lead(&ctx, PEER) && matches!(transfer_to(&ctx, &it.core, PEER), Ok(Some(_))));
+    assert_eq!(transfer_to(&ctx, &it.core, NodeId(1)), Ok(None));
+    ctx.leadership.targets.declined(ctx.now, PEER);
+    ctx.peers.links.remove(&NodeId(3));
+    ctx.peers.features.announced.insert(NodeId(4), 0);
+    let reasons =
+        [NotPassedOn::Stops, NotPassedOn::Away, NotPassedOn::TooOld, NotPassedOn::NoMember];
+    for (to, reason) in (2..).map(NodeId).zip(reasons) {
+        assert_eq!(transfer_to(&ctx, &it.core, to), Err(reason(to)));
+        assert!(!may_lead(&ctx, to));
+    }
+}

@@ -1,0 +1,72 @@
+//! The lifetime of offers, and the pauses between transfers.
+
+use super::{FEATURE_QUIET, Millis, NodeId, Offer, Offers, settled_at};
+use crate::{
+    raft::tests::leader,
+    tests::parts::{first_time, raft_replica},
+};
+
+const PEER: NodeId = NodeId(2);
+const OFFER: Offer = Offer { priority: 7, is_ready: true };
+
+#[test]
+fn an_offer_ends_with_its_connection_and_is_resent_early_in_a_new_one() {
+    let (mut ctx, mut it) = raft_replica();
+    let offers = Offers([(PEER, (Millis(500), OFFER))].into());
+    it.preference.told = Some((it.core.state.hard.term, OFFER));
+    it.preference.told_at = Millis(500);
+    for (connected, holds, resends) in
+        [(400, true, false), (401, true, true), (500, true, true), (501, false, true)]
+    {
+        ctx.leadership.targets.up(Millis(connected), PEER, false);
+        assert_eq!(offers.of(&ctx.leadership, PEER) == OFFER, holds);
+        assert_eq!(it.is_new(&ctx, PEER, OFFER), resends);
+        assert!(it.is_new(&ctx, PEER, Offer::SILENT));
+        assert_eq!(settled_at(&ctx, PEER), Millis(connected + 5_000));
+    }
+}
+
+#[test]
+fn a_deposed_leader_pauses_for_a_minute_unless_its_priority_changes() {
+    let (mut ctx, mut it) = raft_replica();
+    it.end_pauses(&ctx.leadership);
+    it.leadership_changed(&ctx);
+    it.end_pauses(&ctx.leadership);
+    assert_eq!([59_999, 60_000].map(|now| it.preference.deposed.is_over(now)), [false, true]);
+    ctx.leadership.priorities.own.set(None, 7);
+    it.end_pauses(&ctx.leadership);
+    assert!(it.preference.deposed.is_over(0));
+}
+
+#[test]
+fn a_node_begins_at_most_fifty_transfers_per_tick() {
+    let (mut ctx, mut it) = raft_replica();
+    assert_eq!((0..60).filter(|_| it.yield_to(&mut ctx, PEER)).count(), 50);
+}
+
+#[test]
+fn a_follower_ignores_offers() {
+    let (mut ctx, mut it) = raft_replica();
+    it.on_offer(&mut ctx, PEER, OFFER);
+    assert_eq!(it.core.offers.of(&ctx.leadership, PEER), Offer::SILENT);
+}
+
+#[test]
+fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its_priority_is_zero()
+{
+    for (own, elected, connected, stops, due) in [
+        (1, 0, 100, false, Some(5_100)),
+        (1, 6_000, 100, false, Some(6_800)),
+        (0, 0, 100, false, Some(900)),
+        (0, 0, 100, true, None),
+    ] {
+        let (mut ctx, mut it) = leader();
+        ctx.leadership.priorities.own.set(None, own);
+        ctx.peers.features.announced = [(PEER, !FEATURE_QUIET)].into();
+        (ctx.now, it.preference.elected) = (Millis(connected), Millis(elected));
+        ctx.leadership.is_stopping = stops;
+        ctx.leadership.targets.up(ctx.now, PEER, false);
+        it.on_offer(&mut ctx, PEER, OFFER);
+        assert_eq!(first_time(&mut ctx, |ctx| it.has_priority_work(ctx)), due);
+    }
+}
