@@ -185,4 +185,14 @@ mod tests {
         let tail = Tail::behind(Index(7));
         assert_eq!(terms(&tail, 8, 7), Some(vec![]));
     }
+
+    #[test]
+    fn truncated_entries_no_longer_count() {
+        let mut tail = Tail::behind(Index(0));
+        tail.push(Index(1), entry(1));
+        let before = tail.bytes();
+        tail.extend(Index(2), &[entry(1), entry(1)]);
+        tail.truncate_from(Index(2));
+        assert_eq!(tail.bytes(), before);
+    }
 }

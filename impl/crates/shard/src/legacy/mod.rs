@@ -167,3 +167,18 @@ impl Links {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_connection_that_is_silent_for_too_long_is_closed() {
+        let (mut links, mut out) = (Links::default(), crate::tests::parts::context().out);
+        links.up(Millis(0), NodeId(1), NodeId(2), ConnId(20));
+        links.up(Millis(1), NodeId(1), NodeId(3), ConnId(30));
+        assert_eq!(links.overdue(Millis(501), 500, &mut out), [NodeId(2)]);
+        assert!(matches!(out.closes[..], [(ConnId(20), CloseReason::LegacySilent(_))]));
+        assert_eq!([2, 3].map(|it| links.speaks_legacy(NodeId(it))), [false, true]);
+    }
+}

@@ -2,8 +2,9 @@
 
 use super::{at, signed};
 use crate::{
-    Millis,
+    Millis, NotPassedOn,
     member::Member,
+    pbft::read_index,
     tests::parts::{pbft_replica, receivers},
 };
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use roadstead_base::api_types::Role;
 use roadstead_spec::{
     NodeId, Term,
     pbft::{Certificate, Event, Log, Message, Phase},
-    wire::body::{FEATURE_PBFT_CONTROL, PbftBody, Signed, Standing},
+    wire::body::{FEATURE_EPOCHS, FEATURE_PBFT_CONTROL, PbftBody, Signed, Standing},
 };
 use roadstead_store::space::Room;
 
@@ -134,4 +135,51 @@ fn only_members_count_as_lost_or_towards_a_quorum() {
         assert_eq!(it.checkpoints.has_lost_member, has_lost);
     }
     assert!(it.is_quorum(&|node| node.0 > 1) && !it.is_quorum(&|node| node.0 > 2));
+}
+
+#[test]
+fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_supports_it() {
+    for (room, upgraded, expected) in
+        [(Room::Full, 2, true), (Room::Full, 1, false), (Room::Enough, 3, false)]
+    {
+        let (mut ctx, it) = pbft_replica(1);
+        ctx.space.set(ctx.now, room);
+        ctx.peers
+            .features
+            .announced
+            .extend((2..2 + upgraded).map(|it| (NodeId(it), FEATURE_PBFT_CONTROL)));
+        assert_eq!(read_index::is_used(&ctx, &it.core), expected, "{upgraded} upgraded");
+    }
+}
+
+#[test]
+fn clients_may_share_signatures_once_all_members_support_it() {
+    let (mut ctx, it) = pbft_replica(1);
+    for (peer, may_share) in [(2, false), (3, false), (4, true)] {
+        ctx.peers.features.announced.insert(NodeId(peer), FEATURE_EPOCHS);
+        assert_eq!(it.for_clients(&ctx), (it.core.epoch().number, may_share));
+    }
+}
+
+#[test]
+fn a_proposal_is_retransmitted_until_it_is_committed() {
+    let (mut ctx, mut it) = pbft_replica(1);
+    let proposal = Message::PrePrepare { view: it.core.view(), prev: at(4, 1), end: at(5, 1) };
+    it.epoch.sender.sign(&mut ctx, &it.core, &it.log, &it.epoch.votes, proposal);
+    for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
+        it.core.state.log = Log::new(at(committed, 1), Vec::new());
+        it.epoch.sender.retransmit(&mut ctx, &it.core, &it.log);
+        assert_eq!(receivers(&mut ctx, "PrePrepare"), expected);
+    }
+}
+
+#[test]
+fn a_checkpoint_that_is_overdue_for_thirty_timeouts_blocks_transfers() {
+    for (now, expected) in [(30_099, Ok(())), (30_100, Err(NotPassedOn::TooEarly))] {
+        let (mut ctx, mut it) = pbft_replica(1);
+        ctx.peers.features.announced.extend([2, 3, 4].map(|it| (NodeId(it), !0)));
+        it.peers.standings.insert(NodeId(2), it.standing());
+        (ctx.now, it.checkpoints.overdue) = (Millis(now), Some(Millis(100)));
+        assert_eq!(it.pass_on(&mut ctx, NodeId(2)), expected);
+    }
 }

@@ -39,3 +39,15 @@ fn an_operator_learns_why_a_target_is_unfit() {
         assert!(!may_lead(&ctx, to));
     }
 }
+
+#[test]
+fn each_group_is_offered_once_to_a_returned_peer_even_if_that_takes_several_ticks() {
+    let mut shard = crate::tests::parts::shard();
+    shard.slots.resize_with(crate::LOOKS_MAX + 1, || None);
+    shard.ctx.leadership.targets.up(Millis(0), PEER, true);
+    shard.ctx.now = Millis(30_000);
+    for next in [Some(crate::LOOKS_MAX), None] {
+        shard.rebalance_leaders();
+        assert_eq!(shard.ctx.leadership.targets.back.get(&PEER).map(|it| it.next_place), next);
+    }
+}

@@ -3,6 +3,7 @@
 use super::{Allowance, Appends, Index, Millis, NodeId, Replication, id};
 use crate::{
     context::Context,
+    member::Member,
     raft::Replica,
     tests::parts::{raft_replica, receivers},
     transfers::Margin,
@@ -14,6 +15,7 @@ use roadstead_spec::{
     wire::body::PAYLOAD_HEADER_BYTES,
 };
 use roadstead_store::{Entry, EntryKind};
+use std::num::NonZero;
 
 const PEER: NodeId = NodeId(2);
 
@@ -59,12 +61,16 @@ fn entries(term: u64, count: usize) -> Vec<Entry> {
 
 /// Returns the number of frames that leave at once.
 fn append(ctx: &mut Context, it: &mut Replica, first: u64, last: u64) -> usize {
+    append_to(ctx, it, PEER, first, last)
+}
+
+fn append_to(ctx: &mut Context, it: &mut Replica, to: NodeId, first: u64, last: u64) -> usize {
     let term = Term(1);
     let mut slice =
         Slice { last: Index(last), ..Slice::empty(EntryId { term, index: Index(first - 1) }) };
     slice.runs.push(Run { term, first: Index(first) });
     let message = Message::AppendEntries { term, slice, commit: Index(0), round: Round::default() };
-    it.sender().send(ctx, PEER, message, Ticket::default());
+    it.sender().send(ctx, to, message, Ticket::default());
     receivers(ctx, "AppendEntries").len()
 }
 
@@ -118,5 +124,33 @@ fn entries_from_the_disk_are_sent_only_if_they_are_those_of_the_append() {
             (frames, waiting),
             "{row:?}"
         );
+    }
+}
+
+#[test]
+fn an_append_that_waited_for_room_leaves_when_its_transfer_resumes() {
+    let (mut ctx, mut it) = raft_replica();
+    ctx.quotas.bulk_room.insert(PEER, 0);
+    it.log
+        .tail
+        .push(Index(11), Entry { payload: vec![7; 1 << 20].into(), ..entries(1, 1).remove(0) });
+    assert_eq!(append(&mut ctx, &mut it, 11, 11), 0);
+    ctx.quotas.bulk_room.remove(&PEER);
+    it.resume_transfer(&mut ctx, PEER);
+    assert_eq!(receivers(&mut ctx, "AppendEntries"), [PEER.0]);
+}
+
+#[test]
+fn a_piece_of_a_paced_copy_carries_the_entries_that_its_bandwidth_pays_for() {
+    // A piece is worth 5 ms, and an entry costs 4 KiB besides its payload.
+    let each = 4_096 + 100;
+    for (piece, count) in [(3 * each - 1, 2), (3 * each, 3)] {
+        let ((mut ctx, mut it), learner) = (raft_replica(), NodeId(9));
+        ctx.peers.links.insert(learner);
+        ctx.quotas.bandwidth.bytes_per_second = NonZero::new(200 * piece);
+        it.core.state.commit = Index(16);
+        it.log.tail.extend(Index(11), &entries(1, 6));
+        append_to(&mut ctx, &mut it, learner, 11, 16);
+        assert_eq!(it.replication.to(learner).inflights.bytes(), count * 100);
     }
 }

@@ -3,6 +3,7 @@
 use super::{Index, Millis, Replica, raft_replica};
 use crate::intake::machine_request;
 use roadstead_base::response::Rejection;
+use roadstead_spec::wire::ENTRY_BYTES_MAX;
 
 #[test]
 fn small_large_and_taken_writes_share_the_quota_until_they_end() {
@@ -44,5 +45,15 @@ fn the_floor_lasts_until_the_applier_has_its_entry() {
         intake.run_reads(&mut ctx, Index(given));
         intake.raise_floor(Index(acknowledged), Index(given));
         assert_eq!(intake.floor(&ctx.requests, Index(0)), Index(floor));
+    }
+}
+
+#[test]
+fn no_setting_admits_a_write_beyond_the_limit_of_the_wire_format() {
+    let (mut ctx, it) = raft_replica();
+    ctx.options.limits.max_entry_bytes = usize::MAX;
+    for (extra, is_invalid) in [(0, false), (1, true)] {
+        let write = machine_request(&ctx, vec![0; ENTRY_BYTES_MAX as usize + extra].into());
+        assert_eq!(it.intake.invalid(&ctx, &write).is_some(), is_invalid);
     }
 }

@@ -1,8 +1,13 @@
 //! What a replica knows of itself and of its peers.
 
 use super::{Index, Millis, NodeId, Term, leader, raft_replica};
-use crate::{condition::Trouble, intake::machine_request, member::Member};
+use crate::{
+    condition::{Level, Trouble},
+    intake::machine_request,
+    member::Member,
+};
 use roadstead_spec::{EntryId, raft::Role};
+use std::time::Duration;
 
 #[test]
 fn only_a_follower_disregards_what_connected_peers_said_last() {
@@ -61,4 +66,33 @@ fn a_write_keeps_a_member_busy_until_it_is_refused() {
     assert!(it.is_busy());
     it.flush_arrived(&mut ctx);
     assert!(!it.is_busy());
+}
+
+#[test]
+fn only_released_entries_are_read_from_the_disk_for_the_applier() {
+    let (mut ctx, mut it) = raft_replica();
+    (it.apply.given, it.apply.released) = (Index(10), Index(17));
+    it.applying().pump(&mut ctx);
+    let reads = Vec::from_iter(ctx.out.log_reads.iter().map(|it| (it.from, it.entries_max)));
+    assert_eq!(reads, [(Index(11), 7)]);
+}
+
+#[test]
+fn a_slow_member_keeps_up_again_once_an_entry_takes_under_a_tenth_of_the_timeout() {
+    let (mut ctx, mut it) = raft_replica();
+    ctx.options.timers.request_timeout = Duration::from_secs(5);
+    let mut tick = |applied| {
+        let committed = Index(applied + 1);
+        it.apply.applied.index = Index(applied);
+        it.lag.tick(&mut ctx, &it.apply, committed, committed, false);
+        it.lag.level()
+    };
+    tick(0);
+    for (entry, ticks, level) in [(1, 6, Level::Slow), (2, 5, Level::Slow), (3, 4, Level::KeepsUp)]
+    {
+        for _ in 0..ticks {
+            tick(entry - 1);
+        }
+        assert_eq!(tick(entry), level, "after {ticks} ticks");
+    }
 }
