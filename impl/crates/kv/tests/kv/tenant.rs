@@ -395,3 +395,15 @@ fn scheduling_of_expiries_allows_for_a_leader_change() {
     assert!(machine.time_passed(minute).is_empty());
     assert_eq!((machine.timed().unwrap().expiries)(&machine.time_passed(minute)[0]), [(7, 1)]);
 }
+
+#[test]
+fn only_the_current_policy_can_be_read_during_a_restore() {
+    let mut member = Member::new();
+    let revocation = member.next_policy(|it| it.certificates.clear());
+    member.machine.apply_while_closed(&revocation, &mut member.store).unwrap();
+    let ask = |query: Bytes| member.machine.query_while_closed(&query, &member.store).unwrap();
+    let policy = decode::<Result<Policy, KvError>>(&ask(NodeRequest::Policy.encode()).unwrap());
+    assert!(policy.unwrap().unwrap().certificates.is_empty());
+    let range = envelop(&caller(), &Request::Range(RangeRequest::key("k")).encode());
+    assert_eq!([NodeRequest::Size.encode(), range].map(ask), [None, None]);
+}
