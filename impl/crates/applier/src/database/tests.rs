@@ -78,6 +78,7 @@ impl Database for Letters {
         commands: &[Command],
         answers: &mut Vec<Bytes>,
     ) -> Result<(), DatabaseError> {
+        assert!(!commands.is_empty());
         for command in commands {
             self.text.extend(command.payload.first());
             answers.push(self.text.clone().into());
@@ -385,6 +386,21 @@ fn databases_run_on_threads() {
     );
 }
 
+#[test]
+fn a_thread_is_reused_for_later_jobs() {
+    let (mut host, (sender, returned)) = (Host::new(), channel());
+    let mut threads = Threads::new(move |it| drop(sender.send((it, std::thread::current().id()))));
+    let ids = [1, 2, 3, 4, 5, 6].map(|index| {
+        host.turn(vec![Job::Group(KEY, apply(index, "a"))]);
+        threads.run(host.applier.background_job().unwrap(), 1);
+        let (job, id) = returned.recv_timeout(Duration::from_secs(60)).unwrap();
+        host.applier.returned(job).unwrap();
+        host.turn(Vec::new());
+        id
+    });
+    assert_eq!(ids, [ids[0]; 6]);
+}
+
 fn image(snapshot: Snapshot) -> Image {
     Image { commands: 1, snapshot, open: Arc::default() }
 }
@@ -428,4 +444,36 @@ fn reads_of_unwritten_chunks_are_merged_and_bounded() {
     assert_eq!(views.read_streams(Duration::from_secs(60)).len(), RESUME_CHUNKS_MAX + 1);
     views.close_group(KEY.local);
     assert_eq!(views.due(now), None);
+}
+
+#[test]
+fn a_step_without_commands_counts_but_does_not_reach_the_database() {
+    let mut host = Host::new();
+    let answer = host.answer(step(1, 0, Action::Apply(Vec::new())));
+    assert!(matches!(Answer::decode(&answer), Some(Answer::Done(it)) if it.steps == 1));
+}
+
+#[test]
+fn commands_before_a_nuraft_snapshot_stay_applied_if_their_batch_is_interrupted() {
+    let (mut host, mut batch) = (Host::new(), Vec::new());
+    let actions =
+        [Action::Apply(vec!["a".into()]), Action::Piece(1, "xy".into()), Action::Install(1)];
+    for (number, action) in (0..).zip(actions) {
+        let Work::Apply { entries, .. } = step(number + 1, number, action) else { panic!() };
+        batch.extend(entries);
+    }
+    let again = Work::Apply { first: Index(2), entries: batch[1..].to_vec(), answers_from: None };
+    // An unreadable entry stops the group between the restore and the commit, as a crash would.
+    batch.push(Entry { term: Term(1), kind: EntryKind::Bundle, payload: Bytes::new() });
+    let failed = host.run(Work::Apply { first: Index(1), entries: batch, answers_from: None });
+    assert!(matches!(failed[0], Outcome::Failed { .. }), "{failed:?}");
+    let opened = host.run(open(host.dir.path(), SETUP, 0));
+    assert!(
+        opened
+            .iter()
+            .any(|it| matches!(it, Outcome::Opened { applied } if applied.index == Index(1))),
+        "{opened:?}"
+    );
+    host.run(again);
+    assert_eq!(host.answer(query()), "xy");
 }

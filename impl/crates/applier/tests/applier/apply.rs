@@ -1,7 +1,11 @@
 //! Applying and asking.
 
 use crate::support::*;
+use bytes::Bytes;
 use roadstead_applier::{Done, Failure, GroupKey, Job, JobName, Outcome, QueryId, Work};
+use roadstead_base::state_machine::{
+    Command, StateMachine, StateMachineError, StateRead, StateWrite,
+};
 use roadstead_spec::{Incarnation, Index};
 use roadstead_store::memory::Survivors;
 
@@ -338,4 +342,36 @@ fn queries_wait_for_room_and_nothing_waits_for_them() {
         node.turn(Vec::new())[..],
         [Done::Group(key, Outcome::Answered { .. })] if key == group(2)
     ));
+}
+
+#[test]
+fn a_panic_in_the_destructor_of_a_closed_machine_stops_no_other_group() {
+    struct PanicsOnDrop;
+    impl Drop for PanicsOnDrop {
+        fn drop(&mut self) {
+            std::panic::resume_unwind(Box::new(()));
+        }
+    }
+    impl StateMachine for PanicsOnDrop {
+        fn open(&mut self, _: &dyn StateRead) -> Result<(), StateMachineError> {
+            Ok(())
+        }
+
+        fn apply(
+            &mut self,
+            _: &[Command],
+            _: &mut dyn StateWrite,
+            _: &mut Vec<Bytes>,
+        ) -> Result<(), StateMachineError> {
+            Ok(())
+        }
+
+        fn query(&self, _: &[u8], _: &dyn StateRead) -> Result<Bytes, StateMachineError> {
+            Ok(Bytes::new())
+        }
+    }
+    let (mut node, machine) = (Node::with_groups(&[1]), Box::new(PanicsOnDrop));
+    node.one(group(2), Work::Open { machine, epoch: FIRST_EPOCH, log_base: Index(0) });
+    assert!(matches!(node.one(group(2), Work::Close), Outcome::Closed));
+    assert_eq!(node.applied(group(1), 1, &["put a 1"]), ["1"]);
 }
