@@ -301,6 +301,7 @@ fn a_jwt_is_valid_only_where_it_was_issued() {
         let accepted =
             all.each_ref().map(|it| matches!(asker(Some(it), &token), Asker::Jwt { .. }));
         assert_eq!(accepted, [0, 1, 2].map(|it| it == issuer));
+        assert_eq!(all.clone().map(|it| it == *jwt), accepted);
     }
 }
 
