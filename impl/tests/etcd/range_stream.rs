@@ -16,7 +16,7 @@ async fn open(kv: &mut KvClient<Channel>, request: pb::RangeRequest) -> Result<C
 }
 
 /// The remaining messages as one. Only the last may say anything but keys.
-async fn merged(mut chunks: Chunks) -> Result<pb::RangeResponse, Status> {
+pub(crate) async fn merged(mut chunks: Chunks) -> Result<pb::RangeResponse, Status> {
     let mut whole = pb::RangeResponse::default();
     while let Some(chunk) = chunks.message().await? {
         assert_eq!((whole.header, whole.more, whole.count), (None, false, 0));

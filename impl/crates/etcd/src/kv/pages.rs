@@ -1,11 +1,18 @@
 //! `RangeStream`: reads a range page by page at one revision, each page when the client has taken
 //! the one before. Source: etcd's `rangeStream` and `checkRangeStreamRequest`.
 
-use crate::{Etcd, answer, asked::Asked, error, limits::Work, shared::Answered, translate};
+use crate::{
+    Etcd, answer,
+    asked::Asked,
+    error::{self, Cause},
+    limits::Work,
+    shared::Answered,
+    translate,
+};
 use futures_util::stream;
 use prost_reflect::prost::Message;
 use roadstead_base::env::batch_size;
-use roadstead_kv::{self as kv, RangeRequest, Request, SortOrder, SortTarget};
+use roadstead_kv::{self as kv, KvError, RangeRequest, Request, SortOrder, SortTarget};
 use roadstead_proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use roadstead_spec::GroupId;
 use std::vec;
@@ -59,7 +66,7 @@ pub(super) async fn stream(
 /// Refuses what etcd refuses.
 fn streamable(request: RangeRequest) -> Result<RangeRequest, Status> {
     if request.key.is_empty() {
-        return Err(error::of_service(kv::KvError::EmptyKey));
+        return Err(error::of_service(KvError::EmptyKey));
     }
     let order = (request.sort_order, request.sort_target);
     if !matches!(order, (SortOrder::None, _) | (SortOrder::Ascend, SortTarget::Key)) {
@@ -123,6 +130,10 @@ impl Pages {
                 Err(why) if why.code() == Code::ResourceExhausted && self.can_shrink(&rest) => {
                     self.keys = self.keys.div_ceil(GROWTH);
                 }
+                // Another member served an earlier page, and this one lacks its revision.
+                Err(why) if self.serializable && self.is_behind_first_page(&why) => {
+                    self.serializable = false;
+                }
                 outcome => break outcome?,
             }
         };
@@ -147,6 +158,10 @@ impl Pages {
         }
         (self.unsent, self.held) = (kvs.into_iter(), Some(answered));
         Ok(())
+    }
+
+    fn is_behind_first_page(&self, why: &Status) -> bool {
+        self.summary.is_some() && Cause::of(why) == Some(Cause::Service(KvError::FutureRevision))
     }
 
     fn can_shrink(&self, rest: &RangeRequest) -> bool {
