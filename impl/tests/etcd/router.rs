@@ -115,51 +115,26 @@ async fn a_watch_on_a_cut_off_member_obeys_the_newest_users() {
     nodes.shutdown().await;
 }
 
-/// Node 3 is cut off, and its detour leads through a valve that holds requests for `marker`.
-async fn with_valve_on_detour(marker: &'static str) -> (Nodes, Valve, TcpListener) {
-    let (mut nodes, void) = without_link(&[TWO, THREE]).await;
-    let valve = Valve::new(nodes.address(TWO), marker).await;
-    nodes.stop_node(THREE).await;
-    start(&mut nodes, THREE, &[(ONE, void.local_addr().unwrap()), (TWO, valve.address)]).await;
-    (nodes, valve, void)
-}
-
-async fn lose_detour(nodes: &Nodes) {
-    let hasty = nodes.group(THREE, 1).await.with_timeout(Duration::from_millis(20));
-    until("the detour to end", || async {
-        // A member that lets a request time out no longer serves as the detour.
-        let _ = hasty.barrier().await;
-        (!nodes.node(THREE).handle().has_detour(group(1))).then_some(())
-    })
-    .await;
-}
-
 /// The detour ends between the two reads that create a watch, so the second one is local.
 #[tokio::test]
 async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
     const WATCHED: &str = "only the watch names this key";
-    let (nodes, valve, _void) = with_valve_on_detour(WATCHED).await;
+    let (mut nodes, void) = without_link(&[TWO, THREE]).await;
+    let valve = Valve::new(nodes.address(TWO), WATCHED).await;
+    nodes.stop_node(THREE).await;
+    start(&mut nodes, THREE, &[(ONE, void.local_addr().unwrap()), (TWO, valve.address)]).await;
     let client = Client::of(nodes.address(THREE)).await;
     let written = client.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap();
-    let ((created, _), ()) =
-        tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour(&nodes)));
-    assert_eq!(created.revision, written.revision);
-    nodes.shutdown().await;
-}
 
-/// The detour ends during the first page, and the local replica lacks that page's revision.
-#[tokio::test]
-async fn a_serializable_range_stream_outlives_its_detour() {
-    const FROM: &str = "k, as only the first page names it";
-    let (nodes, valve, _void) = with_valve_on_detour(FROM).await;
-    let mut kv = Client::of(nodes.address(THREE)).await.kv();
-    for key in 0..12 {
-        kv.put(put(&format!("k{key}"), "")).await.unwrap();
-    }
-    let range = pb::RangeRequest { serializable: true, ..get_range(FROM, "l") };
-    let read = async { merged(kv.range_stream(range).await?.into_inner()).await };
-    let (response, ()) = tokio::join!(read, valve.while_holding(lose_detour(&nodes)));
-    assert_eq!(response.unwrap().kvs.len(), 12);
+    let hasty = nodes.group(THREE, 1).await.with_timeout(Duration::from_millis(20));
+    let lose_detour = until("the detour to end", || async {
+        // A member that lets a request time out no longer serves as the detour.
+        let _ = hasty.barrier().await;
+        (!nodes.node(THREE).handle().has_detour(group(1))).then_some(())
+    });
+    let ((created, _), ()) =
+        tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour));
+    assert_eq!(created.revision, written.revision);
     nodes.shutdown().await;
 }
 
@@ -226,6 +201,32 @@ async fn a_watch_does_not_go_back_when_its_node_gets_a_replica() {
         assert_eq!(response.events[0].kv.as_ref().unwrap().mod_revision, last);
     }
     setup.0.shutdown().await;
+}
+
+/// Flow control holds the stream in its first page of ten keys, which the leader has served.
+#[tokio::test]
+async fn a_range_stream_keeps_its_revision_when_its_node_gets_a_replica() {
+    let (nodes, valve) = with_removed_replica().await;
+    let mut at_leader = Client::of(nodes.address(ONE)).await.kv();
+    for key in 0..11 {
+        at_leader.put(put(&format!("k{key:02}"), &"v".repeat(600 << 10))).await.unwrap();
+    }
+    let range = pb::RangeRequest { serializable: true, ..get_range("k", "l") };
+    let mut kv = Client::of(nodes.address(THREE)).await.kv();
+    let mut chunks = kv.range_stream(range).await.unwrap().into_inner();
+    chunks.message().await.unwrap();
+    let finish_page = valve.while_holding(async {
+        for _ in 1..10 {
+            chunks.message().await.unwrap();
+        }
+    });
+    tokio::join!(set_learners(&nodes, NodeSet::of(THREE)), finish_page);
+    match merged(chunks).await {
+        Ok(rest) => assert_eq!((rest.kvs.len(), rest.count), (1, 11)),
+        // The valve breaks the connection to the leader. Clients retry after this error.
+        Err(status) => assert_eq!(status.code(), tonic::Code::Unavailable, "{status}"),
+    }
+    nodes.shutdown().await;
 }
 
 /// The new replica does not know yet that authentication is enabled.
