@@ -44,10 +44,9 @@ async fn start(nodes: &mut Nodes, id: NodeId, redirects: &[(NodeId, SocketAddr)]
     nodes.launch(options).await;
 }
 
-/// Node 1 is the only voter, and so stays the leader. It has no connection with node 3, since each
-/// dials the returned listener in place of the other.
-async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
-    let (mut nodes, void) = (Nodes::new(3), TcpListener::bind("127.0.0.1:0").unwrap());
+/// Node 1 is the only voter, and so stays the leader.
+async fn with_learners(learners: &[NodeId]) -> Nodes {
+    let mut nodes = Nodes::new(3);
     for id in NODES {
         start(&mut nodes, id, &[]).await;
     }
@@ -59,6 +58,12 @@ async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
         let node = nodes.node(*id);
         until("a replica", || async { node.group(group(1)).await?.barrier().await.ok() }).await;
     }
+    nodes
+}
+
+/// Disconnects nodes 1 and 3: each dials the returned listener in place of the other.
+async fn without_link(mut nodes: Nodes) -> (Nodes, TcpListener) {
+    let void = TcpListener::bind("127.0.0.1:0").unwrap();
     for id in [THREE, ONE] {
         nodes.stop_node(id).await;
     }
@@ -68,7 +73,7 @@ async fn without_link(learners: &[NodeId]) -> (Nodes, TcpListener) {
 }
 
 async fn serves_through_node_two(learners: &[NodeId]) {
-    let (nodes, _void) = without_link(learners).await;
+    let (nodes, _void) = without_link(with_learners(learners).await).await;
     let nobody = Client::of(nodes.address(THREE)).await;
     nobody.put("first").await.unwrap();
     let mut watch = nobody.watch("a").await;
@@ -102,7 +107,7 @@ async fn a_node_without_a_replica_reaches_the_leader_through_a_follower() {
 /// Node 3's replica never learns that authentication is enabled.
 #[tokio::test]
 async fn a_watch_on_a_cut_off_member_obeys_the_newest_users() {
-    let (nodes, _void) = without_link(&[TWO, THREE]).await;
+    let (nodes, _void) = without_link(with_learners(&[TWO, THREE]).await).await;
     let at_leader = Client::of(nodes.address(ONE)).await;
     let cut_off = Client::of(nodes.address(THREE)).await;
     cut_off.kv().range(get("a")).await.unwrap();
@@ -115,26 +120,58 @@ async fn a_watch_on_a_cut_off_member_obeys_the_newest_users() {
     nodes.shutdown().await;
 }
 
-/// The detour ends between the two reads that create a watch, so the second one is local.
-#[tokio::test]
-async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
-    const WATCHED: &str = "only the watch names this key";
-    let (mut nodes, void) = without_link(&[TWO, THREE]).await;
+const WATCHED: &str = "only the watch names this key";
+
+/// Node 3 reaches the leader only through node 2, and through a valve.
+async fn with_detour(nodes: Nodes) -> (Nodes, Valve, TcpListener) {
+    let (mut nodes, void) = without_link(nodes).await;
     let valve = Valve::new(nodes.address(TWO), WATCHED).await;
     nodes.stop_node(THREE).await;
     start(&mut nodes, THREE, &[(ONE, void.local_addr().unwrap()), (TWO, valve.address)]).await;
-    let client = Client::of(nodes.address(THREE)).await;
-    let written = client.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap();
+    (nodes, valve, void)
+}
 
+/// The detour ends during the first read that creates the watch, so later ones are local.
+async fn watch_while_losing_detour(
+    nodes: &Nodes,
+    valve: &Valve,
+) -> (pb::ResponseHeader, tonic::Streaming<pb::WatchResponse>) {
+    let client = Client::of(nodes.address(THREE)).await;
     let hasty = nodes.group(THREE, 1).await.with_timeout(Duration::from_millis(20));
     let lose_detour = until("the detour to end", || async {
         // A member that lets a request time out no longer serves as the detour.
         let _ = hasty.barrier().await;
         (!nodes.node(THREE).handle().has_detour(group(1))).then_some(())
     });
-    let ((created, _), ()) =
-        tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour));
+    tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour)).0
+}
+
+#[tokio::test]
+async fn a_watch_begins_after_a_write_that_took_a_lost_detour() {
+    let (nodes, valve, _void) = with_detour(with_learners(&[TWO, THREE]).await).await;
+    let client = Client::of(nodes.address(THREE)).await;
+    let written = client.kv().put(put("a", "")).await.unwrap().into_inner().header.unwrap();
+    let (created, _) = watch_while_losing_detour(&nodes, &valve).await;
     assert_eq!(created.revision, written.revision);
+    nodes.shutdown().await;
+}
+
+/// Node 3's replica never learns that authentication is disabled.
+#[tokio::test]
+async fn older_users_do_not_cancel_a_permitted_watch() {
+    let nodes = with_learners(&[TWO, THREE]).await;
+    Client::of(nodes.address(THREE)).await.turn_users_on().await.put("a").await.unwrap();
+    nodes.group(THREE, 1).await.barrier().await.unwrap();
+    let (nodes, valve, _void) = with_detour(nodes).await;
+    let at_leader = Client::of(nodes.address(ONE)).await;
+    let root = at_leader.login("root").await;
+    root.auth().auth_disable(root.request(pb::AuthDisableRequest {})).await.unwrap();
+    Client::of(nodes.address(THREE)).await.put("a").await.unwrap();
+
+    let (_, mut watch) = watch_while_losing_detour(&nodes, &valve).await;
+    valve.open();
+    at_leader.put(WATCHED).await.unwrap();
+    assert_eq!(next_key(&mut watch).await, WATCHED);
     nodes.shutdown().await;
 }
 

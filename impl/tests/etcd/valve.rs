@@ -2,7 +2,7 @@
 
 use roadstead_harness::embedded::DEADLINE;
 use std::{
-    future, io,
+    io,
     net::{Ipv4Addr, SocketAddr},
 };
 use tokio::{
@@ -17,7 +17,9 @@ use tokio::{
 enum State {
     Open,
     Holding,
+    /// The request was delivered, and the data behind it is held.
     Released,
+    Reopened,
 }
 
 /// The request is recognized by a marker. Nothing that follows it on its connection is delivered.
@@ -47,6 +49,11 @@ impl Valve {
         meanwhile.await;
         self.state.send_replace(State::Released);
     }
+
+    /// Delivers everything from now on.
+    pub(crate) fn open(&self) {
+        self.state.send_replace(State::Reopened);
+    }
 }
 
 async fn reach(state: &watch::Sender<State>, wanted: State) {
@@ -69,7 +76,8 @@ async fn forward(
                 state.send_modify(|it| *it = State::Holding.max(*it));
                 reach(&state, State::Released).await;
                 onward.write_all(bytes).await?;
-                return future::pending().await;
+                reach(&state, State::Reopened).await;
+                continue;
             }
             onward.write_all(bytes).await?;
         }

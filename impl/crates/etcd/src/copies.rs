@@ -231,7 +231,7 @@ impl Etcd {
         if needs_key(version) {
             *users = users.with_secret(new_secret()?);
         }
-        // While users are off no key is in use, and *enable* makes a new one.
+        // Without authentication no key is in use, and enabling it creates a new one.
         let provenance = Provenance { origin, has_private_key: version.enabled };
         let replace = NodeRequest::ReplaceUsers { seen, provenance, users };
         if !self.0.node_write::<bool>(asked, group, &replace).await? {

@@ -12,7 +12,7 @@ impl Etcd {
         self.may_on_node(asked, &Request::Auth(AuthRequest::Status)).await
     }
 
-    /// Whether the asker is a user, or users are off. Source: etcd's `requireAuthInfo`.
+    /// Requires a user if authentication is enabled. Source: etcd's `requireAuthInfo`.
     pub(super) async fn is_user(&self, asked: &Asked) -> Result<(), Status> {
         // Every user may ask for this lease, and there is none such.
         self.may_on_node(asked, &Request::Lease(LeaseRequest::Get { id: 0, keys: false })).await
@@ -21,7 +21,7 @@ impl Etcd {
     /// Checks against the newest users. Operators must be able to look at a cluster without a
     /// quorum and to repair it, so then the last users that this node has count.
     async fn may_on_node(&self, asked: &Asked, request: &Request) -> Result<(), Status> {
-        // Without routed groups nobody can turn users on.
+        // Without routed groups authentication cannot be enabled.
         let Ok(first) = self.0.first_group() else { return Ok(()) };
         let at_once = &asked.within(SHORT_WAIT);
         let unanswered = match self.0.query_anywhere(at_once, first, request, false).await {

@@ -371,9 +371,18 @@ impl Batch {
 mod tests {
     use super::*;
 
+    const FROM: Answerer = Answerer { cluster_id: 1, member_id: 1, raft_term: 1 };
+
+    #[test]
+    fn a_proxied_feed_never_trusts_local_users() {
+        let feed = |scope| Feed::new(GroupId::new(1).unwrap(), scope, (1, FROM), 7);
+        assert_eq!(feed(Scope::Members).local_users(), Some(7));
+        assert_eq!(feed(Scope::Proxy).local_users(), None);
+    }
+
     #[test]
     fn a_batch_beyond_the_share_is_left_to_the_store() {
-        let mut state = State::new(1, Answerer { cluster_id: 1, member_id: 1, raft_term: 1 }, 0);
+        let mut state = State::new(1, FROM, 0);
         let batch = |through| Batch { through, events: Events::new([].into_iter(), false).into() };
         let bytes = batch(0).bytes();
         state.push(batch(2), bytes);

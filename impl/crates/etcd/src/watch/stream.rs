@@ -1,5 +1,6 @@
 //! Serves one `Watch` stream: creates and cancels its watches, and sends their events.
 
+mod permission;
 mod progress;
 
 use super::{
@@ -20,8 +21,7 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::{env::batch_size, flow::Permit};
-use roadstead_kv as kv;
-use roadstead_kv::{AuthError, AuthRequest, KvError};
+use roadstead_kv::KvError;
 use roadstead_node::tenants::Slot;
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_create_request::FilterType, watch_request::RequestUnion,
@@ -268,31 +268,6 @@ impl Stream {
         Ok(Start { feed, permitted, from, revision: revision.max(acknowledged) })
     }
 
-    /// With authentication enabled, the latest permissions decide, because this member may lag.
-    /// Otherwise no leader is needed: the watch [checks again](Watch::may_go_on) before it sends
-    /// anything that was written after authentication was enabled.
-    ///
-    /// Returns the revision of that read, which includes all writes that this node has acknowledged.
-    async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<i64, Status> {
-        let request = may_read(wanted);
-        let answered =
-            retry(&self.asked, || self.etcd.0.query(&self.asked, group, &request, true)).await?;
-        if let Ok(kv::Response::Auth(users)) = answered.response()
-            && !users.enabled
-        {
-            return Ok(users.revision);
-        }
-        let answered = self.etcd.0.query(&self.asked, group, &request, false).await;
-        // Whatever keeps the group from answering, the client is to try again.
-        let answered = answered.map_err(|why| {
-            if ends_stream(&why) { why } else { Status::unavailable(why.message()) }
-        })?;
-        match answered.response().map_err(refused)? {
-            kv::Response::Auth(users) => Ok(users.revision),
-            _ => Err(answered.foreign()),
-        }
-    }
-
     /// 0 leaves the choice to us.
     fn choose_id(&mut self, wanted: i64) -> Result<i64, Status> {
         if wanted != 0 {
@@ -445,19 +420,6 @@ impl Stream {
 }
 
 impl Watch {
-    /// Whether the users of this member still permit it.
-    async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
-        let request = may_read(&self.wanted);
-        let query = || etcd.0.query(asked, self.feed.group, &request, self.feed.is_local());
-        let answered = outlast_election(asked, || retry(asked, query)).await?;
-        // The user may be able to log in again, as after a change of the key that signs tokens.
-        // etcd's clients do so when they open the next stream, and resume their watches.
-        if answered.refusal() == Some(KvError::Auth(AuthError::InvalidToken)) {
-            return Err(Status::unavailable(AuthError::InvalidToken.to_string()));
-        }
-        answered.response().map(drop).map_err(refused)
-    }
-
     fn wants(&self, mark: &Mark) -> bool {
         let filtered = if mark.is_deletion { self.no_deletions } else { self.no_puts };
         !filtered && self.wanted.contains(&mark.key)
@@ -467,16 +429,6 @@ impl Watch {
 /// Whether an error concerns the whole stream, and not one of its watches.
 fn ends_stream(status: &Status) -> bool {
     status.code() == tonic::Code::Unavailable || error::is_denial(status)
-}
-
-fn may_read(wanted: &Wanted) -> kv::Request {
-    let Wanted { key, range_end } = wanted.clone();
-    kv::Request::Auth(AuthRequest::MayRead { key, range_end })
-}
-
-/// etcd says why a watch is refused with gRPC's words around its own.
-fn refused(why: Status) -> Status {
-    Status::new(why.code(), format!("rpc error: code = {:?} desc = {}", why.code(), why.message()))
 }
 
 /// Takes as much off the front as fits a message, if not all of it does.
