@@ -51,7 +51,7 @@ export async function tenantsAreFound() {
     await sees(page, "#tenants-found", "50 of 1,000 tenants");
     await sees(page, "#tenants tbody tr:first-child", /<b>full<\/b>.*NOSPACE/);
     await page.getByLabel("Search tenants").fill("team-7");
-    await page.getByRole("link", { name: "team-7", exact: true }).click();
+    await page.getByRole("table", { name: "Tenants" }).getByRole("link", { name: "team-7", exact: true }).click();
     await sees(page, "#usage", /team-7ok.*1 KiB of 2 KiB.*3 of 4/);
   });
 }
