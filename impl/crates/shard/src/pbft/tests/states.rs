@@ -4,6 +4,7 @@ use super::at;
 use crate::{
     Millis,
     context::Context,
+    member::Member,
     pbft::{
         Replica,
         checkpoints::{Checkpoints, Point, Proof},
@@ -135,6 +136,17 @@ fn a_stable_checkpoint_ends_its_vote_and_frees_older_entries() {
     {
         (ctx.options.limits.snapshot_keep_entries, it.durable.index) = (keep, Index(durable));
         assert_eq!((it.awaits_sync(&ctx, &log), it.awaits_compaction(&ctx, &log)), awaits);
+    }
+}
+
+#[test]
+fn a_checkpoint_that_becomes_stable_after_the_sync_triggers_compaction() {
+    let (mut ctx, mut replica) = pbft_replica(1);
+    ctx.options.limits.snapshot_keep_entries = 0;
+    for (votes, is_stable) in [(2, false), (3, true)] {
+        replica.checkpoints = counted(&replica.core, &[(5, "a"); 3][..votes]);
+        replica.checkpoints.durable.index = Index(5);
+        assert_eq!(replica.wants_checkpoint(&ctx), is_stable);
     }
 }
 
