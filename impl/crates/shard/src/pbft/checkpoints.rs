@@ -259,8 +259,7 @@ impl Checkpoints {
     /// Whether entries became needless after the state was last synced, because a checkpoint became
     /// stable or a laggard caught up. An idle node would keep them forever.
     pub(super) fn awaits_compaction(&self, ctx: &Context, log: &Log) -> bool {
-        let keep = if ctx.space.is_short() { 0 } else { ctx.options.limits.snapshot_keep_entries };
-        let needless = Index(self.stable().unwrap_or_default().0.saturating_sub(keep));
+        let needless = last_needless(ctx, log, self.stable().unwrap_or_default());
         needless >= log.first && self.retained.limit(needless) == needless
     }
 
@@ -282,9 +281,14 @@ impl Checkpoints {
 
     /// The last entry that may go once a durable state covers the log through `covered`.
     fn discardable(&self, ctx: &Context, log: &Log, covered: Index) -> Index {
-        let limits = &ctx.options.limits;
-        let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
-        let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
-        self.retained.limit(Index(covered.0.saturating_sub(keep)))
+        self.retained.limit(last_needless(ctx, log, covered))
     }
+}
+
+/// The last entry through `covered` that exceeds what a log keeps, in entries or in bytes.
+fn last_needless(ctx: &Context, log: &Log, covered: Index) -> Index {
+    let limits = &ctx.options.limits;
+    let fitting = log.size.entries_within(covered, ctx.log_bytes_kept());
+    let keep = if ctx.space.is_short() { 0 } else { limits.snapshot_keep_entries.min(fitting) };
+    Index(covered.0.saturating_sub(keep))
 }

@@ -111,7 +111,6 @@ impl Upkeep {
         // Under load, ordinary compactions take care of the tables.
         let may_gain = !is_busy || *blob_bytes > BUSY_FREED_BYTES.max(*table_bytes);
         drop(layers);
-        self.largest = self.largest.max(before);
         // Values that were moved during a mass deletion would be deleted a moment later. And
         // without chance, all members would start at once.
         let is_bad_time = || written.deletions > written.puts || random::seed().is_multiple_of(2);
@@ -124,6 +123,8 @@ impl Upkeep {
         {
             self.collect(shared, spare, is_busy)?;
         }
+        let peak = std::mem::take(&mut lock(&shared.writer).peak_bytes);
+        self.largest = self.largest.max(before).max(peak);
         let after = shared.layers().bytes();
         Ok((!is_busy && self.has_shrunk(after)).then_some(after))
     }

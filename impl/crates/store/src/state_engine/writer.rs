@@ -65,6 +65,9 @@ pub(super) struct Writer {
     pub(super) credit: (u64, Instant),
     /// Since the last look for garbage.
     pub(super) written: Written,
+    /// The database's largest size before a flush since then. A flush drops deleted values, so
+    /// periodic checks alone would miss them.
+    pub(super) peak_bytes: u64,
     pub(super) flushing_since: Option<Instant>,
     /// Set by a flush, and cleared when there is nothing left to compact.
     pub(super) is_compaction_due: bool,
@@ -102,6 +105,7 @@ impl Writer {
             seal_time: None,
             credit: (JOURNAL_BURST, Instant::now()),
             written: Written::default(),
+            peak_bytes: 0,
             flushing_since: None,
             is_compaction_due: false,
             phase: Phase::Reading,
@@ -173,6 +177,7 @@ impl Shared {
         let mut writer = lock(&self.writer);
         if writer.phase == Phase::Reading {
             writer.phase = Phase::Writing;
+            writer.peak_bytes = self.layers().bytes();
             self.changed.notify_all();
         }
     }
@@ -216,6 +221,7 @@ impl Shared {
         let next = Buffer::new(writer.active.last);
         let mut layers = lock(&self.layers);
         let layers = Arc::make_mut(&mut layers);
+        writer.peak_bytes = writer.peak_bytes.max(layers.bytes());
         layers.sealed.push(std::mem::replace(&mut layers.active, Arc::clone(&next.memtable)));
         writer.sealed.push_back(std::mem::replace(&mut writer.active, next));
         (writer.seal_bytes, writer.seal_time) = (seal_bytes(writer.memtable_bytes_max), None);

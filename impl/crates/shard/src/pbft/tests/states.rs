@@ -141,12 +141,16 @@ fn a_stable_checkpoint_ends_its_vote_and_frees_older_entries() {
 
 #[test]
 fn a_checkpoint_that_becomes_stable_after_the_sync_triggers_compaction() {
-    let (mut ctx, mut replica) = pbft_replica(1);
-    ctx.options.limits.snapshot_keep_entries = 0;
-    for (votes, is_stable) in [(2, false), (3, true)] {
+    for row @ (votes, entries, bytes, compacts) in
+        [(2, 0, 0, false), (3, 4, 100, true), (3, 5, 100, false), (3, 5, 99, true)]
+    {
+        let (mut ctx, mut replica) = pbft_replica(1);
+        let limits = &mut ctx.options.limits;
+        (limits.snapshot_keep_entries, limits.snapshot_bytes) = (entries, bytes);
+        replica.log.size.append(Index(1), 100);
         replica.checkpoints = counted(&replica.core, &[(5, "a"); 3][..votes]);
         replica.checkpoints.durable.index = Index(5);
-        assert_eq!(replica.wants_checkpoint(&ctx), is_stable);
+        assert_eq!(replica.wants_checkpoint(&ctx), compacts, "{row:?}");
     }
 }
 

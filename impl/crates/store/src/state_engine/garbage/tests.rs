@@ -95,6 +95,15 @@ fn a_database_that_fjall_has_compacted_counts_as_shrunk() {
 }
 
 #[test]
+fn data_that_is_written_and_deleted_between_two_checks_counts() {
+    let (_dir, engine) = filled(24, 256 << 10, u32::MAX);
+    delete(&engine, 0..23);
+    flush(&engine);
+    assert!(tidy_quietly(&engine).is_some_and(|bytes| bytes < MIB));
+    assert_eq!(tidy_quietly(&engine), None, "it is reported once");
+}
+
+#[test]
 fn a_cursor_reads_its_moment_and_keeps_no_later_version() {
     let (dir, engine) = filled(25, 64 << 10, 10);
     let cursor = cursor(engine.snapshot(), Space::State, &[]..&[1]);
