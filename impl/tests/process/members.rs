@@ -34,7 +34,8 @@ trait Membership {
 impl Membership for Cluster {
     #[track_caller]
     fn shows(&self, line: &str) -> String {
-        self.does(line).replace("; no leader: an election is under way", "")
+        self.does(line)
+            .replace("; no leader: an election is in progress, or the leader is unreachable", "")
     }
 
     fn wait_for_equal_digests(&self) {

@@ -130,7 +130,7 @@ fn the_legacy_header_is_named_where_it_keeps_a_group_from_its_quorum() {
     let upgraded = group.third;
     group.host(node).inbox.push(Input::PeerUp(upgraded));
     group.pass(5);
-    assert_eq!(why(&group), "no leader: an election is under way");
+    assert_eq!(why(&group), "no leader: an election is in progress, or the leader is unreachable");
 }
 
 fn a_node_that_ends_waits_for_what_has_begun(kind: Kind) {
