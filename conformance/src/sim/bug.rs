@@ -28,17 +28,17 @@ macro_rules! bugs {
 bugs! {
     /// a sync of the log database does nothing
     LogSyncLies,
-    /// one of fifty batches is not written into the log database, and nobody hears of it
+    /// one in fifty batches is silently not written to the log database
     LogWriteLost,
     /// nothing is deleted from the log database: no truncation, no compaction
     LogDeletesLost,
     /// a batch of the log database is written change by change, and the power may fail between them
     LogBatchTorn,
-    /// whoever reads several items of the log database does not get the last one
+    /// a range scan of the log database omits its last item
     LogScanShort,
-    /// whoever reads the log database from behind does not get the last item
+    /// a reverse scan of the log database omits its last item
     LogScanBackShort,
-    /// a record of term and vote that is there is not found
+    /// an existing record of term and vote is not found
     HardStateUnread,
     /// nothing is written into the witness file
     WitnessUnwritten,
@@ -50,7 +50,7 @@ bugs! {
     StateWriteLost,
     /// a batch of the state database is written change by change
     StateBatchTorn,
-    /// whoever reads several items of the state database does not get the last one
+    /// a range scan of the state database omits its last item
     StateScanShort,
     /// data and applied index are not one batch: one of fifty times the data is lost
     AppliedAhead,
@@ -60,31 +60,29 @@ bugs! {
     KeysShared,
     /// the disk of a node is wiped at a restart, and the node comes back under its old id and store
     WipedDisk,
-    /// a node is given a copy of its whole disk that was made at its previous end
+    /// a node's disk is replaced by a copy from its previous shutdown or crash
     OldBackup,
     /// a node is started with the id of another one
     OtherNodesId,
-    /// writes are reported durable before they are made so
+    /// writes are reported durable before they are synced
     EarlyDurable,
-    /// an error of the disk is passed over: one of fifty rounds is reported durable and was not
-    /// written
+    /// a disk error is ignored: one in fifty rounds is reported durable, but was not written
     ErrorPassedOver,
-    /// what the disk is given in one round it does in the wrong order
+    /// the writes of one disk round are executed in the wrong order
     SubmissionsReversed,
     /// of several writes in one round the first is forgotten
     SubmissionLost,
-    /// what the disk is given it does twice
+    /// each submitted write is executed twice
     SubmissionTwice,
     /// new terms and votes are not written
     HardStateLost,
     /// votes are not written, only terms
     VoteLost,
-    /// a conflicting suffix of the log is not cut off before the entries that replace it are
-    /// written
+    /// a conflicting log suffix is not truncated before its replacement is written
     TruncationLost,
-    /// a snapshot is installed, and what the log holds behind it stays although it does not follow
+    /// installing a snapshot keeps later log entries that conflict with it
     SuffixKept,
-    /// the log is compacted one entry further than was said
+    /// the log is compacted one entry further than requested
     CompactedFurther,
     /// the registry of groups and peers is not written
     RegistryLost,
@@ -98,23 +96,23 @@ bugs! {
     DurableReversed,
     /// completions of a round go to the wrong groups
     DurableElsewhere,
-    /// one of fifty answers of the applier is forgotten
+    /// one in fifty results of the applier is lost
     DoneLost,
-    /// answers of the applier come in the wrong order
+    /// results of the applier arrive in the wrong order
     DoneReversed,
     /// committed entries are given to the applier twice
     ApplyTwice,
-    /// of committed entries that are to be applied one in fifty is passed over
+    /// one in fifty committed entries is not applied
     EntrySkipped,
     /// entries are applied in the wrong order within a job
     EntriesReversed,
-    /// reads are answered from what is applied, before their index is
+    /// reads are served before their read index is applied
     ReadTooEarly,
     /// a checkpoint reports one entry more than it made durable
     CheckpointAhead,
-    /// a snapshot is named after an entry that it does not hold yet
+    /// a snapshot is labelled with an entry that it does not include yet
     SnapshotNamedLater,
-    /// chunks of a snapshot arrive empty, with a right checksum
+    /// chunks of a snapshot arrive empty, with a valid checksum
     ChunkEmpty,
     /// a bit of a snapshot's chunk is flipped before its checksum is made
     ChunkForged,
@@ -122,41 +120,41 @@ bugs! {
     ChunkSaysLast,
     /// chunks of snapshots are never read
     ChunkNeverComes,
-    /// a snapshot counts as installed, and the machine goes on with its old data
+    /// a snapshot counts as installed, but the state machine keeps its old data
     InstallOmitted,
-    /// answers of the state machine are exchanged between the requests of a batch
+    /// responses of the state machine are swapped between the requests of a batch
     AnswersExchanged,
-    /// answers are exchanged between the clients of a node
+    /// responses are swapped between the clients of a node
     RepliesExchanged,
-    /// the state machine's answer is lost, and the request is sent back in its place
+    /// the state machine's response is lost, and the request is sent back in its place
     RequestEchoed,
     /// each write of a client is done twice
     RequestTwice,
-    /// who does not know whether a write happens says that it does not
+    /// a write with an unknown outcome is reported as rejected
     UnknownIsRefused,
-    /// who does not know whether a write happens says that it did
+    /// a write with an unknown outcome is reported as successful
     UnknownIsDone,
-    /// linearizable reads are asked as stale ones
+    /// linearizable reads are issued as stale reads
     StaleReads,
-    /// a counter leaks: the node always says that it has no room
+    /// a counter leaks: the node always reports that it has no capacity
     NoRoom,
     /// clocks stall, so no timer fires
     ClockStands,
-    /// clocks are fifty times too fast, so timers fire before anybody can answer
+    /// clocks are fifty times too fast, so timers fire before any response arrives
     ClockRaces,
-    /// frames are handed over twice
+    /// frames are delivered twice
     FramesTwice,
-    /// frames are taken for those of another peer
+    /// frames are attributed to another peer
     WrongSender,
-    /// in one of fifty batches of frames a bit of the first is flipped behind the checksum
+    /// in one in fifty batches of frames, a bit of the first flips after the checksum is verified
     FrameFlipped,
     /// nodes are not notified that a connection is up
     UpUntold,
-    /// whoever reads back from the log gets what follows instead
+    /// a log read returns the entries after the requested ones
     ReadsShifted,
-    /// whoever reads back from the log gets nothing
+    /// a log read returns nothing
     ReadsLost,
-    /// of what is read back from the log the commands are cut off in the middle
+    /// a log read returns commands that are truncated in the middle
     ReadsTorn,
     /// one of a thousand pieces of the records is missing
     RecordLost,
@@ -164,7 +162,7 @@ bugs! {
     FramesLost,
     /// one of fifty batches of frames names another group
     FramesElsewhere,
-    /// frames that came with one read are handed over in the wrong order
+    /// frames that arrived in one read are delivered in the wrong order
     FramesReversed,
     /// while faults last, one of five hundred pieces of a connection's bytes has a flipped bit
     BytesFlipped,
