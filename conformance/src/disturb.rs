@@ -106,8 +106,7 @@ fn execute(told: &Told) -> Result<ExitCode, Box<dyn std::error::Error>> {
     fs::create_dir_all(&told.dir)?;
     if fs::read_dir(&told.dir)?.next().is_some() {
         return Err(format!(
-            "{}: not empty; a run's records would be mixed with another's: name a new folder with \
-             --dir",
+            "{}: not empty; records of two runs would be mixed: name a new directory with --dir",
             told.dir.display()
         )
         .into());

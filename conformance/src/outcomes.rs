@@ -5,15 +5,14 @@ use roadstead_model::raft::coverage::{Outcome, Tally};
 use std::fmt::Write;
 
 const HEAD: &str = "\
-# What recorded runs made use of
+# Coverage of recorded runs
 
-Written by `roadstead-conformance replay FOLDER.. --outcomes FILE`; do not edit.
+Written by `roadstead-conformance replay DIR.. --outcomes FILE`; do not edit.
 
-A run in which nothing happened proves nothing when it conforms. This is how often each kind of \
-record, event, message and effect was in the runs, and how often each rule of the core and of the
-outbox decided in which way. A role is that of the member that asked, when its step began. A dash \
-stands where the model has a reason why nothing reaches it
-(`model/src/raft/coverage/points.rs`).
+A run that conforms proves nothing if nothing happened in it. These tables count each kind of \
+record, event, message and effect in the runs, and each outcome of each rule of the core and of \
+the outbox. The role is that of the member at the start of its step. A dash marks an outcome that \
+the model lists as unreachable (`model/src/raft/coverage/points.rs`).
 ";
 
 /// The functions that count into `tally`.

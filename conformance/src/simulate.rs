@@ -199,7 +199,7 @@ fn tell(sums: &Sums, took: Duration) {
     println!(
         "sim: {} seeds, {} violated; {:.1} simulated minutes, {} records checked, {} recoveries \
          compared, {} requests answered, {} of unknown outcome, {} answered again, {} damaged \
-         disks refused, {} liars exposed; {:.1} s",
+         disks refused, {} Byzantine nodes exposed; {:.1} s",
         sums.runs,
         sums.violated.len(),
         sums.lasted as f64 / 60e6,

@@ -24,8 +24,8 @@ use std::{
 };
 
 /// Why a run ends early.
-const LOST: &str = "a node goes on from an older copy of its data: what it promised is not on its \
-                    disk any more, and the proof is about disks that keep what they have";
+const LOST: &str = "a node resumes from an older copy of its data and has lost synced writes; the \
+                    proof assumes that disks keep them";
 
 /// Reads the traces of a folder, and writes lines of JSON about one group: who its members are, and
 /// then all that was seen, in an order in which it may have happened.

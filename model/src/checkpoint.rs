@@ -165,7 +165,7 @@ impl Model for Checkpoints {
 const BUGS: &[Bug<Checkpoints>] = &[
     Bug {
         id: "B-P11.state",
-        mechanism: "a state is installed on the word of one member",
+        mechanism: "a state is installed on a single member's claim",
         source: "ResilientDB",
         invariants: &["I-B7"],
         put_in: |model| model.installs = |_, signers| signers > 0,
@@ -181,9 +181,15 @@ const BUGS: &[Bug<Checkpoints>] = &[
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("checkpoint", "votes for states, and a liar that offers its own");
+    let model = catalog
+        .model("checkpoint", "checkpoint votes, and a Byzantine replica that offers its own state");
     model
-        .search("pbft-checkpoint", Tier::Quick, "4 members, the last lies; 3 checkpoints", PAPER)
+        .search(
+            "pbft-checkpoint",
+            Tier::Quick,
+            "4 members, the last is Byzantine; 3 checkpoints",
+            PAPER,
+        )
         .golden(155_428, 13);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = PAPER;

@@ -112,12 +112,12 @@ const INVARIANTS: &[Invariant] = &[
 ];
 
 const SOMETIMES: &[Sometimes] = &[
-    Sometimes { name: "every request has its answer", twin_of: &["I-B6"] },
-    Sometimes { name: "a lie is outvoted", twin_of: &["I-B6"] },
-    Sometimes { name: "an answer to another request arrives", twin_of: &["I-B6"] },
+    Sometimes { name: "every request has its response", twin_of: &["I-B6"] },
+    Sometimes { name: "a false response is outvoted", twin_of: &["I-B6"] },
+    Sometimes { name: "a response to another request arrives", twin_of: &["I-B6"] },
     Sometimes { name: "a read follows a write that a member has not applied", twin_of: &["I-B14"] },
-    Sometimes { name: "a request that comes again gets its first answer", twin_of: &["I-O1"] },
-    Sometimes { name: "a request comes again after its client's next one", twin_of: &["I-O1"] },
+    Sometimes { name: "a retried request gets its original response", twin_of: &["I-O1"] },
+    Sometimes { name: "a request is retried after its client's next one", twin_of: &["I-O1"] },
 ];
 const ALL_ANSWERED: usize = 0;
 const OUTVOTED: usize = 1;
@@ -335,7 +335,7 @@ const WEAKENED: &str = "a rule of the paper, weakened";
 const BUGS: &[Bug<Clients>] = &[
     Bug {
         id: "B-P10",
-        mechanism: "answers are counted by request, not by result",
+        mechanism: "responses are counted by request, not by result",
         source: "ResilientDB",
         invariants: &["I-B6"],
         put_in: |model| {
@@ -344,14 +344,14 @@ const BUGS: &[Bug<Clients>] = &[
     },
     Bug {
         id: "B-B6.few",
-        mechanism: "f answers are enough",
+        mechanism: "f responses are enough",
         source: WEAKENED,
         invariants: &["I-B6"],
         put_in: |model| model.is_enough = |votes| votes.missing(MEMBERS) <= 1,
     },
     Bug {
         id: "B-B6.copies",
-        mechanism: "each copy of one member's answer counts",
+        mechanism: "duplicates of one member's response are counted",
         source: WEAKENED,
         invariants: &["I-B6"],
         put_in: |model| {
@@ -362,14 +362,14 @@ const BUGS: &[Bug<Clients>] = &[
     },
     Bug {
         id: "B-B6.other",
-        mechanism: "an answer to another request counts",
+        mechanism: "a response to another request counts",
         source: WEAKENED,
         invariants: &["I-B6"],
         put_in: |model| model.is_for = |_, _| true,
     },
     Bug {
         id: "B-X22.verified",
-        mechanism: "a read is not ordered, and f + 1 equal answers are enough for it",
+        mechanism: "a read is not ordered, and f + 1 matching responses are enough for it",
         source: "Castro & Liskov 1999 §5.1 asks for 2f + 1",
         invariants: &["I-B14"],
         put_in: |model| model.orders_reads = false,
@@ -385,8 +385,9 @@ const BUGS: &[Bug<Clients>] = &[
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("clients", "clients that count signed answers, and a liar's answers");
-    let bounds = "4 members, the first lies; 2 clients, 2 writes, a read, a replay";
+    let model = catalog
+        .model("clients", "clients that count signed responses, including a Byzantine replica's");
+    let bounds = "4 members, the first is Byzantine; 2 clients, 2 writes, a read, a replay";
     model.search("pbft-clients", Tier::Ci, bounds, PRODUCTION).golden(147_078, 25);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = PRODUCTION;

@@ -70,7 +70,7 @@ const INVARIANTS: &[Invariant] = &[
 ];
 
 const SOMETIMES: &[Sometimes] = &[
-    Sometimes { name: "a commit index is not believed", twin_of: &["I-G1"] },
+    Sometimes { name: "a commit index is not trusted", twin_of: &["I-G1"] },
     Sometimes { name: "only entries of earlier terms are sent, and copied", twin_of: &["I-G1"] },
     Sometimes { name: "an append ends before what is copied", twin_of: &["I-G2"] },
 ];
@@ -227,7 +227,7 @@ impl Model for Learner {
 const BUGS: &[Bug<Learner>] = &[
     Bug {
         id: "B-G1",
-        mechanism: "the learner believes every commit index of a NuRaft leader",
+        mechanism: "the learner trusts every commit index of a NuRaft leader",
         source: "figure 8 of the Raft paper",
         invariants: &["I-G1"],
         put_in: |it| it.committed = |_, append| Some(append.commit),
@@ -235,7 +235,7 @@ const BUGS: &[Bug<Learner>] = &[
     Bug {
         id: "B-G2",
         mechanism: "the learner acknowledges all that it has copied",
-        source: "a rule of the design, broken",
+        source: "a design rule, violated",
         invariants: &["I-G2"],
         put_in: |it| it.acknowledged = |_, copied| copied,
     },

@@ -141,7 +141,10 @@ impl State {
             return Ok(());
         }
         let write = lost.trailing_zeros() + 1;
-        Err(Broken { invariant, values: format!("S1 lacks write {write}, which S2 has heard of") })
+        Err(Broken {
+            invariant,
+            values: format!("S1 lacks write {write}, which it has reported to S2"),
+        })
     }
 }
 
@@ -298,12 +301,12 @@ impl Model for Rollback {
 }
 
 const RELEASED: &str = "Roadstead 0.3, reproduced";
-const MADE_UP: &str = "a part of `spec::watermark`, taken out";
+const MADE_UP: &str = "a part of `spec::watermark`, removed";
 
 const BUGS: &[Bug<Rollback>] = &[
     Bug {
         id: "B-Y10",
-        mechanism: "a handshake compares only starts",
+        mechanism: "a handshake compares only boot counts",
         source: RELEASED,
         invariants: &["I-Y4"],
         put_in: |model| model.refuses = |peer, node| peer.received.boot > node.own.boot,

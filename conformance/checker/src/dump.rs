@@ -144,7 +144,8 @@ impl fmt::Display for Again {
         match self.differs {
             Some(record) => write!(
                 f,
-                "; the state at record {record} is WRONG: the steps before it give another one"
+                "; the state at record {record} is WRONG: replaying the steps before it gives a \
+                 different state"
             ),
             None => Ok(()),
         }

@@ -488,7 +488,7 @@ impl Said {
 fn said(answer: &[u8], change: Change) -> Result<Said, String> {
     let answer: Answer = decode(answer).map_err(|error| error.to_string())?;
     let response =
-        answer.map_err(|error| format!("the service refuses what it must take: {error}"))?;
+        answer.map_err(|error| format!("the service rejects a valid request: {error}"))?;
     let (revision, succeeded, item) = match (response, change) {
         (Response::Range(mut range), Change::Read | Change::Count) => {
             (range.revision, range.count > 0, range.kvs.pop())

@@ -61,7 +61,8 @@ pub(super) fn run(cluster: &mut Cluster) {
 /// Checks what was recorded.
 fn judge(cluster: &mut Cluster) {
     if let Some(node) = accused(cluster).into_iter().find(|node| cluster.plan.is_witness(*node)) {
-        cluster.violated(Some(node), format!("node {node} does not lie, and is accused of it"));
+        cluster
+            .violated(Some(node), format!("node {node} is correct, but was reported as Byzantine"));
     }
     if let Err((seat, broken)) = cluster.evidence.checker.finish() {
         cluster.violated(Some(seat.0), format!("group {}: {}", seat.1, broken.why));
@@ -158,7 +159,7 @@ fn all_end(cluster: &mut Cluster) {
             .find_map(|id| cluster.clients.waiting(*id).or_else(|| queued(cluster, *id)))
     {
         if cluster.now > bound {
-            return cluster.violated(None, format!("{request} never ends"));
+            return cluster.violated(None, format!("{request} never completes"));
         }
         cluster.run(cluster.now + POLL);
     }
@@ -168,6 +169,6 @@ fn queued(cluster: &Cluster, id: NodeId) -> Option<String> {
     cluster.plan.groups.iter().find_map(|group| {
         let queues = cluster.status(id, *group)?.queues;
         let waits = queues.writes + queues.write_bytes + queues.reads > 0;
-        waits.then(|| format!("what waits in group {group} on node {id} ({queues:?})"))
+        waits.then(|| format!("the queued work of group {group} on node {id} ({queues:?})"))
     })
 }

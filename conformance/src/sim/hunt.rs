@@ -103,20 +103,18 @@ pub fn hunt(all: &[&Injected], threads: usize, tell: impl Fn(&Hunted) + Sync) ->
 }
 
 const HEAD: &str = "\
-# Mutants of the runtime: bugs around the core, and who notices them
+# Mutants of the runtime: bugs outside the core, and the checks that detect them
 
 Written by `cargo run --profile checked -p roadstead-conformance -- mutants --markdown \
 target/mutants-of-the-runtime.md`.
 
-The mutants of the model put bugs of real systems back into the functions that \
-decide. These lie where no function of the core is: on the
-disk, in the host that carries effects out, in the port, with the clients. Each is injected into \
-the simulation of a cluster, one at a time,
-and must be found as what it is; the seed alone, without the bug, holds. `roadstead-conformance \
-sim --seeds N --inject MUTANT` repeats a run (`LogBatchTorn` with `--aimed`), and prints it
-with as few faults as are needed. Rows are numbered as those of the model; a row that stands \
-there, too, is a bug that both notice. Controls are no bugs of
-the runtime, or ones that it must stand: nothing may break.
+The model's mutants inject bugs of real systems into the protocol core. These mutants are outside \
+the core: in the disk, in the host that executes effects, in the port and in the clients. Each is \
+injected into a simulated cluster, one at a time, and must cause its expected violation; the same \
+seed passes without the bug. `roadstead-conformance sim --seeds N --inject MUTANT` repeats a run \
+(`LogBatchTorn` with `--aimed`), and prints it with a minimal set of faults. Rows are numbered \
+like the model's; a row in both reports is a bug that both detect. Controls are harmless changes, \
+or faults that the runtime must tolerate: their runs must pass.
 ";
 
 /// The document. A seed is one run forever, so it holds nothing that differs from run to run: its

@@ -311,7 +311,7 @@ impl Cluster {
         let has_lost = self.oracle.group(group).is_some_and(|it| it.has_rollback(id));
         if !has_lost && !self.is_excused(group, |it| it.may_yield(id)) {
             let why =
-                format!("node {id} has lost nothing, and gives up its history of group {group}");
+                format!("node {id} has lost nothing, but discards its history of group {group}");
             return self.violated(Some(id), why);
         }
         self.running(id).yielding.insert(group);

@@ -144,7 +144,7 @@ fn execute(plan: &Plan, folder: Option<PathBuf>) -> (Report, Option<Salvage>) {
             .downcast_ref::<String>()
             .map(String::as_str)
             .or_else(|| panic.downcast_ref::<&str>().copied());
-        cluster.violated(None, format!("panic: {}", text.unwrap_or("without words")));
+        cluster.violated(None, format!("panic: {}", text.unwrap_or("no message")));
     }
     let report = Report {
         violation: cluster.evidence.broken.clone(),

@@ -112,7 +112,7 @@ impl Owed {
                             && let Ok((_, it)) = ForwardResponse::decode(&header, &frame.body)
                         {
                             let asked = Stage::Forwarded(*peer, (it.origin_boot, it.request));
-                            self.settle(node, "the leader has answered", |group, stage| {
+                            self.settle(node, "the leader has responded", |group, stage| {
                                 (group, stage) == (header.group, asked)
                             });
                         }
@@ -148,7 +148,9 @@ impl Owed {
             match &submission.write {
                 Write::Persist { truncate_from, append, .. } => {
                     if let Some(from) = truncate_from {
-                        self.settle_entries(node, group, "its entry is cut off", |it| it >= *from);
+                        self.settle_entries(node, group, "its entry is truncated", |it| {
+                            it >= *from
+                        });
                     }
                     if let Some((group, append)) = group.zip(append.as_ref()) {
                         self.appended(node, view, group, append);
@@ -171,7 +173,7 @@ impl Owed {
         }
         self.waiters.values().try_for_each(|waiter| match waiter.stage {
             Stage::Due(why) => {
-                Err(format!("a client of group {} is not answered, although {why}", waiter.group))
+                Err(format!("a client of group {} gets no response, although {why}", waiter.group))
             }
             _ => Ok(()),
         })
@@ -226,8 +228,8 @@ impl Owed {
                 if !self.entries.get(&(group, *index)).is_some_and(|it| it.contains(&command)) =>
             {
                 return Err(format!(
-                    "a client of group {group} hears that its write is entry {index}, which is \
-                     another one"
+                    "a client of group {group} is told that its write is entry {index}, but that \
+                     entry is a different write"
                 ));
             }
             // What confirms a read confirms all that came before it.
@@ -235,7 +237,7 @@ impl Owed {
                 let earlier = self.waiters.range_mut(..token).map(|(_, waiter)| waiter);
                 earlier
                     .filter(|it| (it.node, it.group, it.stage) == (node, group, Stage::Read))
-                    .for_each(|it| it.stage = Stage::Due("a later read is"));
+                    .for_each(|it| it.stage = Stage::Due("a later read got one"));
             }
             _ => {}
         }

@@ -38,7 +38,9 @@ fn follow_real_time(answers: &[Placed]) -> Result<(), String> {
         if let Some(other) = before.last()
             && one.at.index.0 < other.at.index.0 + u64::from(one.is_write)
         {
-            return Err(format!("{one:?} was called after {other:?}, and is not behind it"));
+            return Err(format!(
+                "{one:?} was called after {other:?} returned, but is not ordered after it"
+            ));
         }
         if furthest.last().is_none_or(|other| other.at.index < one.at.index) {
             furthest.push(one);
@@ -91,7 +93,7 @@ fn find_the_last_put(answers: &[Placed]) -> Result<(), String> {
         let seen = one.revision - i64::from(one.put.is_some());
         let last = puts.range((one.key, i64::MIN)..=(one.key, seen)).next_back();
         if found > seen || last.is_some_and(|(_, last)| found < *last) {
-            return Err(format!("{one:?} has not found what its key was at revision {seen}"));
+            return Err(format!("{one:?} did not see its key's value at revision {seen}"));
         }
     }
     Ok(())

@@ -150,7 +150,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:8.3} s: node {} {:?}", self.at as f64 / 1e6, self.node, self.kind)?;
         match self.lasts {
-            FOREVER => write!(f, " for good"),
+            FOREVER => write!(f, " permanently"),
             lasts => write!(f, " for {} ms", lasts / MILLI),
         }
     }

@@ -72,7 +72,8 @@ pub fn window(folder: &Path, part: Part) -> Result<Window, NoModule> {
     if run.values().flatten().any(|boot| boot.copy > 0) {
         return Err(NoModule::Group(
             part.group,
-            "the module has no word for a node that goes on from an older copy of its data".into(),
+            "the TLA+ module cannot express a node that resumes from an older copy of its data"
+                .into(),
         ));
     }
     let mut teller = Teller::new(part);
@@ -148,8 +149,8 @@ impl Teller {
                 return self.fail("the trace has no records of it");
             }
             return self.fail(format!(
-                "no window begins behind event {}: the run has {}; one begins where nothing is \
-                 under way to a disk, and where no member lacks more than {ENTRIES_MAX} entries",
+                "no window begins after event {}: the run has {}; a window begins where no disk \
+                 write is pending, and no member lacks more than {ENTRIES_MAX} entries",
                 self.part.from, self.before
             ));
         };
@@ -183,7 +184,7 @@ impl Teller {
                 logs.find(|log| log.last().is_none_or(|entry| entry.term == at.term))
             else {
                 return self.fail(format!(
-                    "node {node} was sent a snapshot whose entries no member has shown"
+                    "node {node} was sent a snapshot whose entries appear in no member's trace"
                 ));
             };
             snapshot = covered.to_vec();
@@ -229,8 +230,10 @@ impl Teller {
 
     fn recovered(&mut self, node: NodeId, params: &Params, state: &State) -> Result<(), NoModule> {
         if params.founders().voters().count() < 2 {
-            return self
-                .fail("a group of one leads before its own vote is durable; the module has none");
+            return self.fail(
+                "a single-member group leads before its own vote is durable, which the TLA+ \
+                       module does not model",
+            );
         }
         self.params.get_or_insert_with(|| params.clone());
         let events = match self.members.get_mut(&node) {

@@ -149,7 +149,8 @@ fn a_state_that_its_steps_do_not_give_ends_with_1() {
     let last = facts.len() - 1;
     assert!(
         out.contains(&format!(
-            "the state at record {last} is WRONG: the steps before it give another one"
+            "the state at record {last} is WRONG: replaying the steps before it gives a different \
+             state"
         )),
         "{out}"
     );

@@ -41,7 +41,7 @@ pub fn register(catalog: &mut Catalog) {
             mutant.breadth("as catch-up-quick", system, Limits::DEFAULT);
         }};
     }
-    let (changed, ours) = ("a rule, changed", "Roadstead, before its fix");
+    let (changed, ours) = ("a modified rule", "Roadstead, before its fix");
     mutant!("B-CU.one", "I-B15", changed, "one claim proves a segment", {
         fn signers_needed(_: usize) -> usize {
             1

@@ -20,11 +20,11 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A configuration is exhausted: every state within its bounds is visited. Its count of states is \
-golden: a change of a transition function shows in it. Small
-configurations are counted by a second engine too. Walks go where no exhaustive search comes. A \
-reachability property that no run of a model saw fails `ci` and
-`nightly`, since invariants may then hold for want of anything to break them.
+Visits every state within a configuration's bounds. The state count is compared with a recorded \
+(golden) count, so a change to a transition function is noticed. A second engine also counts small \
+configurations. Random walks cover bounds that are too large to exhaust. `ci` and `nightly` fail \
+if no run of a model reaches one of its reachability properties, since invariants may then hold \
+vacuously.
 
 Examples:
   roadstead-model check --config quick
@@ -278,8 +278,8 @@ fn conclude(
     }))?;
     if !green {
         let hint = Some(
-            "an invariant that is violated is printed above; a golden count changes with every \
-             change of what is decided"
+            "violated invariants are printed above; a golden count changes whenever the protocol's \
+             behaviour changes"
                 .to_owned(),
         );
         return Err(Failure::Failed {

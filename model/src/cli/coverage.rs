@@ -9,9 +9,9 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A row is a rule of the transition functions, what it decided, and in which role. A row that nobody \
-reaches fails, unless it is listed with a reason; so does
-a reason that is refuted.
+Each row is a rule of the transition functions, its outcome, and the role of the member. An \
+unreached row fails unless it is listed with a reason. A row that is listed as unreachable fails \
+if it is reached.
 
 Examples:
   roadstead-model coverage
@@ -45,9 +45,7 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
         rows.extend(count().into_iter().map(|row| (name, row)));
     }
     if rows.is_empty() {
-        return Err(Failure::failed(
-            "no model counts its rules, so nobody can say which are reached",
-        ));
+        return Err(Failure::failed("no model records the coverage of its rules"));
     }
     let mut lines = table(&["model", "rule", "outcome", "role", "reached by"]);
     for (model, row) in rows
@@ -70,11 +68,11 @@ pub(super) fn run(catalog: &Catalog, args: &Args, output: Output) -> Result<(), 
     match (missing, outlived) {
         (0, 0) => output.text(&format!("\n{} rows, all reached or excused", rows.len())),
         (0, outlived) => Err(Failure::failed(format!(
-            "{outlived} of {} rows are reached, though a reason says that they cannot be",
+            "{outlived} of {} rows are reached, but are listed as unreachable",
             rows.len()
         ))),
         (missing, _) => Err(Failure::failed(format!(
-            "{missing} of {} rows are reached by nobody and have no reason for it",
+            "{missing} of {} rows are unreached and have no listed reason",
             rows.len()
         ))),
     }

@@ -11,9 +11,9 @@ use super::{
 use crate::{catalog::Catalog, engine::Search, report::Saved};
 
 const AFTER_HELP: &str = "\
-The Explorer is a page on this machine alone; end it with Ctrl-C. An invariant is an \"Always\", a \
-reachability property a \"Sometimes\". Opened with a counterexample, the page that is
-named shows its last step, with the way there on the left.
+Serves the Explorer on localhost only; stop it with Ctrl-C. It shows invariants as \"Always\" and \
+reachability properties as \"Sometimes\". Given a counterexample, the printed URL shows its last \
+step, with the path to it on the left.
 
 Examples:
   roadstead-model explore raft --port 3000

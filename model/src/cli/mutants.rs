@@ -18,9 +18,9 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-Each mutant is a bug of a real system, injected from outside. It is killed when an invariant that \
-its row names breaks; one that survives shows that the checker is too
-weak. Negative controls are changes that are no bugs, and must stay green.
+A mutant is an injected bug, often from a real system. It is killed when one of its expected \
+invariants is violated; one that survives shows that the checker is too weak. Negative controls \
+are harmless changes, and must pass.
 
 Examples:
   roadstead-model mutants
@@ -174,7 +174,7 @@ fn failure(one: &Hunted) -> Option<String> {
             one.mechanism
         )),
         Verdict::FalseAlarm => {
-            Some(format!("{}: {by} is violated, though this is no bug: {}", one.id, one.mechanism))
+            Some(format!("{}: {by} is violated by a negative control: {}", one.id, one.mechanism))
         }
     }
 }

@@ -25,8 +25,9 @@ impl Output<'_> {
         if !self.json {
             return Ok(());
         }
-        let line = serde_json::to_string(value)
-            .map_err(|error| Failure::failed(format!("the answer makes no JSON: {error}")))?;
+        let line = serde_json::to_string(value).map_err(|error| {
+            Failure::failed(format!("failed to encode the output as JSON: {error}"))
+        })?;
         self.line(&line)
     }
 

@@ -15,8 +15,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-The actions are taken by what is built now. Exit code 1: the invariant still breaks, or the \
-actions are not possible any more; 0: they are, and nothing breaks.
+Replays the saved actions on the current build. Exit code 1: the invariant is still violated, or \
+an action is no longer enabled; 0: all actions run without a violation.
 
 Examples:
   roadstead-model replay target/model/B-C01.json --full

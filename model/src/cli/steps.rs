@@ -22,14 +22,14 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-Lines of JSON. An object begins a model. A list that begins with a word is something that can be \
-seen; they are numbered from 0. Every other list is a step: from which state, to
-which (null: no further step is taken there), the numbers of what was seen, and what each member \
-is called in the state that it leads to.
+Prints JSON Lines. An object starts a model. An array that starts with a string is an observation; \
+observations are numbered from 0. Any other array is a step: its source state, its target state \
+(null if that state is not expanded), the numbers of its observations, and the name of each member \
+in the target state.
 
 Examples:
   roadstead-model steps | model/proof/check runs
-  roadstead-model steps conflicts --mutant B-C01 | model/proof/check runs    the proof notices the bug";
+  roadstead-model steps conflicts --mutant B-C01 | model/proof/check runs    the proof detects the bug";
 
 /// Print the observable steps of small models, for the proof to check
 #[derive(ClapArgs, Debug)]

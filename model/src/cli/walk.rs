@@ -17,9 +17,8 @@ use crate::{
 };
 
 const AFTER_HELP: &str = "\
-A walk is drawn from the seed and its number, so the same seed walks the same walks everywhere; \
-another seed walks others. An invariant that a walk violates is shown by the
-fewest actions that still break it.
+Each walk is determined by the seed and the walk's number, so a seed gives the same walks on every \
+machine. A counterexample is shrunk to the fewest actions that still violate the invariant.
 
 Examples:
   roadstead-model walk raft --seed 7 --minutes 10

@@ -68,13 +68,13 @@ pub fn bounds_of(groups: u8) -> Composed {
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model(
         "composed",
-        "two groups on three nodes behind one port: each makes the steps that it would make alone",
+        "two groups on three nodes behind one port: each behaves as it would in isolation",
     );
     model
         .search(
             "composed-elections",
             Tier::Quick,
-            "both groups elect node 1 or 2, one writes, node 3 is away",
+            "both groups elect node 1 or 2, one writes, node 3 is unreachable",
             elections(),
         )
         .golden(5_467, 35);
@@ -82,7 +82,7 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "composed-writes",
             Tier::Ci,
-            "both groups elect node 1 or 2, and write, node 3 is away",
+            "both groups elect node 1 or 2, and write, node 3 is unreachable",
             writes(),
         )
         .golden(13_511, 36);
@@ -96,7 +96,7 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "composed-stops",
             Tier::Ci,
-            "groups elect node 1 and any, write, a member stops, node 3 is away",
+            "groups elect node 1 and any, write, a member stops, node 3 is unreachable",
             stops(),
         )
         .golden(54_802, 39);
@@ -104,20 +104,20 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "composed-versions",
             Tier::Ci,
-            "a connection of version 0, 2 breaks, 2 writes, node 3 is away",
+            "a version 0 connection, 2 disconnects, 2 writes, node 3 is unreachable",
             versions(),
         )
         .golden(13_129, 45);
     model.search(
         "composed-three",
         Tier::Nightly,
-        "both groups elect node 1, nobody is away",
+        "both groups elect node 1, all nodes are reachable",
         three(),
     );
     model.walks(
         "composed-walks",
         Tier::Ci,
-        "4 timeouts, 3 writes, 3 heartbeats each, 3 breaks, 2 stops",
+        "4 timeouts, 3 writes, 3 heartbeats each, 3 disconnects, 2 stops",
         wide(),
         Plan::steps(1, 6_000_000).length(300),
     );

@@ -110,7 +110,7 @@ impl Inputs {
             for group in 0..usize::from(model.groups) {
                 if expected.members[group] != found.members[group] {
                     let values = format!(
-                        "node {}, group {group}: alone it would be {:?}, it is {:?}",
+                        "node {}, group {group}: expected {:?}, as in isolation; found {:?}",
                         node + 1,
                         expected.members[group].raft,
                         found.members[group].raft
@@ -130,13 +130,13 @@ pub(super) fn stands(model: &Composed, state: &State, seen: &mut Seen) -> Result
             if conn.version == Version::Legacy && frame.group != 0 {
                 return Err(broken(
                     "I-W3",
-                    format!("connection {at}: {frame:?} is on its way over version 0"),
+                    format!("connection {at}: {frame:?} is in flight over version 0"),
                 ));
             }
             if frame.names != frame.group {
                 return Err(broken(
                     "I-D1",
-                    format!("connection {at}: {frame:?} names another group than it was sent in"),
+                    format!("connection {at}: {frame:?} names a group other than its sender's"),
                 ));
             }
         }

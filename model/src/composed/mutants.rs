@@ -4,13 +4,13 @@ use super::{decisions::Decisions, state::GROUPS};
 use crate::bug::Bug;
 use roadstead_spec::wire::Version;
 
-const OURS: &str = "the port's own class";
+const OURS: &str = "a bug class specific to shared ports";
 
 /// All of them; those without invariants are controls.
 pub const ALL: &[Bug<Decisions>] = &[
     Bug {
         id: "B-W1-composed",
-        mechanism: "over version 0 every group's frames go out, as the default group's",
+        mechanism: "over version 0, every group's frames are sent as the default group's",
         source: OURS,
         invariants: &["I-W3"],
         put_in: |decisions| {
@@ -42,7 +42,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q08-composed",
-        mechanism: "one group that stops takes the others with it",
+        mechanism: "stopping one group also stops the others",
         source: "dragonboat#191; openraft#1810; sofa-jraft#830",
         invariants: &["I-D4"],
         put_in: |decisions| decisions.stops = |_| [true; GROUPS],
@@ -64,7 +64,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     Bug {
         id: "control-sorted-writes",
         mechanism: "a write carries its frames group by group",
-        source: "order between groups means nothing",
+        source: "order between groups is irrelevant",
         invariants: &[],
         put_in: |decisions| {
             decisions.coalesces = |mut frames| {

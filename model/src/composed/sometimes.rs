@@ -10,7 +10,7 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
     },
     Sometimes { name: "two groups are led by different nodes", twin_of: &["I-F2"] },
     Sometimes { name: "one write carried frames of both groups", twin_of: &["I-F2", "I-D1"] },
-    Sometimes { name: "one sync was for both groups", twin_of: &["I-F2"] },
+    Sometimes { name: "one sync covered both groups", twin_of: &["I-F2"] },
     Sometimes {
         name: "a group committed",
         twin_of: &["I-F2", "I-R3", "I-R5", "I-R16", "I-R17", "I-N3"],
@@ -20,9 +20,9 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
         twin_of: &["I-W3"],
     },
     Sometimes { name: "a message came over version 0", twin_of: &["I-W3"] },
-    Sometimes { name: "a frame found its member stopped", twin_of: &["I-D1"] },
+    Sometimes { name: "a frame arrived for a stopped member", twin_of: &["I-D1"] },
     Sometimes {
-        name: "a group went on after the other one had stopped on its node",
+        name: "a group kept running after the other one had stopped on its node",
         twin_of: &["I-F2", "I-D4"],
     },
     Sometimes { name: "a connection broke with frames of both groups", twin_of: &["I-F2"] },

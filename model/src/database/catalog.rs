@@ -29,7 +29,7 @@ const PRODUCTION: Decisions = Decisions {
 
 const QUICK: Database =
     Database { log: &[Empty, Begin, Piece, Open, Command], snapshots: 1, decisions: PRODUCTION };
-const MADE_UP: &str = "a rule of the design, broken";
+const MADE_UP: &str = "a design rule, violated";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
@@ -55,7 +55,7 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-H4",
-        mechanism: "a start takes what the database has applied for synced",
+        mechanism: "startup treats what the database has applied as synced",
         source: MADE_UP,
         invariants: &["I-H1", "I-H2"],
         put_in: |it| it.with_database = &[DeletePieces],
@@ -103,7 +103,8 @@ const BUGS: &[Bug<Decisions>] = &[
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("database", "a state machine's own database against log and images");
+    let model = catalog
+        .model("database", "a state machine's own database, with the log and snapshot images");
     model
         .search("database-quick", Tier::Quick, "a backup and a command, 1 snapshot", QUICK)
         .golden(97_965, 27);

@@ -101,13 +101,13 @@ const WIDE: Dispatcher = Dispatcher {
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model(
         "dispatcher",
-        "the registry between connections and mailboxes; groups that come, go and come again",
+        "the registry between connections and mailboxes; groups are added, removed and added again",
     );
     model
         .search(
             "dispatcher-quick",
             Tier::Quick,
-            "2 groups, 2 lives, 2 frames, a forged one, a stop, a failure",
+            "2 groups, 2 incarnations, 2 frames, a forged one, a stop, a failure",
             QUICK,
         )
         .golden(89_624, 17);
@@ -115,7 +115,7 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "dispatcher-legacy",
             Tier::Quick,
-            "2 groups, 2 lives, a frame, one of version 0, a request, a stop",
+            "2 groups, 2 incarnations, a frame, one of version 0, a request, a stop",
             LEGACY,
         )
         .golden(46_094, 17);
@@ -134,7 +134,7 @@ pub fn register(catalog: &mut Catalog) {
     model.walks(
         "dispatcher-walks",
         Tier::Ci,
-        "3 groups, 3 lives, 20 frames, 8 registrations",
+        "3 groups, 3 incarnations, 20 frames, 8 registrations",
         WIDE,
         Plan::steps(1, 25_000_000).length(120),
     );

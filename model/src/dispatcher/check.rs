@@ -117,13 +117,13 @@ pub(super) fn registered(state: &State, group: u8, life: u8) -> Result<(), Broke
         Err(broken("I-D3", format!("group {group} incarnation {life} was registered, {what}")))
     };
     if let Some(other) = state.registered[usize::from(group)] {
-        return has(&format!("and incarnation {other} is, too"));
+        return has(&format!("and so is incarnation {other}"));
     }
     if state.removed[usize::from(group)] >> life & 1 == 1 {
-        return has("and it was removed for good");
+        return has("although it was permanently removed");
     }
     if state.lives.iter().any(|other| other.group == group && other.life == life) {
-        return has("and its handler from before still runs");
+        return has("while its previous handler still runs");
     }
     Ok(())
 }
@@ -190,7 +190,7 @@ pub(super) fn isolated(model: &Dispatcher, state: &State) -> Result<(), Broken> 
             return Err(broken(
                 "I-D3",
                 format!(
-                    "group {group}: the registry has {found:?}, an observer of all calls \
+                    "group {group}: the registry has {found:?}, but the calls so far imply \
                      {observed:?}"
                 ),
             ));

@@ -48,7 +48,10 @@ impl Dispatcher {
             }
             Err(why) => Err(broken(
                 "I-D3",
-                format!("group {group} incarnation {life} was refused, and nobody has it: {why}"),
+                format!(
+                    "group {group} incarnation {life} was refused, although it is not registered: \
+                     {why}"
+                ),
             )),
         }
     }

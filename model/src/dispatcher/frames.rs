@@ -30,7 +30,7 @@ impl Dispatcher {
             return Ok(Moved::No);
         };
         if link == Link::Legacy && group != 0 {
-            return Err(broken("I-W3", format!("a frame of group {group} leaves over version 0")));
+            return Err(broken("I-W3", format!("a frame of group {group} is sent over version 0")));
         }
         match (claims == link.proven(), link) {
             (false, _) => {}

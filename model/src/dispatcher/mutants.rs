@@ -6,7 +6,7 @@ use super::{
 };
 use crate::bug::Bug;
 
-const OURS: &str = "the port's own class";
+const OURS: &str = "a bug class specific to shared ports";
 
 /// All of them; those without invariants are controls.
 pub const ALL: &[Bug<Decisions>] = &[
@@ -35,29 +35,29 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W5-silent",
-        mechanism: "a frame of an unknown group is thrown away without an answer or a count",
+        mechanism: "a frame of an unknown group is dropped without a response or a metric",
         source: OURS,
         invariants: &["I-D2"],
         put_in: |decisions| decisions.unroutable = Unrouted::Forgotten,
     },
     Bug {
         id: "B-W6",
-        mechanism: "the call that stops a group returns while the handler works off what waits",
+        mechanism: "the call that stops a group returns while the handler still drains its mailbox",
         source: OURS,
         invariants: &["I-D7"],
         put_in: |decisions| decisions.stop = Stop::WorksOff,
     },
     Bug {
         id: "B-W7",
-        mechanism: "a group registered anew finds the messages of its predecessor in its mailbox",
+        mechanism: "a re-registered group finds its predecessor's messages in its mailbox",
         source: "dragonboat's rule on replica ids; TiKV tombstones, tikv/tikv#10352",
         invariants: &["I-D1"],
         put_in: |decisions| decisions.stop = Stop::Inherited,
     },
     Bug {
         id: "B-W7-late",
-        mechanism: "what was found for one life is put into the mailbox that the group's number \
-                    has by then",
+        mechanism: "a frame that was routed to one incarnation is put into the mailbox that its \
+                    group id has by then",
         source: OURS,
         invariants: &["I-D1"],
         put_in: |decisions| {
@@ -73,7 +73,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W8",
-        mechanism: "a full mailbox stops the reading of the connection",
+        mechanism: "a full mailbox blocks reads from the connection",
         source: OURS,
         invariants: &["I-D4"],
         put_in: |decisions| decisions.full = Full::Waits,
@@ -87,37 +87,37 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W8-displaces",
-        mechanism: "a full mailbox forgets its oldest message, without a word to its sender",
+        mechanism: "a full mailbox drops its oldest message without notifying the sender",
         source: OURS,
         invariants: &["I-D2"],
         put_in: |decisions| decisions.full = Full::Displaces,
     },
     Bug {
         id: "B-W10",
-        mechanism: "two registrations of one number at the same time both succeed: each looks, \
-                    then takes",
+        mechanism: "two concurrent registrations of one group id both succeed: check and insert \
+                    are not atomic",
         source: "jgroups-extras/jgroups-raft#254; camunda/camunda#5356 (the same race for votes)",
         invariants: &["I-D3"],
         put_in: |decisions| decisions.registration = Registration::LooksFirst,
     },
     Bug {
         id: "B-W10-overlap",
-        mechanism: "a group is started again while the call that stops it is under way: two \
-            handlers of one life",
-        source: "ClickHouse/ClickHouse#118740 (a member added again goes on with its old memory)",
+        mechanism: "a group is restarted while it is still being stopped: one incarnation has two \
+                    handlers",
+        source: "ClickHouse/ClickHouse#118740 (a re-added member keeps its old in-memory state)",
         invariants: &["I-D3"],
         put_in: |decisions| decisions.serial = false,
     },
     Bug {
         id: "B-W12",
-        mechanism: "the sender's id in the frame is believed, whoever is at the other end",
+        mechanism: "the sender id in a frame is trusted without checking the connection's peer",
         source: "ResilientDB pull request 212; ResilientDB's PBFT",
         invariants: &["DUTY-6"],
         put_in: |decisions| decisions.admits = |_, _| true,
     },
     Bug {
         id: "B-Q08",
-        mechanism: "one group's error ends all groups",
+        mechanism: "one group's error stops all groups",
         source: "dragonboat#191, #391; openraft#1810; sofa-jraft#830",
         invariants: &["I-D4"],
         put_in: |decisions| decisions.failure = Failure::Spreads,
@@ -131,8 +131,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q10",
-        mechanism: "a message of a removed life is accepted by the group that was made anew on the \
-            same port",
+        mechanism: "a message of a removed incarnation is accepted by the group that was recreated \
+                    on the same port",
         source: "dragonboat's deployment and replica ids; TiKV tombstones, tikv/tikv#10352; \
             NuRaft#504, #640",
         invariants: &["I-D1"],
@@ -143,8 +143,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q10-v0",
-        mechanism: "a later life of the default group hears frames that carry no incarnation, of a \
-            peer that was away when the life began",
+        mechanism: "a later incarnation of the default group accepts frames without an \
+                    incarnation, from a peer that was disconnected when it was created",
         source: "rule 3 of the negotiation, checked at creation only",
         invariants: &["I-D1"],
         put_in: |decisions| {
@@ -160,7 +160,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-M15-tombstone",
-        mechanism: "a removed life of a group is started again, empty: it may vote twice",
+        mechanism: "a removed incarnation of a group is restarted empty: it may vote twice",
         source: "etcd-io/etcd#3504, #10254; dragonboat#354",
         invariants: &["I-D3"],
         put_in: |decisions| decisions.buries = false,
@@ -174,9 +174,9 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "control-opens-anew",
-        mechanism: "a later life of the default group may begin while a legacy peer is connected: \
-            its frames are refused all the same",
-        source: "the route of version 0 frames is what keeps lives apart",
+        mechanism: "a later incarnation of the default group may start while a legacy peer is \
+                    connected: the peer's frames are still refused",
+        source: "the routing of version 0 frames isolates incarnations",
         invariants: &[],
         put_in: |decisions| decisions.opens_anew = |_, _| true,
     },

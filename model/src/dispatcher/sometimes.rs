@@ -5,34 +5,41 @@ use crate::model::Sometimes;
 /// All of them.
 pub(super) const SOMETIMES: &[Sometimes] = &[
     Sometimes {
-        name: "a frame of an earlier life was refused while a later one was registered",
+        name: "a frame of an earlier incarnation was refused while a later one was registered",
         twin_of: &["I-D1", "I-D7"],
     },
-    Sometimes { name: "a frame was handled by a later life of its group", twin_of: &["I-D1"] },
-    Sometimes { name: "a frame of an unknown group was answered", twin_of: &["I-D2"] },
     Sometimes {
-        name: "a group stopped between the reading and the posting of its frame",
+        name: "a frame was handled by a later incarnation of its group",
+        twin_of: &["I-D1"],
+    },
+    Sometimes { name: "a frame of an unknown group got a response", twin_of: &["I-D2"] },
+    Sometimes {
+        name: "a group stopped after its frame was read and before it was enqueued",
         twin_of: &["I-D7"],
     },
     Sometimes { name: "a group stopped while messages waited", twin_of: &["I-D7"] },
     Sometimes {
-        name: "a message was handled while the call that stops its group was under way",
+        name: "a message was handled while its group was being stopped",
         twin_of: &["I-D7"],
     },
     Sometimes { name: "a mailbox was full", twin_of: &["I-D4"] },
-    Sometimes { name: "a client heard that a group is busy", twin_of: &["I-D4"] },
-    Sometimes { name: "a taken number was refused", twin_of: &["I-D3"] },
-    Sometimes { name: "a removed life was refused", twin_of: &["I-D3"] },
+    Sometimes { name: "a client got a busy response from a group", twin_of: &["I-D4"] },
+    Sometimes { name: "a group id that is in use was refused", twin_of: &["I-D3"] },
+    Sometimes { name: "a removed incarnation was refused", twin_of: &["I-D3"] },
     Sometimes {
-        name: "a link without group numbers was refused an ordinary group",
+        name: "a non-default group was refused on a link without group ids",
         twin_of: &["I-W3"],
     },
     Sometimes { name: "a frame without an incarnation was handled", twin_of: &["I-W3"] },
-    Sometimes { name: "a frame under a wrong name closed its connection", twin_of: &["DUTY-6"] },
+    Sometimes {
+        name: "a frame with a wrong sender id closed its connection",
+        twin_of: &["DUTY-6"],
+    },
     Sometimes { name: "a group failed beside a running one", twin_of: &["I-D4"] },
     Sometimes { name: "two messages of one stream were handled", twin_of: &["I-D6"] },
     Sometimes {
-        name: "frames of the default group met its second life on a link without incarnations",
+        name: "frames of the default group reached its second incarnation on a link without \
+               incarnations",
         twin_of: &["I-D1"],
     },
 ];

@@ -39,7 +39,7 @@ impl fmt::Display for Unlike {
         let Self { first, second, only } = self;
         write!(
             f,
-            "two states have one fingerprint and behave differently: {only}\n\nthe \
+            "two states share a fingerprint but behave differently: {only}\n\nthe \
              first:\n{first}\n\nthe second:\n{second}"
         )
     }
@@ -82,8 +82,12 @@ fn compare<W: Model>(model: &W, first: &W::State, second: &W::State) -> Result<(
     };
     let only = match (missing(&others, &ones), missing(&ones, &others)) {
         (None, None) => return Ok(()),
-        (Some(action), _) => format!("{action:?} of the first leads where the second cannot go"),
-        (None, Some(action)) => format!("{action:?} of the second leads where the first cannot go"),
+        (Some(action), _) => {
+            format!("{action:?} takes the first to a state that the second cannot reach")
+        }
+        (None, Some(action)) => {
+            format!("{action:?} takes the second to a state that the first cannot reach")
+        }
     };
     Err(Box::new(Unlike { first: format!("{first:#?}"), second: format!("{second:#?}"), only }))
 }

@@ -39,7 +39,7 @@ impl fmt::Display for Impossible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "action {} ({}) is not possible there; possible are: {}",
+            "action {} ({}) is not possible there; enabled actions: {}",
             self.at + 1,
             self.action,
             self.possible.join(", ")

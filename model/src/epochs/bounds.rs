@@ -58,7 +58,8 @@ pub(super) const WIDE: Bounds = Bounds {
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("epochs", "a PBFT group changes its members; each epoch has a liar");
+    let model = catalog
+        .model("epochs", "a PBFT group changes its members; each epoch has a Byzantine replica");
     for (name, tier, bounds, states, depth) in [
         ("epochs-approval", Tier::Quick, APPROVAL, 46_827, 23),
         ("epochs-rival", Tier::Quick, RIVAL, 31_725, 19),

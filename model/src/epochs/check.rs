@@ -43,8 +43,8 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "a state is installed", twin_of: &["I-E2"] },
     Sometimes { name: "a node catches up on two certificates", twin_of: &["I-E2"] },
     Sometimes { name: "a node stores a certificate without its base", twin_of: &["I-E4"] },
-    Sometimes { name: "a former member deletes its copy", twin_of: &["I-E3"] },
-    Sometimes { name: "a node that deleted its copy votes again", twin_of: &["I-E2", "I-E4"] },
+    Sometimes { name: "a former member deletes its replica", twin_of: &["I-E3"] },
+    Sometimes { name: "a node that deleted its replica votes again", twin_of: &["I-E2", "I-E4"] },
 ];
 
 /// In the order of [`SOMETIMES`].
@@ -87,7 +87,7 @@ pub(super) fn voter(state: &State, node: usize) -> Result<(), Broken> {
     let fit = state.nodes(|it| {
         state.members(it.epoch).correct().has(node) && it.log.starts_with(state.base(it.epoch))
     });
-    require(fit.has(node), "I-E4", "a voter lacks a seat or the base")
+    require(fit.has(node), "I-E4", "a voter is not a member or lacks the base")
 }
 
 /// A quorum has signed COMMIT for this log.
@@ -96,7 +96,7 @@ pub(super) fn commit(state: &State, log: &[Entry]) -> Result<(), Broken> {
     require(is_one, "I-E2", "two committed logs conflict")?;
     let stops =
         log.windows(2).all(|two| two[1].epoch == two[0].epoch + usize::from(two[0].next.is_some()));
-    require(stops, "I-E2", "an epoch commits an entry behind its change")
+    require(stops, "I-E2", "an epoch commits an entry after its change")
 }
 
 pub(super) fn copies(state: &State) -> Result<(), Broken> {

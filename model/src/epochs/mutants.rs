@@ -53,7 +53,7 @@ pub(super) fn register(model: &mut ModelEntry) {
             members.seats().iter().any(has_released)
         }
     });
-    mutant!("B-EP.extend", "I-E2", RIVAL, "a batch is accepted behind a change", {
+    mutant!("B-EP.extend", "I-E2", RIVAL, "a batch is accepted after a change", {
         fn extends(_: Option<Index>) -> bool {
             true
         }
@@ -63,7 +63,7 @@ pub(super) fn register(model: &mut ModelEntry) {
             committed
         }
     });
-    mutant!("B-EP.end", "I-E3", RIVAL, "an end is signed before it is durable", {
+    mutant!("B-EP.end", "I-E3", RIVAL, "an epoch's end is signed before it is durable", {
         fn signs_end(_: Index, _: Index) -> bool {
             true
         }
@@ -123,7 +123,7 @@ pub(super) fn register(model: &mut ModelEntry) {
             Host { recovers_change: false, ..HOST },
         ),
     ] {
-        let mutant = model.mutant(id, mechanism, "a duty of the runtime, dropped", invariants);
+        let mutant = model.mutant(id, mechanism, "a runtime duty, omitted", invariants);
         mutant.breadth(RIVAL.text, Epochs::new::<Paper>(RIVAL, host), Limits::DEFAULT);
     }
 }

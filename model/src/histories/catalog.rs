@@ -61,7 +61,7 @@ const LED_TWICE: &[Action] = &[
 
 const RELEASED: &str = "Roadstead 0.2, reproduced";
 const RELEASED_0_3: &str = "Roadstead 0.3, reproduced";
-const MADE_UP: &str = "a part of `spec::history`, taken out";
+const MADE_UP: &str = "a part of `spec::history`, removed";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
@@ -80,21 +80,21 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Y2",
-        mechanism: "a node that is refused for its empty disk goes on serving",
+        mechanism: "a node that is refused for its empty disk keeps serving",
         source: RELEASED,
         invariants: &["I-Y2"],
         put_in: |decisions| decisions.fences = |loss| matches!(loss, Loss::OlderCopy { .. }),
     },
     Bug {
         id: "B-Y3",
-        mechanism: "a group is stopped until the next start, and that is not stored",
+        mechanism: "a group is stopped only until the next restart: the stop is not persisted",
         source: RELEASED,
         invariants: &["I-Y2"],
         put_in: |decisions| decisions.stores_fence = false,
     },
     Bug {
         id: "B-Y4",
-        mechanism: "a group that is added again to a replaced disk begins as a new one",
+        mechanism: "a group that is added again on a replaced disk starts as a new group",
         source: RELEASED,
         invariants: &["I-Y2"],
         put_in: |decisions| decisions.added_again = HardState::default(),

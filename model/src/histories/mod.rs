@@ -204,7 +204,7 @@ const INVARIANTS: &[Invariant] = &[
 const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "two histories meet", twin_of: &["I-Y1", "I-Y3"] },
     Sometimes { name: "a member that has yielded serves again", twin_of: &["I-Y1"] },
-    Sometimes { name: "a member that was fenced serves again", twin_of: &["I-Y2"] },
+    Sometimes { name: "a fenced member serves again", twin_of: &["I-Y2"] },
     Sometimes { name: "a follower serves a read", twin_of: &["I-Y7"] },
     Sometimes { name: "a response of another boot is dropped", twin_of: &["I-Y3", "I-Y7"] },
     Sometimes { name: "a snapshot is accepted", twin_of: &["I-Y8"] },

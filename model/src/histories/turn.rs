@@ -365,7 +365,7 @@ impl<'a> Turn<'a> {
                 }
             }
             Check::LostEntries if to != FOUNDER => {
-                let values = format!("S{to} concludes that its disk is an older copy");
+                let values = format!("S{to} concludes that its disk was rolled back");
                 return Err(Broken { invariant: "I-Y3", values });
             }
             Check::LostEntries => {

@@ -12,12 +12,12 @@ use roadstead_spec::{
     raft::HardState,
 };
 
-const MADE_UP: &str = "a part of `spec::invitation`, taken out";
+const MADE_UP: &str = "a part of `spec::invitation`, removed";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
         id: "B-J1",
-        mechanism: "a member believes every notice of its removal",
+        mechanism: "a member trusts every notice of its removal",
         source: MADE_UP,
         invariants: &["I-J1"],
         put_in: |decisions| decisions.believes_removal = |_, _| true,
@@ -48,7 +48,7 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-J4",
-        mechanism: "a node that names itself to a joining member stays trusted",
+        mechanism: "a node that announces itself as leader to a joining member stays trusted",
         source: "Roadstead 0.3, reproduced",
         invariants: &["I-J3"],
         put_in: |decisions| {
@@ -88,11 +88,11 @@ pub fn register(catalog: &mut Catalog) {
     model.search("joining-return", Tier::Quick, words, returning(3)).golden(5_512, 7);
     let words = "the same for a founder that never had the group";
     model.search("joining-absent", Tier::Quick, words, returning(2)).golden(1_423, 7);
-    let words = "a new node replaces the leader, 1 lie, 1 timeout";
+    let words = "a new node replaces the leader, 1 false leader claim, 1 timeout";
     model.search("joining-replace", Tier::Quick, words, replacing()).golden(842, 5);
     let budget = Budget { changes: 2, timeouts: 2, heartbeats: 2, notices: 1, lies: 1 };
     let wide = Joining::new(3, &[&[1, 2], &[1, 2, 3], &[2, 3, 4]], budget);
-    let words = "4 nodes, 2 changes, 1 late notice, 1 lie, 2 timeouts";
+    let words = "4 nodes, 2 changes, 1 late notice, 1 false leader claim, 2 timeouts";
     model.search("joining-wide", Tier::Ci, words, wide).golden(494_473, 10);
     bug::register(model, BUGS, |mutant, put_in| {
         for (bounds, mut model) in [

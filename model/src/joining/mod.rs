@@ -129,7 +129,7 @@ const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "a member that deleted its data catches up again", twin_of: &["I-J1"] },
     Sometimes { name: "an invited member campaigns", twin_of: &["I-J2"] },
     Sometimes { name: "a member accepts a leader by referral", twin_of: &["I-J3"] },
-    Sometimes { name: "a member that the liar misled catches up", twin_of: &["I-J3"] },
+    Sometimes { name: "a member that the Byzantine node misled catches up", twin_of: &["I-J3"] },
 ];
 const LATE_NOTICE: usize = 0;
 const RETURNED: usize = 1;
@@ -248,6 +248,9 @@ impl Model for Joining {
     }
 
     fn legend(&self) -> String {
-        format!("S1 to S3 are founders, of which {} have started; S1 leads; S5 lies", self.started)
+        format!(
+            "S1 to S3 are founders, of which {} have started; S1 leads; S5 is Byzantine",
+            self.started
+        )
     }
 }

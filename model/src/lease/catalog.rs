@@ -9,12 +9,12 @@ use crate::{
 use roadstead_spec::lease::Timer;
 
 const QUICK: Lease = Lease { seconds: 3, entries: 1, decisions: Decisions::PRODUCTION };
-const MADE_UP: &str = "a condition of `spec::lease`, taken out";
+const MADE_UP: &str = "a condition of `spec::lease`, removed";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
         id: "B-K8",
-        mechanism: "the end of a lease counts although a renewal came before it in the log",
+        mechanism: "a lease expires although a renewal precedes the expiry in the log",
         source: MADE_UP,
         invariants: &["I-K3"],
         put_in: |it| it.expires = |_, _| true,
@@ -29,13 +29,13 @@ const BUGS: &[Bug<Decisions>] = &[
     Bug {
         id: "B-K10",
         mechanism: "time without a leader counts against the lease",
-        source: "a draft of ours",
+        source: "an early draft of Roadstead",
         invariants: &["I-K4"],
         put_in: |it| it.extended = |timer, _, _| timer,
     },
     Bug {
         id: "B-K11",
-        mechanism: "a new leader proposes what its timers asked for before it led",
+        mechanism: "a new leader proposes expiries from timers that fired before it was elected",
         source: MADE_UP,
         invariants: &["I-K4"],
         put_in: |it| it.may_propose = |_, _| true,
@@ -44,7 +44,7 @@ const BUGS: &[Bug<Decisions>] = &[
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("lease", "the end of a lease against renewals and new leaders");
+    let model = catalog.model("lease", "lease expiry, with renewals and leader changes");
     model
         .search("lease-quick", Tier::Quick, "2 members, 3 s, a renewal or an election", QUICK)
         .golden(45_063, 17);

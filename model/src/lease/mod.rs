@@ -119,9 +119,9 @@ const INVARIANTS: &[Invariant] = &[
 ];
 
 const SOMETIMES: &[Sometimes] = &[
-    Sometimes { name: "a renewed lease ends", twin_of: &["I-K3"] },
-    Sometimes { name: "a renewal overtakes the end of the lease", twin_of: &["I-K3"] },
-    Sometimes { name: "a new leader ends the lease", twin_of: &["I-K4"] },
+    Sometimes { name: "a renewed lease expires", twin_of: &["I-K3"] },
+    Sometimes { name: "a renewal overtakes the lease's expiry", twin_of: &["I-K3"] },
+    Sometimes { name: "a new leader expires the lease", twin_of: &["I-K4"] },
 ];
 const ENDED: usize = 0;
 const OVERTAKEN: usize = 1;

@@ -111,13 +111,13 @@ const WIDE: Negotiation = model(
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model(
         "negotiation",
-        "two ends of any mixture of programs and policies, on real bytes, cut anywhere",
+        "two peers with any mix of programs and policies, on real bytes, fragmented anywhere",
     );
     model
         .search(
             "negotiation-mixes",
             Tier::Quick,
-            "5 dialers by 4 acceptors, a connection, 2 cuts, 2 requests",
+            "5 dialers by 4 acceptors, a connection, 2 stream splits, 2 requests",
             MIXES,
         )
         .golden(1_766, 13);
@@ -133,18 +133,19 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "negotiation-restarts",
             Tier::Ci,
-            "5 dialers by 4 acceptors, a restart, 2 connections, 2 cuts, 2 requests",
+            "5 dialers by 4 acceptors, a restart, 2 connections, 2 stream splits, 2 requests",
             RESTARTS,
         )
         .golden(110_199, 18);
-    let bounds = "a peer up- or downgraded between 2 connections, a cut, a break, a mixed-up \
-                  answer, 2 requests";
+    let bounds = "a peer up- or downgraded between 2 connections, a stream split, a disconnect, a \
+                  stale hello reply, 2 requests";
     model.search("negotiation-reconnect", Tier::Ci, bounds, RECONNECT).golden(54_866, 21);
     model
         .search(
             "negotiation-damage",
             Tier::Ci,
-            "5 dialers by 4 acceptors, 2 cuts, a flipped bit, a gigabyte announced, 2 requests",
+            "5 dialers by 4 acceptors, 2 stream splits, a flipped bit, a gigabyte announced, 2 \
+             requests",
             DAMAGE,
         )
         .golden(26_265, 16);
@@ -152,26 +153,26 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "negotiation-answers",
             Tier::Ci,
-            "version 0: 5 requests, 2 connections, a cut, a break",
+            "version 0: 5 requests, 2 connections, a stream split, a disconnect",
             ANSWERS,
         )
         .golden(51_705, 26);
     model.search(
         "negotiation-again",
         Tier::Nightly,
-        "as reconnect, with 2 restarts and 3 connections",
+        "as negotiation-reconnect, with 2 restarts and 3 connections",
         AGAIN,
     );
     model.search(
         "negotiation-busy",
         Tier::Nightly,
-        "as strangers, with 3 restarts, 3 connections and a cut",
+        "as negotiation-strangers, with 3 restarts, 3 connections and a stream split",
         BUSY,
     );
     model.search(
         "negotiation-damaged-twice",
         Tier::Nightly,
-        "as damage, with 2 flipped bits",
+        "as negotiation-damage, with 2 flipped bits",
         DAMAGED_TWICE,
     );
     model.walks(

@@ -145,7 +145,7 @@ pub(super) fn refused(state: &State, conn: &Conn, place: usize, why: &str) -> Re
     match either {
         Some(version) if !conn.faulty => {
             let values = format!(
-                "{:?} and {:?} could speak {version:?}, and end {place} refused: {why}",
+                "{:?} and {:?} both support {version:?}, but end {place} refused: {why}",
                 conn.ends[0].0, conn.ends[1].0
             );
             Err(broken("I-W2", values))

@@ -13,14 +13,14 @@ use roadstead_spec::{
     },
 };
 
-const OURS: &str = "the port's own class";
+const OURS: &str = "a bug class specific to shared ports";
 
 /// All of them; those without invariants are controls.
 pub const ALL: &[Bug<Decisions>] = &[
     Bug {
         id: "B-W1-sender",
-        mechanism: "a request of another group leaves on a version 0 connection, where it can only \
-            be the default group's",
+        mechanism: "a request of another group is sent on a version 0 connection, which carries \
+                    only the default group",
         source: OURS,
         invariants: &["I-W3"],
         put_in: |decisions| {
@@ -30,8 +30,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W2",
-        mechanism: "an extended frame is sent before the negotiation's answer: a legacy peer \
-                    parses 43 bytes as 54",
+        mechanism: "an extended frame is sent before the hello reply: a legacy peer parses 43 \
+                    bytes as 54",
         source: OURS,
         invariants: &["I-W2", "I-W4"],
         put_in: |decisions| decisions.early = true,
@@ -45,30 +45,30 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W3-buffer",
-        mechanism: "what was left of the old connection's bytes stays in front of the new one's",
+        mechanism: "leftover bytes of the old connection are read before the new connection's",
         source: OURS,
         invariants: &["I-W2", "I-W4", "I-W9"],
         put_in: |decisions| decisions.keeps_buffer = true,
     },
     Bug {
         id: "B-W3-waiting",
-        mechanism: "requests that waited on the old connection are matched with the new one's \
-            answers",
+        mechanism: "requests that were pending on the old connection are matched with the new \
+                    one's responses",
         source: OURS,
         invariants: &["I-W5"],
         put_in: |decisions| decisions.keeps_waiting = true,
     },
     Bug {
         id: "B-W4",
-        mechanism: "the answer of an older negotiation, with another nonce, is accepted",
+        mechanism: "the hello reply of an older negotiation, with another nonce, is accepted",
         source: OURS,
         invariants: &["I-W9"],
         put_in: |decisions| decisions.dial = any_nonce,
     },
     Bug {
         id: "B-W4-contradiction",
-        mechanism: "an answer whose flag and hello contradict each other is taken for a legacy \
-            peer's",
+        mechanism: "a reply whose flag and hello contradict each other is treated as a legacy \
+                    peer's",
         source: OURS,
         invariants: &["I-W1"],
         put_in: |decisions| decisions.dial = contradiction_is_legacy,
@@ -83,8 +83,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W11",
-        mechanism: "the announced length is trusted before it is checked: room for a gigabyte is \
-            made",
+        mechanism: "the announced length is trusted before it is checked: a gigabyte is allocated",
         source: OURS,
         invariants: &["I-W7"],
         put_in: |decisions| {
@@ -95,23 +94,22 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-W13",
-        mechanism: "answers of version 0 leave as they become ready, not in the order of their \
-            requests",
+        mechanism: "version 0 responses are sent as they become ready, not in request order",
         source: OURS,
         invariants: &["I-W5"],
         put_in: |decisions| decisions.answers_in_order = false,
     },
     Bug {
         id: "B-W13-dropped",
-        mechanism: "a request of version 0 that finds no place is dropped, and its connection goes \
-            on: later answers move up",
+        mechanism: "a version 0 request that finds no free slot is dropped, and its connection \
+                    stays open: later responses are mismatched",
         source: OURS,
         invariants: &["I-W5"],
         put_in: |decisions| decisions.full_closes = false,
     },
     Bug {
         id: "B-M15",
-        mechanism: "a node id that was reused with an empty disk is let in, and votes again",
+        mechanism: "a node id that was reused with an empty disk is admitted, and votes again",
         source: "etcd-io/etcd#3504, #10254; dragonboat#354",
         invariants: &["I-W8"],
         put_in: |decisions| {
@@ -125,21 +123,21 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-M15-forgotten",
-        mechanism: "which data folder a node had is forgotten at a restart",
+        mechanism: "the identity of a peer's data directory is forgotten at a restart",
         source: "etcd-io/etcd#10254",
         invariants: &["I-W8"],
         put_in: |decisions| decisions.remembers_store = false,
     },
     Bug {
         id: "B-Q10-cluster",
-        mechanism: "a node of another cluster at a reused address is talked to",
+        mechanism: "a node of another cluster at a reused address is accepted",
         source: "dragonboat's deployment id; etcd-io/etcd#3504",
         invariants: &["I-W8"],
         put_in: |decisions| decisions.accept = any_cluster,
     },
     Bug {
         id: "B-N5",
-        mechanism: "a node that is in no configuration is let in, and its votes with it",
+        mechanism: "a node that is in no configuration is admitted, and its votes count",
         source: "NuRaft, run against real servers",
         invariants: &["I-W8"],
         put_in: |decisions| {
@@ -150,21 +148,22 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F28",
-        mechanism: "who answers at an address is not compared with who was dialled",
+        mechanism: "the responding node's id is not compared with the id that was dialled",
         source: "ResilientDB pull request 212",
         invariants: &["I-W8"],
         put_in: |decisions| decisions.dial = any_node,
     },
     Bug {
         id: "B-W16",
-        mechanism: "a cut hello is checked as if all of it had come",
+        mechanism: "a partial hello is checked as if it were complete",
         source: OURS,
         invariants: &["I-W2", "I-W4"],
         put_in: |decisions| decisions.accept = impatient,
     },
     Bug {
         id: "B-W18",
-        mechanism: "a hello has no checksum: a flipped bit is remembered as the peer's data folder",
+        mechanism: "a hello has no checksum: a flipped bit is stored as the identity of the peer's \
+                    data directory",
         source: OURS,
         invariants: &["I-W8"],
         put_in: |decisions| {
@@ -176,7 +175,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F35",
-        mechanism: "a term of 64 bits is read into 32",
+        mechanism: "a 64-bit term is truncated to 32 bits",
         source: "ResilientDB pull request 212",
         invariants: &["I-W6"],
         put_in: |decisions| {
@@ -195,7 +194,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "control-strict-sizes",
-        mechanism: "no more room than the frame at hand needs, and none before its header is whole",
+        mechanism: "only as much buffer is reserved as the current frame needs, and none before \
+                    its header is complete",
         source: OURS,
         invariants: &[],
         put_in: |decisions| {

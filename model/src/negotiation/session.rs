@@ -83,7 +83,7 @@ impl Session<'_> {
                     if link.version() == Version::Extended {
                         return Err(broken(
                             "I-W9",
-                            format!("an earlier connection's answer was taken: {link:?}"),
+                            format!("an earlier connection's hello reply was accepted: {link:?}"),
                         ));
                     }
                     self.conn().nonceless = true;
@@ -256,7 +256,7 @@ impl Session<'_> {
         match self.half().waiting.answered(answer) {
             Ok(token) if token != number => Err(broken(
                 "I-W5",
-                format!("the response to request {number} was taken for request {token}'s"),
+                format!("the response to request {number} was matched with request {token}"),
             )),
             Ok(_) if found != u64::from(number) => {
                 Err(broken("I-W6", format!("the response to request {number} was read as {found}")))

@@ -128,7 +128,8 @@ const RECOVERY_LIVE: Bounds = Bounds { liveness: true, ..RECOVERY };
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("pbft", "members of which some lie, and all that was ever signed");
+    let model = catalog
+        .model("pbft", "correct and Byzantine members, and every message that was ever signed");
     let mut exhaust = |name, tier, words, bounds, states: u32, depth| {
         let configuration = model.search(name, tier, words, PbftModel::new(bounds));
         // 0: nobody has counted them yet.
@@ -137,11 +138,25 @@ pub fn register(catalog: &mut Catalog) {
         }
     };
     let quick = Tier::Quick;
-    exhaust("pbft-quick", quick, "4 members, the first lies; 2 views, a batch", QUICK, 21_151, 18);
-    exhaust("pbft-second", quick, "the same; the second lies", SECOND, 21_356, 19);
-    exhaust("pbft-backup", quick, "the same; the third lies, who leads no view", BACKUP, 7_250, 18);
+    exhaust(
+        "pbft-quick",
+        quick,
+        "4 members, the first is Byzantine; 2 views, a batch",
+        QUICK,
+        21_151,
+        18,
+    );
+    exhaust("pbft-second", quick, "the same; the second is Byzantine", SECOND, 21_356, 19);
+    exhaust(
+        "pbft-backup",
+        quick,
+        "the same; the third is Byzantine, and is never the primary",
+        BACKUP,
+        7_250,
+        18,
+    );
     exhaust("pbft-mixed", quick, "as pbft-quick; every message is delivered", MIXED, 21_151, 18);
-    exhaust("pbft-restart", Tier::Nightly, "as pbft-second; a member starts anew", RESTART, 0, 0);
+    exhaust("pbft-restart", Tier::Nightly, "as pbft-second; a member restarts", RESTART, 0, 0);
     exhaust("pbft-branches", quick, "4 members, 1 view, 2 batches", BRANCHES, 28_366, 16);
     exhaust("pbft-five", quick, "5 members, 2 views, a batch", FIVE, 78_193, 24);
     exhaust("pbft-crash", Tier::Ci, "as pbft-quick; slow disks, a crash", CRASH, 794_738, 40);
@@ -149,7 +164,7 @@ pub fn register(catalog: &mut Catalog) {
     let words = "as pbft-second; 2 timeouts, 2 transfers";
     exhaust("pbft-transfer", Tier::Ci, words, TRANSFER, 290_122, 21);
     exhaust("pbft-late-state", Tier::Ci, "as pbft-branches; 2 transfers", LATE, 96_978, 16);
-    let words = "as pbft-timeout; the first lies; faults stop in each state";
+    let words = "as pbft-timeout; the first is Byzantine; faults stop in each state";
     exhaust("pbft-timeout-live", Tier::Ci, words, TIMEOUT_LIVE, 48_772, 17);
     exhaust("pbft-views", Tier::Nightly, "4 members, 3 views, a batch", VIEWS, 0, 0);
     exhaust("pbft-log", Tier::Nightly, "4 members, 2 views, 2 batches", LOG, 0, 0);
@@ -160,10 +175,15 @@ pub fn register(catalog: &mut Catalog) {
     walk("pbft-walk-deep", "4 members, 3 views, 2 batches, no crash", DEEP, 3_000_000);
     walk("pbft-walk-views", "as pbft-views, not exhausted", VIEWS, 300_000);
     walk("pbft-walk-log", "as pbft-log, not exhausted", LOG, 300_000);
-    walk("pbft-walk-7", "as pbft-walk; 7 members, two lie", SEVEN, 300_000);
+    walk("pbft-walk-7", "as pbft-walk; 7 members, two are Byzantine", SEVEN, 300_000);
     walk("pbft-walk-live", "as pbft-walk; faults stop after each step", LIVE, 100_000);
     walk("pbft-walk-transfer", "as pbft-walk; 8 timeouts, 4 transfers", RECOVERY, 1_000_000);
-    walk("pbft-walk-restore", "the same; the first lies, no crash", RECOVERY_DEEP, 1_000_000);
+    walk(
+        "pbft-walk-restore",
+        "the same; the first is Byzantine, no crash",
+        RECOVERY_DEEP,
+        1_000_000,
+    );
     walk("pbft-walk-timeout", "as pbft-walk-live; 8 timeouts, 4 transfers", RECOVERY_LIVE, 30_000);
     let (words, plan) = ("4 members, 6 views, 8 batches, 4 crashes", Plan::steps(1, 300_000));
     model.walks("pbft-walk-long", Tier::Ci, words, PbftModel::new(LONG), plan.length(600));

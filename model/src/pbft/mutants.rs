@@ -13,7 +13,7 @@ use roadstead_spec::{
 };
 
 const RESILIENTDB: &str = "ResilientDB";
-const OURS: &str = "a draft of ours";
+const OURS: &str = "an early draft of Roadstead";
 
 /// All of them; those without invariants are controls.
 pub const ALL: &[Bug<Build>] = &[
@@ -26,14 +26,15 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-P2",
-        mechanism: "a view begins with nothing",
+        mechanism: "a new view begins with an empty log",
         source: RESILIENTDB,
         invariants: &["I-B3", "I-B9"],
         put_in: |build| *build = Build::of::<BeginsWithNothing>(),
     },
     Bug {
         id: "B-P4",
-        mechanism: "certificates in VIEW-CHANGEs are not checked: a few votes will do",
+        mechanism: "certificates in VIEW-CHANGEs are not checked: less than a quorum of votes is \
+                    accepted",
         source: RESILIENTDB,
         invariants: &["I-B3", "I-B9"],
         put_in: |build| build.proves = false,
@@ -47,29 +48,30 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-P19",
-        mechanism: "PREPARE leaves before the batch is durable; after a crash the member signs for \
-            another one",
+        mechanism: "PREPARE is sent before the batch is durable; after a crash the member signs \
+                    another batch",
         source: RESILIENTDB,
         invariants: &["I-B1", "I-B4"],
         put_in: |build| *build = Build::of::<PreparesEarly>(),
     },
     Bug {
         id: "B-X1",
-        mechanism: "a quorum is 2f + 1 of 5 members: two quorums may share only one that lies",
+        mechanism: "a quorum is 2f + 1 of 5 members: two quorums may intersect only in a Byzantine \
+                    one",
         source: "ResilientDB, platform/config/resdb_config.cpp",
         invariants: &["I-B1", "I-B2", "I-B3", "I-B4", "I-B9"],
         put_in: |build| *build = Build::of::<SmallQuorums>(),
     },
     Bug {
         id: "B-X2",
-        mechanism: "who signs PREPARE for a longer log counts for each prefix of it as well",
+        mechanism: "a PREPARE for a longer log also counts for each of its prefixes",
         source: OURS,
         invariants: &["I-B1", "I-B2", "I-B3", "I-B4"],
         put_in: |build| *build = Build::of::<VotesForPrefixes>(),
     },
     Bug {
         id: "B-X3",
-        mechanism: "COMMIT leaves before the lock is durable; after a crash the member reports a \
+        mechanism: "COMMIT is sent before the lock is durable; after a crash the member reports a \
                     lower one",
         source: OURS,
         invariants: &["I-B2", "I-B11"],
@@ -77,7 +79,7 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-X4",
-        mechanism: "VIEW-CHANGE leaves before the promise is durable; after a crash the member \
+        mechanism: "VIEW-CHANGE is sent before the new view is durable; after a crash the member \
                     votes in the view that it has left",
         source: OURS,
         invariants: &["I-B10"],
@@ -92,14 +94,14 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "B-X6",
-        mechanism: "one VIEW-CHANGE without a lock makes the locks of the others be ignored",
+        mechanism: "one VIEW-CHANGE without a lock causes the locks in the others to be ignored",
         source: "the class of vmware/concord-bft#50",
         invariants: &["I-B3", "I-B9"],
         put_in: |build| *build = Build::of::<AllOrNothing>(),
     },
     Bug {
         id: "B-X7",
-        mechanism: "a member that starts anew between two views takes part in the next one at once",
+        mechanism: "a member that restarts during a view change enters the next view immediately",
         source: "vmware/concord-bft#805",
         invariants: &["I-B3", "I-B13"],
         put_in: |build| build.reads = |disk| Hard { entered: true, ..disk.hard },
@@ -127,7 +129,7 @@ pub const ALL: &[Bug<Build>] = &[
     },
     Bug {
         id: "control-resumes",
-        mechanism: "a primary that starts anew goes on proposing, though it has forgotten \
+        mechanism: "a restarted primary keeps proposing, although it has forgotten earlier \
                     proposals",
         source: OURS,
         invariants: &[],
@@ -147,14 +149,14 @@ pub(super) const RECOVERY: &[Bug<Build>] = &[
     Bug {
         id: "B-ST.keep",
         mechanism: "a state is reported as if the log contained its entries",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B13"],
         put_in: |build| build.transferred = |at, made, _| Paper::transferred(at, made, true),
     },
     Bug {
         id: "B-ST.view",
         mechanism: "a state is reported without the view of its last entry",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B19"],
         put_in: |build| {
             build.transferred =
@@ -164,35 +166,35 @@ pub(super) const RECOVERY: &[Bug<Build>] = &[
     Bug {
         id: "B-VC.one",
         mechanism: "one complaint ends a view",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B18"],
         put_in: |build| *build = Build::of::<LeavesAfter<1>>(),
     },
     Bug {
         id: "B-VC.quorum",
         mechanism: "only the primary or a quorum of complaints ends a view",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B12"],
         put_in: |build| *build = Build::of::<LeavesAfter<3>>(),
     },
     Bug {
         id: "B-VC.follow",
         mechanism: "a member follows a single VIEW-CHANGE",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B18"],
         put_in: |build| *build = Build::of::<JoinsAnybody>(),
     },
     Bug {
         id: "B-VC.stay",
         mechanism: "a member never follows the VIEW-CHANGEs of others",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B12"],
         put_in: |build| *build = Build::of::<JoinsNobody>(),
     },
     Bug {
         id: "B-VC.timer",
         mechanism: "a timeout is ignored during a view change",
-        source: "a rule, changed",
+        source: "a modified rule",
         invariants: &["I-B12"],
         put_in: |build| {
             build.step = |params, state, event, out| {

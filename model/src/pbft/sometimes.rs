@@ -11,7 +11,7 @@ pub(super) const SOMETIMES: &[Sometimes] = &[
         twin_of: &["I-B3", "I-B9", "I-B11"],
     },
     Sometimes {
-        name: "a view begins without what somebody has locked",
+        name: "a view begins without a log that some member has locked",
         twin_of: &["I-B9", "I-B11", "I-B12"],
     },
     Sometimes { name: "entries are replaced", twin_of: &["I-B1", "I-B13"] },

@@ -11,7 +11,7 @@ const fn within(questions: u8, writes: u8, faults: u8) -> Sleep {
     Sleep { budget: Budget { questions, writes, faults }, decisions: Decisions { without: None } }
 }
 
-const MADE_UP: &str = "a condition of `spec::quiet`, taken out";
+const MADE_UP: &str = "a condition of `spec::quiet`, removed";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
@@ -23,7 +23,8 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q01-stop",
-        mechanism: "a member stops on a node that runs on, and the node's epoch stays",
+        mechanism: "a member stops while its node keeps running, and the node's epoch does not \
+                    advance",
         source: MADE_UP,
         invariants: &["I-Q1", "I-Q3"],
         put_in: |it| it.without = Some(Rule::StopWithdraws),
@@ -37,7 +38,7 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q03",
-        mechanism: "a leader sleeps on when a member comes back",
+        mechanism: "a leader stays asleep when a member comes back",
         source: "cockroachdb/cockroach#104212",
         invariants: &["I-Q2"],
         put_in: |it| it.without = Some(Rule::LeaderNoticesReturn),
@@ -51,14 +52,14 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-Q04-answer",
-        mechanism: "an answer counts although an entry was written since the question",
+        mechanism: "a sleep acknowledgement counts although an entry was written since the request",
         source: MADE_UP,
         invariants: &["I-Q2"],
         put_in: |it| it.without = Some(Rule::AnswerNamesRest),
     },
     Bug {
         id: "B-Q-quorum",
-        mechanism: "a leader sleeps on when its quorum is gone",
+        mechanism: "a leader stays asleep after losing its quorum",
         source: MADE_UP,
         invariants: &["I-Q3"],
         put_in: |it| it.without = Some(Rule::QuorumCounts),
@@ -67,16 +68,22 @@ const BUGS: &[Bug<Decisions>] = &[
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("quiet", "an idle group that sleeps, against writes and faults");
+    let model = catalog.model("quiet", "an idle group that sleeps, with writes and faults");
     model
-        .search("quiet-quick", Tier::Quick, "3 members, a question, a fault", within(1, 0, 1))
+        .search("quiet-quick", Tier::Quick, "3 members, a sleep request, a fault", within(1, 0, 1))
         .golden(22_403, 17);
     let write = within(2, 1, 1);
     model
-        .search("quiet-write", Tier::Ci, "3 members, 2 questions, a write, a fault", write)
+        .search("quiet-write", Tier::Ci, "3 members, 2 sleep requests, a write, a fault", write)
         .golden(967_133, 23);
     let (wide, plan) = (within(6, 3, 5), Plan::steps(1, 1_000_000).length(80));
-    model.walks("quiet-swarm", Tier::Ci, "3 members, 6 questions, 3 writes, 5 faults", wide, plan);
+    model.walks(
+        "quiet-swarm",
+        Tier::Ci,
+        "3 members, 6 sleep requests, 3 writes, 5 faults",
+        wide,
+        plan,
+    );
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = write;
         put_in(&mut model.decisions);

@@ -14,7 +14,7 @@ use crate::{
 pub fn register(catalog: &mut Catalog) {
     let entry = catalog.model(
         "raft",
-        "members behind their outboxes, disks that lose what they did not sync, a network, clients",
+        "members with their outboxes, disks that lose unsynced writes, a network, clients",
     );
     configurations(entry);
     swarms(entry);

@@ -117,7 +117,7 @@ impl Clients {
         }
         self.events.push((client, Event::Told(told)));
         holds("I-L1", self.tester(|client| self.matters(client)).is_consistent(), || {
-            format!("no order explains the answers to clients: {:?}", self.tester(|_| true))
+            format!("the responses to clients are not linearizable: {:?}", self.tester(|_| true))
         })
     }
 
@@ -141,7 +141,7 @@ impl Clients {
                 Event::Asks(asks) => tester.on_invoke(*client, asks),
                 Event::Told(told) => tester.on_return(*client, told),
             }
-            .expect("a client asks once, and is then told once");
+            .expect("each client request gets exactly one response");
         }
         tester
     }

@@ -178,7 +178,7 @@ pub const FORGOTTEN: Scope = roomy(
 
 /// Changes beside everything else.
 pub const WIDE: Scope = Scope {
-    words: "5 servers, 4 changes, 12 timeouts, 4 crashes, a stranger, everything late",
+    words: "5 servers, 4 changes, 12 timeouts, 4 crashes, an unknown server, everything late",
     bounds: Bounds {
         changes: Some(OF_FIVE),
         budget: Budget { changes: 4, ..WIDE_5.bounds.budget },

@@ -257,7 +257,7 @@ pub const TRANSFERS_WIDE_5: Scope = {
 
 /// Messages of strangers.
 pub const STRANGERS: Scope = Scope {
-    words: "3 members, 2 terms, 2 messages of strangers",
+    words: "3 members, 2 terms, 2 messages from unknown servers",
     bounds: Bounds { budget: Budget { timeouts: 2, strangers: 2, ..NOTHING }, ..Bounds::SMALL },
 };
 

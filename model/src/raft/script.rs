@@ -130,7 +130,7 @@ impl Stage<'_> {
 /// 4. Member 2 times out twice (its first term is behind). Member 0, whose log is empty again,
 ///    votes for it: it leads without the committed entry.
 pub const COUNTS_ITSELF_TOO_EARLY: Script = Script {
-    name: "a leader counts itself, commits, and forgets",
+    name: "a leader counts its unsynced entry, commits it, and loses it in a crash",
     scope: scopes::TRACE,
     checker: Checker::History,
     play: |stage| {
@@ -151,7 +151,7 @@ pub const COUNTS_ITSELF_TOO_EARLY: Script = Script {
 /// 2. Member 0 crashes: term and vote are gone.
 /// 3. Member 2 campaigns in term 1, and member 0 votes for it: a second leader of term 1.
 pub const ASKS_TOO_EARLY: Script = Script {
-    name: "a candidate asks, leads, forgets, and votes again",
+    name: "a candidate wins before its vote is durable, crashes, and votes again",
     scope: scopes::TRACE,
     checker: Checker::History,
     play: |stage| {
@@ -176,7 +176,7 @@ pub const ASKS_TOO_EARLY: Script = Script {
 /// 3. A client reads at member 0, and the answer to the earlier round arrives: it says that member
 ///    1 followed before the read began, not that it still does.
 pub const READS_AT_A_FORMER_LEADER: Script = Script {
-    name: "an answer from before the read confirms a leader that was replaced",
+    name: "a response from before the read confirms a deposed leader",
     scope: scopes::TRACE,
     checker: Checker::History,
     play: |stage| {

@@ -3,20 +3,20 @@
 use super::{Hunted, Style, Verdict, property};
 
 const HEAD: &str = "\
-# Mutants: bugs of real systems, and who catches them
+# Mutants: bugs of real systems, and the checks that detect them
 
-Written by `cargo run --profile checked -p roadstead-model -- mutants --markdown target/mutants.md`.
+Written by `cargo run --profile checked -p roadstead-model -- mutants --markdown \
+target/mutants.md`.
 
-Each row is a bug that a real system made, injected into the functions that production runs, from \
-outside. A mutant is killed when a search finds a
-way to violate an invariant that its row names. Breadth-first search gives the shortest way; a \
-random walk's is reduced until nothing can be left out; a
-script is a trace that search does not find within its budget. Negative controls are changes that \
-are no bugs: nothing may kill them.
+Each row is a bug of a real system, injected into the functions that production runs. A mutant is \
+killed when a search violates one of its expected invariants. Breadth-first search gives the \
+shortest counterexample; a random walk's is shrunk until no step can be removed; a script is a \
+trace that search does not find within its budget. Negative controls are harmless changes: nothing \
+may kill them.
 
-Bugs of the disk, the host, the port and the clients have a report of their own: \
-`roadstead-conformance mutants --markdown FILE`.
-Those of PBFT's runtime are in `conformance/bugs.toml`.
+Bugs in the disk, the host, the port and the clients have their own report: `roadstead-conformance \
+mutants --markdown FILE`.
+Bugs in PBFT's runtime are in `conformance/bugs.toml`.
 ";
 
 /// The document. It holds nothing that differs from run to run: its diff is what has changed.

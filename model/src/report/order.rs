@@ -20,7 +20,7 @@ pub fn disorder(catalog: &Catalog) -> Vec<String> {
     wrong.extend(
         names
             .filter(|name| !known.insert(*name))
-            .map(|name| format!("{name} is the name of two things")),
+            .map(|name| format!("the name {name} is used twice")),
     );
     for model in &catalog.models {
         let systems = model
@@ -29,7 +29,7 @@ pub fn disorder(catalog: &Catalog) -> Vec<String> {
             .map(|one| &one.system)
             .chain(model.swarms.iter().map(|one| &one.system));
         let Some(system) = systems.into_iter().next() else {
-            wrong.push(format!("{} has no bounds under which it is searched", model.name));
+            wrong.push(format!("{} has no bounds to search", model.name));
             continue;
         };
         let has_twin = |invariant: &str| {
@@ -59,7 +59,7 @@ pub fn disorder(catalog: &Catalog) -> Vec<String> {
 fn of_mutant(mutant: &Mutant, wrong: &mut Vec<String>) {
     let id = mutant.id;
     if mutant.hunts.is_empty() {
-        wrong.push(format!("{id} is not hunted"));
+        wrong.push(format!("{id} has no search"));
     }
     if !mutant.negative_control && mutant.invariants.is_empty() && mutant.blinds.is_empty() {
         wrong.push(format!("{id}: nothing may kill it"));

@@ -12,12 +12,12 @@ use roadstead_spec::{
 };
 
 const QUICK: Sessions = Sessions { entries: 4, bytes: 240, judge: Table::judge };
-const MADE_UP: &str = "a condition of `spec::sessions`, taken out";
+const MADE_UP: &str = "a condition of `spec::sessions`, removed";
 
 const BUGS: &[Bug<Judge>] = &[
     Bug {
         id: "B-P13",
-        mechanism: "the client table forgets, and what it has forgotten is new",
+        mechanism: "the client table evicts sessions, and treats their retries as new commands",
         source: "ResilientDB",
         invariants: &["I-O1"],
         put_in: |judge| *judge = without_floor,
@@ -40,7 +40,7 @@ const BUGS: &[Bug<Judge>] = &[
     },
     Bug {
         id: "B-O1.ahead",
-        mechanism: "a command is executed before its floor, which a liar has named",
+        mechanism: "a command is executed before the floor that a Byzantine member gave it",
         source: MADE_UP,
         invariants: &["I-O1"],
         put_in: |judge| {
@@ -49,7 +49,7 @@ const BUGS: &[Bug<Judge>] = &[
     },
     Bug {
         id: "B-O2.forged",
-        mechanism: "a command is known by its stamp alone",
+        mechanism: "a command is identified by its stamp alone",
         source: MADE_UP,
         invariants: &["I-O2"],
         put_in: |judge| *judge = |table, stamp, _, index| table.judge(stamp, FORGED, index),
@@ -67,13 +67,19 @@ fn without_floor<'a>(
 
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
-    let model = catalog.model("sessions", "commands that come again, and a table that forgets");
+    let model =
+        catalog.model("sessions", "retried commands, and a client table that evicts sessions");
     model
-        .search("sessions-quick", Tier::Quick, "3 clients, 4 entries, room for one session", QUICK)
+        .search(
+            "sessions-quick",
+            Tier::Quick,
+            "3 clients, 4 entries, capacity for one session",
+            QUICK,
+        )
         .golden(69_189, 4);
     let two = Sessions { entries: 5, bytes: 400, ..QUICK };
     model
-        .search("sessions-two", Tier::Ci, "3 clients, 5 entries, room for two sessions", two)
+        .search("sessions-two", Tier::Ci, "3 clients, 5 entries, capacity for two sessions", two)
         .golden(1_452_255, 5);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = QUICK;

@@ -66,9 +66,9 @@ const INVARIANTS: &[Invariant] = &[
 ];
 
 const SOMETIMES: &[Sometimes] = &[
-    Sometimes { name: "a command comes again after its session was forgotten", twin_of: &["I-O1"] },
-    Sometimes { name: "a command is executed after a session was forgotten", twin_of: &["I-O1"] },
-    Sometimes { name: "an answer is given again", twin_of: &["I-O2"] },
+    Sometimes { name: "a command is retried after its session was evicted", twin_of: &["I-O1"] },
+    Sometimes { name: "a command is executed after a session was evicted", twin_of: &["I-O1"] },
+    Sometimes { name: "a cached response is returned", twin_of: &["I-O2"] },
 ];
 const FORGOTTEN: usize = 0;
 const GOES_ON: usize = 1;

@@ -65,7 +65,8 @@ const WIDE: Storage = model(
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model(
         "storage",
-        "rounds, syncs, witness and state database of one node, crashes at any moment, and starts",
+        "one node's write rounds, syncs, witness file and state database, with crashes at any \
+         point",
     );
     model
         .search(
@@ -79,7 +80,7 @@ pub fn register(catalog: &mut Catalog) {
         .search(
             "storage-rounds",
             Tier::Ci,
-            "2 groups, a vote, 2 entries, one overwritten, one asked for again, a crash",
+            "2 groups, a vote, 2 entries, one overwritten, a duplicate request, a crash",
             ROUNDS,
         )
         .golden(373_165, 29);

@@ -87,7 +87,7 @@ pub(super) fn told(
                 return Err(broken(
                     "DUTY-1",
                     format!(
-                        "the vote for {to} in term {term} is reported, and {:?} is durable",
+                        "the vote for {to} in term {term} is reported, but {:?} is durable",
                         image.hard
                     ),
                 ));
@@ -107,7 +107,7 @@ pub(super) fn told(
                 return Err(broken(
                     "DUTY-1",
                     format!(
-                        "entry {entry} is reported as durable, and the disk has {:?} after {}",
+                        "entry {entry} is reported as durable, but the disk has {:?} after {}",
                         image.terms, image.base
                     ),
                 ));
@@ -126,7 +126,10 @@ pub(super) fn heard(member: &Member) -> Result<(), Broken> {
     if true_of {
         Ok(())
     } else {
-        Err(broken("DUTY-3", format!("group {} hears of a sync that did not happen", member.group)))
+        Err(broken(
+            "DUTY-3",
+            format!("group {} is notified of a sync that did not happen", member.group),
+        ))
     }
 }
 
@@ -163,7 +166,7 @@ pub(super) fn removed(state: &mut State, (local, group, life): (u8, u8, u8)) -> 
     if state.disk.log.groups.contains_key(&local) {
         return Err(broken(
             "DUTY-3",
-            format!("the removal of local id {local} is answered and not durable"),
+            format!("the removal of local id {local} is acknowledged, but not durable"),
         ));
     }
     state.removed.insert((group, life));
@@ -296,7 +299,7 @@ impl std::fmt::Display for Change {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Hard(hard) => write!(f, "term {} vote {:?}", hard.term, hard.vote),
-            Self::Truncate(from) => write!(f, "entries from {from} go"),
+            Self::Truncate(from) => write!(f, "entries from {from} are truncated"),
             Self::Append { first, terms } => write!(f, "entries from {first} of terms {terms:?}"),
             Self::Drop(through) => write!(f, "entries through {through} are deleted"),
             Self::Base { at, .. } => write!(f, "the log begins after {at}"),

@@ -31,8 +31,8 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-E03",
-        mechanism: "term and vote are rewritten by deleting them first: a crash resets to term 0 \
-            under a full log",
+        mechanism: "term and vote are rewritten by deleting them first: a crash leaves term 0 with \
+                    a non-empty log",
         source: "ClickHouse/ClickHouse#113654",
         invariants: &["I-F4", "I-N4"],
         put_in: |decisions| decisions.batches = deletes_hard_first,
@@ -54,15 +54,15 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-S12",
-        mechanism: "a new journal file is synced and its folder is not: the file's name is lost \
-            with what was written",
+        mechanism: "a new journal file is synced, but its directory is not: a crash loses the file \
+                    and its contents",
         source: "etcd-io/etcd#6368, #6378; tikv/raft-engine#219",
         invariants: &["I-F4", "I-N4", "DUTY-1"],
         put_in: |decisions| decisions.syncs_names = false,
     },
     Bug {
         id: "B-C14",
-        mechanism: "a failed sync is logged, and the loop goes on",
+        mechanism: "a failed sync is only logged, and the loop continues",
         source: "MartinKalema/horizontal-scaling-convex#156; ResilientDB pull request 212 and its \
             Raft branch (term and vote)",
         invariants: &["DUTY-3"],
@@ -70,7 +70,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-O13",
-        mechanism: "records have no checksum: a batch that is half there is read as far as it goes",
+        mechanism: "records have no checksum: a torn batch is partially read",
         source: "ResilientDB's Raft branch",
         invariants: &["I-F4", "I-N4"],
         put_in: |decisions| decisions.cuts_torn = false,
@@ -86,7 +86,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F9",
-        mechanism: "writes reach the disk in another order than they were made: a log with a hole",
+        mechanism: "writes reach the disk out of order: the log has a gap",
         source: "ResilientDB pull request 212; etcd-io/etcd#6368",
         invariants: &["I-F4", "I-N4"],
         put_in: |decisions| {
@@ -95,36 +95,35 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F17",
-        mechanism: "what cannot be read is taken as never written: the node starts with less than \
-            it had",
+        mechanism: "unreadable data is treated as never written: the node starts with data missing",
         source: "ResilientDB pull request 212; fjall 3.1 behind a damaged record",
         invariants: &["I-S1"],
         put_in: |decisions| decisions.asks_witness = false,
     },
     Bug {
         id: "B-S16-unwitnessed",
-        mechanism: "a vote is sent before the witness remembers its round",
+        mechanism: "a vote is sent before the witness file records its round",
         source: "docs/design/storage.md",
         invariants: &["I-S1"],
         put_in: |decisions| decisions.votes_wait = false,
     },
     Bug {
         id: "B-S16-early",
-        mechanism: "the witness records a round before its sync: a healthy store is refused",
+        mechanism: "the witness file records a round before its sync: a healthy store is refused",
         source: "docs/design/storage.md",
         invariants: &["I-N4"],
         put_in: |decisions| decisions.slot_behind = false,
     },
     Bug {
         id: "B-S16-slot",
-        mechanism: "the witness has one slot: a torn write leaves none",
+        mechanism: "the witness file has one slot: a torn write leaves none",
         source: "docs/design/storage.md",
         invariants: &["I-N4"],
         put_in: |decisions| decisions.slot = |_| 0,
     },
     Bug {
         id: "B-S16-lag",
-        mechanism: "the witness lags without a bound: any number of synced rounds can vanish",
+        mechanism: "the witness file lags without a bound: any number of synced rounds can vanish",
         source: "docs/design/storage.md",
         invariants: &["I-S1"],
         put_in: |decisions| decisions.lag_max = u8::MAX,
@@ -160,15 +159,15 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-S18",
-        mechanism: "the log is compacted behind a state that is not durable",
+        mechanism: "the log is compacted up to a state that is not durable",
         source: "openraft@1a781e1b",
         invariants: &["I-N4"],
         put_in: |decisions| decisions.compacts = |member| member.applied,
     },
     Bug {
         id: "B-S13",
-        mechanism: "deleting and moving the log's beginning are two writes: a crash between them \
-            leaves a hole",
+        mechanism: "deleting entries and advancing the log's base are two writes: a crash between \
+                    them leaves a gap",
         source: "raft-engine 0.4.0, changelog",
         invariants: &["I-F4", "I-N4"],
         put_in: |decisions| {
@@ -199,7 +198,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-M15-disk",
-        mechanism: "no tombstone: after a restart a removed life is created again, empty",
+        mechanism: "no tombstone: after a restart a removed incarnation is created again, empty",
         source: "etcd-io/etcd#3504, #10254; dragonboat#354; tikv/tikv#10352",
         invariants: &["I-D3"],
         put_in: |decisions| decisions.tombstones = false,
@@ -214,7 +213,7 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F32",
-        mechanism: "keys begin with a number that is used again: a new life finds its \
+        mechanism: "keys begin with a local id that is reused: a new incarnation finds its \
                     predecessor's data",
         source: "ResilientDB pull request 212",
         invariants: &["I-D5"],
@@ -222,14 +221,14 @@ pub const ALL: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-F33",
-        mechanism: "one group's key prefix lies within another's: the end of one deletes both",
+        mechanism: "one group's key prefix lies within another's: removing one deletes both",
         source: "ResilientDB pull request 212",
         invariants: &["I-D5"],
         put_in: |decisions| decisions.destroys = |gone, other| other >= gone,
     },
     Bug {
         id: "control-items-reordered",
-        mechanism: "within one batch the changes of groups stand in another order",
+        mechanism: "the changes of different groups are reordered within one batch",
         source: "a batch is atomic",
         invariants: &[],
         put_in: |decisions| {

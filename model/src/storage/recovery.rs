@@ -45,8 +45,8 @@ impl Storage {
             return Err(broken(
                 "I-N4",
                 format!(
-                    "a healthy store was refused: it ends at round {round}, the witness remembers \
-                     {newest:?}"
+                    "a healthy store was refused: it ends at round {round}, the witness file \
+                     records {newest:?}"
                 ),
             ));
         }
@@ -60,7 +60,7 @@ impl Storage {
         if survives.rot > LAG_MAX {
             return Err(broken(
                 "I-S1",
-                format!("{} synced rounds are lost, and nobody noticed", survives.rot),
+                format!("{} synced rounds are lost undetected", survives.rot),
             ));
         }
         seen.note_if(sometimes::UNNOTICED, survives.rot > 0);
@@ -131,7 +131,10 @@ impl Storage {
             if is_back || !has_stone {
                 return Err(broken(
                     "I-D3",
-                    format!("group {group} incarnation {life} was removed, but a start forgot it"),
+                    format!(
+                        "group {group} incarnation {life} was removed, but the removal was lost at \
+                         a restart"
+                    ),
                 ));
             }
         }
@@ -211,7 +214,7 @@ fn survived(old: &Member, image: &Image, rotten: bool) -> Result<(), Broken> {
     let known = &old.path[usize::from(old.synced)..];
     if !rotten && !known.iter().any(|expected| is_same(image, expected)) {
         let values = format!(
-            "group {}: the disk holds {image:?}, and its writes could have left {known:?}",
+            "group {}: the disk holds {image:?}, but its writes could only have left {known:?}",
             old.group
         );
         return Err(broken("I-F4", values));
@@ -224,7 +227,7 @@ fn survived(old: &Member, image: &Image, rotten: bool) -> Result<(), Broken> {
         return Err(broken(
             invariant,
             format!(
-                "group {} sent its vote for {to} in term {term}, and the disk holds {:?}",
+                "group {} sent its vote for {to} in term {term}, but the disk holds {:?}",
                 old.group, image.hard
             ),
         ));
@@ -233,7 +236,7 @@ fn survived(old: &Member, image: &Image, rotten: bool) -> Result<(), Broken> {
         return Err(broken(
             invariant,
             format!(
-                "group {} reported that it holds {}, and the disk holds {image:?}",
+                "group {} reported that it holds {}, but the disk holds {image:?}",
                 old.group, old.acked
             ),
         ));

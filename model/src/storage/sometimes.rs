@@ -5,44 +5,47 @@ use crate::model::Sometimes;
 /// All of them.
 pub(super) const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "a crash lost a whole round", twin_of: &["I-F4"] },
-    Sometimes { name: "a crash left a round that nobody had heard of", twin_of: &["I-F4"] },
-    Sometimes { name: "a torn batch was cut off", twin_of: &["I-F4"] },
+    Sometimes { name: "a crash left a round that was not yet reported", twin_of: &["I-F4"] },
+    Sometimes { name: "a torn batch was truncated", twin_of: &["I-F4"] },
     Sometimes { name: "one round carried writes of two groups", twin_of: &["I-F4"] },
     Sometimes { name: "a vote was sent", twin_of: &["DUTY-1", "DUTY-3"] },
     Sometimes { name: "an entry was reported as durable", twin_of: &["DUTY-1", "DUTY-3"] },
-    Sometimes { name: "a vote waited for the witness", twin_of: &["I-S1"] },
+    Sometimes { name: "a vote waited for the witness file", twin_of: &["I-S1"] },
     Sometimes {
-        name: "another group went on while a vote waited for the witness",
+        name: "another group made progress while a vote waited for the witness file",
         twin_of: &["I-S1"],
     },
     Sometimes {
-        name: "a slot of the witness was torn, and the other one testified",
+        name: "a slot of the witness file was torn, and the other one was used",
         twin_of: &["I-S1", "I-N4"],
     },
-    Sometimes { name: "the witness refused a journal that had lost its tail", twin_of: &["I-S1"] },
     Sometimes {
-        name: "a journal lost a round that the witness did not remember yet",
+        name: "the witness file exposed a journal that had lost its tail",
+        twin_of: &["I-S1"],
+    },
+    Sometimes {
+        name: "a journal lost a round that the witness file had not recorded yet",
         twin_of: &["I-S1"],
     },
     Sometimes { name: "applied data was lost and recovered from the log", twin_of: &["DUTY-5"] },
-    Sometimes { name: "a start found applied data", twin_of: &["DUTY-5"] },
+    Sometimes { name: "a restart found applied data", twin_of: &["DUTY-5"] },
     Sometimes { name: "a log was compacted", twin_of: &["I-N4"] },
-    Sometimes { name: "a start found a compacted log", twin_of: &["I-N4"] },
+    Sometimes { name: "a restart found a compacted log", twin_of: &["I-N4"] },
     Sometimes { name: "a snapshot was installed", twin_of: &["I-N2"] },
-    Sometimes { name: "a start completed an installation", twin_of: &["I-N2", "I-N4"] },
-    Sometimes { name: "a start threw a staged snapshot away", twin_of: &["I-N4"] },
+    Sometimes { name: "a restart completed a snapshot installation", twin_of: &["I-N2", "I-N4"] },
+    Sometimes { name: "a restart discarded a staged snapshot", twin_of: &["I-N4"] },
     Sometimes { name: "a group was removed", twin_of: &["I-D3", "I-D5"] },
     Sometimes {
         name: "a crash brought a group back whose tombstone was not durable",
         twin_of: &["I-D3"],
     },
-    Sometimes { name: "a removed life was refused", twin_of: &["I-D3"] },
-    Sometimes { name: "a later life began", twin_of: &["I-D5"] },
+    Sometimes { name: "a removed incarnation was refused", twin_of: &["I-D3"] },
+    Sometimes { name: "a later incarnation began", twin_of: &["I-D5"] },
     Sometimes {
         name: "a removed group's data was deleted beside another group's",
         twin_of: &["I-D5"],
     },
-    Sometimes { name: "an entry took another one's place", twin_of: &["I-F4"] },
+    Sometimes { name: "an entry replaced another one", twin_of: &["I-F4"] },
 ];
 
 // Places in `SOMETIMES`.

@@ -9,8 +9,8 @@ use crate::{
 use roadstead_spec::watch::{Cursor, Window};
 
 const QUICK: Watch = Watch { revisions: 4, decisions: Decisions::PRODUCTION };
-const OURS: &str = "a draft of ours";
-const MADE_UP: &str = "a condition of `spec::watch`, taken out";
+const OURS: &str = "an early draft of Roadstead";
+const MADE_UP: &str = "a condition of `spec::watch`, removed";
 
 const BUGS: &[Bug<Decisions>] = &[
     Bug {
@@ -64,14 +64,14 @@ const BUGS: &[Bug<Decisions>] = &[
     },
     Bug {
         id: "B-K6",
-        mechanism: "a watch goes on at the last revision that it has sent",
+        mechanism: "a watch resumes at the last revision that it has already sent",
         source: MADE_UP,
         invariants: &["I-K1"],
         put_in: |it| it.sent = Cursor::Unsynced,
     },
     Bug {
         id: "B-K7",
-        mechanism: "a new change moves a watch that has older ones to send",
+        mechanism: "a new change advances a watch past older changes that it has not sent",
         source: MADE_UP,
         invariants: &["I-K1"],
         put_in: |it| {

@@ -291,10 +291,10 @@ fn a_catalog_says_what_is_not_in_order() {
     assert_eq!(
         wrong,
         [
-            "toy-quick is the name of two things",
+            "the name toy-quick is used twice",
             "B-T9: T-9 is no invariant of \"b\"",
             "B-T9: \"cows fly\" is no reachability property of \"b\"",
-            "B-T8 is not hunted",
+            "B-T8 has no search",
             "B-T8: nothing may kill it",
         ]
     );

@@ -39,16 +39,16 @@ const MODEL: Dispatcher = Dispatcher {
 
 /// What the run passes, in this order.
 const SOMETIMES: &[&str] = &[
-    "a frame of an unknown group was answered",
+    "a frame of an unknown group got a response",
     "a frame without an incarnation was handled",
-    "a taken number was refused",
+    "a group id that is in use was refused",
     "a mailbox was full",
     "two messages of one stream were handled",
     "a group stopped while messages waited",
-    "a group stopped between the reading and the posting of its frame",
-    "a removed life was refused",
-    "a frame was handled by a later life of its group",
-    "a frame of an earlier life was refused while a later one was registered",
+    "a group stopped after its frame was read and before it was enqueued",
+    "a removed incarnation was refused",
+    "a frame was handled by a later incarnation of its group",
+    "a frame of an earlier incarnation was refused while a later one was registered",
 ];
 
 /// Frames are numbered by their leaving; the model knows their order among those under way.

@@ -56,17 +56,17 @@ const MODEL: Negotiation = Negotiation {
 
 /// What the run passes, in this order.
 const SOMETIMES: &[&str] = &[
-    "NuRaft answered an offer",
+    "NuRaft responded to an offer",
     "a request of the default group arrived",
-    "a hello was cut",
+    "a hello was fragmented",
     "version 1 was agreed",
     "a request of another group arrived",
     "break",
     "end",
     "end",
-    "two connections lived at once",
-    "ends without a common version parted",
-    "a second answer of version 0 arrived",
+    "two connections were open at once",
+    "peers without a common version disconnected",
+    "a second version 0 response arrived",
 ];
 
 /// Connections on which NuRaft has read its first frame; who the run began with.

@@ -113,8 +113,8 @@ impl Committed {
         let known = self.term_at(at.index);
         ensure(Rule::Invariant, known.is_none_or(|term| term == at.term), || {
             format!(
-                "I-N1 is violated: node {from} sends a snapshot through {at}; committed there is \
-                 an entry of another term"
+                "I-N1 is violated: node {from} sends a snapshot through {at}, but the committed \
+                 entry at that index has another term"
             )
         })
     }
@@ -132,8 +132,8 @@ impl Committed {
                 let index = run.first.index.max(piece.first.index);
                 let (term, first) = (piece.first.term, run.first.term);
                 broken(format!(
-                    "I-R5 is violated: node {who} considers {index}@{term} committed, and \
-                     {index}@{first} was"
+                    "I-R5 is violated: node {who} considers {index}@{term} committed, but \
+                     {index}@{first} was committed"
                 ))
             }
         }

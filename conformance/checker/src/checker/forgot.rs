@@ -68,8 +68,8 @@ impl Asking {
     pub(super) fn lets(&self, message: &Message) -> Result<(), Broken> {
         ensure(Rule::Invariant, message.is_recovery_request(), || {
             format!(
-                "this member lost data and sends {}, and of the others only {:?} have said how far \
-                 it may have been",
+                "this member lost data and sends {}, but only {:?} have responded to its recovery \
+                 request",
                 print::message(message),
                 self.answered
             )

@@ -55,8 +55,8 @@ impl Links {
         let linked = self.heard.get(&node).is_some_and(|links| links.contains(&(*from, version)));
         ensure(Rule::Link, linked, || {
             format!(
-                "a message of node {from} came in bodies of {version:?}, and no link with it \
-                 speaks that in this boot"
+                "a message of node {from} arrived as {version:?}, but no connection with it uses \
+                 that version in this boot"
             )
         })
     }

@@ -237,7 +237,7 @@ impl Member {
                 ensure(Rule::Duty5, expected, || {
                     format!(
                         "the state machine switched to snapshot {at}, which is not durably \
-                         installed, or was before"
+                         installed, or was already loaded"
                     )
                 })
             }

@@ -235,7 +235,7 @@ impl Cluster {
         self.tally.decide(Check::ReadFloor, (floor != EntryId::default()).into());
         if at.index < floor.index && !self.is_excused(group, |it| it.may_vanish(node, floor)) {
             let why = format!(
-                "I-L6: node {node} has acknowledged entry {floor} of group {group}, and answers a \
+                "I-L6: node {node} has acknowledged entry {floor} of group {group}, but serves a \
                  later read as of entry {at}"
             );
             self.violated(None, why);

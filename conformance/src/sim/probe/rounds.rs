@@ -37,7 +37,8 @@ impl Cluster {
         let reported =
             self.running(id).observed.votes.extract_if(.., |it| completions.contains(&it.0));
         if reported.filter(|(_, before)| before.is_none_or(|it| it == syncs)).count() > 0 {
-            self.evidence.owes(id, "a term or a vote is reported before the witness has it");
+            self.evidence
+                .owes(id, "a term or a vote is reported before the witness file records it");
         }
     }
 }

@@ -15,19 +15,21 @@ macro_rules! points {
     };
 }
 
-const ONLY_A_LEADER: &str = "only a leader asks";
+const ONLY_A_LEADER: &str = "only a leader evaluates this rule";
 const ONLY_A_FOLLOWER: &str = "only a follower remembers whether it heard a leader";
 const ONLY_A_FOLLOWER_IS_TOLD: &str = "only a follower of the sender takes over";
-const ONLY_WHO_ASKS: &str = "only who asked for votes counts them";
-const ONLY_A_PRE_CANDIDATE: &str = "who campaigns was a pre-candidate or an heir, or is alone";
-const LEADS_ALREADY: &str = "it leads already";
+const ONLY_WHO_ASKS: &str = "only a member that requested votes counts them";
+const ONLY_A_PRE_CANDIDATE: &str =
+    "a member that campaigns was a pre-candidate or a transfer target, or is the sole voter";
+const LEADS_ALREADY: &str = "it is already the leader";
 const NOT_AT_ONCE: &str = "a pre-candidate has others to ask, so it is a candidate before it leads";
 const A_LEADER_GRANTS_NONE: &str = "a leader grants none";
-const UNREACHED_SO_FAR: &str = "it can be: after an error a leader goes back this far for who has \
-                                not answered in its term; no walk of this length comes there";
-const OVERTAKEN_AND_ELECTED: &str = "it can be: a snapshot overtakes applying, and an election \
-                                     comes before that applying ends; no walk of this length comes \
-                                     there";
+const UNREACHED_SO_FAR: &str = "reachable, but not by walks of this length: after an error, a \
+                                leader backs off this far for a peer that has not responded in its \
+                                term";
+const OVERTAKEN_AND_ELECTED: &str = "reachable, but not by walks of this length: a snapshot \
+                                     overtakes an apply, and an election happens before that apply \
+                                     completes";
 
 points! {
     TermOf: "term_of", "a term";

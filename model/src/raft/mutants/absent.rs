@@ -4,23 +4,20 @@
 pub const ABSENT: &[(&str, &str)] = &[
     (
         "E09, E11 as races of threads",
-        "a step is atomic: nothing comes between a check and what rests on it; their outcomes are \
-         put back",
+        "steps are atomic, so nothing runs between a check and its use; the outcomes of these \
+         races are injected instead",
     ),
-    (
-        "E22",
-        "settings that differ between members: pre-vote and the check of the quorum have no switch",
-    ),
-    ("E24, F36", "time in milliseconds: the simulation of `impl`"),
+    ("E22", "settings that differ between members: PreVote and CheckQuorum cannot be disabled"),
+    ("E24, F36", "needs real time: covered by the simulation of `impl`"),
     (
         "C13",
-        "several completions in flight: tickets complete in order, and one mark stands for the \
-         earlier ones",
+        "several completions in flight: tickets complete in order, and one mark covers the earlier \
+         ones",
     ),
     (
         "C15",
-        "a message that names the compacted entry 0: `LogShape::slice` makes none below its base, \
-         and that is no rule",
+        "a message that names the compacted entry 0: `LogShape::slice` creates none below its \
+         base, and is not a rule that a mutant can replace",
     ),
     ("C17", "a stored commit index: there is none"),
     (
@@ -28,12 +25,16 @@ pub const ABSENT: &[(&str, &str)] = &[
         "counters, buffers, streams and threads of the driver: the simulation of `impl` and its \
          crash tests",
     ),
-    ("F21", "entries are their ids, so they cannot part from their terms here: DUTY-4"),
-    ("C25, F24, F25", "what a state machine answers; the client table has a model of its own"),
+    (
+        "F21",
+        "the model represents entries by their ids, so an entry cannot be separated from its term; \
+         see DUTY-4",
+    ),
+    ("C25, F24, F25", "responses of the state machine; the client table has a model of its own"),
     ("Q01 to Q07", "quiet groups, which have a model of their own"),
     ("R10, R12", "leases, handover between groups"),
     ("S12, S13, F10, F32, F33", "files and keys: the model of the store"),
-    ("F30", "slow, not wrong: the control `B-0-one-step-back` keeps it green"),
+    ("F30", "affects only performance: the negative control `B-0-one-step-back` covers it"),
     (
         "P5, P8 to P12, P15, P16, P18, P20 to P22, X8 to X23",
         "the runtime around PBFT's core: `conformance/bugs.toml` names the test that kills each",

@@ -85,8 +85,8 @@ const EVERYWHERE: &[Hunt] =
 pub(super) const CONTROLS: &[Bug] = &[
     Bug {
         id: "B-S04",
-        mechanism: "a snapshot or an append that conflicts with what is committed is let pass: \
-            unreachable while everybody follows the protocol",
+        mechanism: "a snapshot or an append that conflicts with committed entries is accepted: \
+                    unreachable while all members follow the protocol",
         source: "openraft#1892, as its maintainer shows",
         invariants: &[],
         build: Build::PAPER.stepping(never_halts),
@@ -94,8 +94,8 @@ pub(super) const CONTROLS: &[Bug] = &[
     },
     Bug {
         id: "B-C27",
-        mechanism: "a new leader takes the end of its log for flushed; here it is: its RequestVote \
-            waited for everything that it had written before",
+        mechanism: "a new leader assumes that its whole log is flushed; here that is true, since \
+                    its RequestVote waited for all earlier writes",
         source: "openraft#2118",
         invariants: &[],
         build: core::<TailCountsAsFlushed>(),
@@ -112,7 +112,7 @@ pub(super) const CONTROLS: &[Bug] = &[
     },
     Bug {
         id: "B-0-asks-itself",
-        mechanism: "a request for votes is sent to its sender, too",
+        mechanism: "a candidate also sends RequestVote to itself",
         source: "a harmless variation",
         invariants: &[],
         build: Build::PAPER.within(Environment { asks_itself: true, ..Environment::DUTIFUL }),
@@ -120,7 +120,8 @@ pub(super) const CONTROLS: &[Bug] = &[
     },
     Bug {
         id: "B-0-one-step-back",
-        mechanism: "a refused leader goes back one entry at a time, as in the paper's figure 2",
+        mechanism: "after a rejection, the leader backs off one entry at a time, as in the paper's \
+                    figure 2",
         source: "Raft paper §5.3, unoptimized",
         invariants: &[],
         build: core::<OneStepBack>(),
@@ -129,14 +130,14 @@ pub(super) const CONTROLS: &[Bug] = &[
     Bug {
         id: "B-0-entry-by-entry",
         mechanism: "logs are compared entry by entry instead of run by run",
-        source: "Raft paper fig. 2, word by word",
+        source: "Raft paper fig. 2, verbatim",
         invariants: &[],
         build: core::<EntryByEntry>(),
         hunts: EVERYWHERE,
     },
     Bug {
         id: "B-0-never-compacts",
-        mechanism: "nothing is ever cut from a log",
+        mechanism: "the log is never compacted",
         source: "a harmless variation",
         invariants: &[],
         build: core::<NeverCompacts>(),
@@ -152,7 +153,7 @@ pub(super) const CONTROLS: &[Bug] = &[
     },
     Bug {
         id: "B-0-appends-wait",
-        mechanism: "appends leave only when the leader's own write is durable",
+        mechanism: "appends are sent only when the leader's own write is durable",
         source: "Raft paper, before dissertation §10.2.1",
         invariants: &[],
         build: Build::PAPER.stepping(appends_wait),
@@ -168,8 +169,8 @@ pub(super) const CONTROLS: &[Bug] = &[
     },
     Bug {
         id: "B-0-lease-until-transfer",
-        mechanism: "a lease, which no other election would harm in time, ends when the leader gets \
-            an heir",
+        mechanism: "a leader lease, which no ordinary election could violate, ends when a \
+                    leadership transfer starts",
         source: "dissertation §6.4.1 with §3.10, beside B-R05",
         invariants: &[],
         build: core::<LeaseEndsWithTransfer>(),

@@ -145,8 +145,8 @@ fn recovered_with_a_hole(id: NodeId, disk: &Disk) -> Result<State, Unrecoverable
 pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-E03.raft",
-        mechanism: "the file of term and vote is lost in a crash: the term is taken from the log, \
-            and the vote is gone",
+        mechanism: "the file with term and vote is lost in a crash: the term is taken from the \
+                    log, and the vote is gone",
         source: "ClickHouse/ClickHouse#113654",
         invariants: &["I-R1", "I-R4"],
         build: reading_back(term_of_the_log),
@@ -163,7 +163,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F15",
-        mechanism: "nobody looks whether term and vote were written: the vote is sent anyway",
+        mechanism: "the result of writing term and vote is not checked: the vote is sent anyway",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R10", "I-R19"],
         build: splitting(fails_unnoticed),
@@ -171,7 +171,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O08",
-        mechanism: "a failed write of term and vote is logged, and the vote stands",
+        mechanism: "a failed write of term and vote is only logged, and the vote is still granted",
         source: "ResilientDB's Raft branch",
         invariants: &["I-R1", "I-R4"],
         build: splitting(fails_unnoticed),
@@ -179,7 +179,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C14.raft",
-        mechanism: "a failed write of entries is logged, and goes for done",
+        mechanism: "a failed write of entries is only logged, and treated as successful",
         source: "MartinKalema/horizontal-scaling-convex#156",
         invariants: &["I-R4", "I-R5"],
         build: splitting(entries_fail_unnoticed),
@@ -187,7 +187,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O13.raft",
-        mechanism: "a short write goes for a whole one",
+        mechanism: "a short write is treated as complete",
         source: "ResilientDB's Raft branch",
         invariants: &["I-R19", "I-R6", "I-R12", "I-R17b"],
         build: splitting(entries_fail_unnoticed),
@@ -195,7 +195,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F16",
-        mechanism: "put into a batch goes for durable; a power failure takes it",
+        mechanism: "a write is treated as durable once it is batched; a power failure loses it",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R1", "I-R4", "I-R5"],
         build: doing(Environment { reports_when_issued: true, ..Environment::DUTIFUL }),
@@ -203,8 +203,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F17.raft",
-        mechanism: "storage that cannot be read is a warning: the member starts with term 0, no \
-            vote and an empty log",
+        mechanism: "unreadable storage causes only a warning: the member starts with term 0, no \
+                    vote and an empty log",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R1", "I-R4", "I-R5"],
         build: reading_back(everything_is_gone),
@@ -262,9 +262,9 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S07b.raft",
-        mechanism: "as B-S07, and nobody looks at the start whether log and data fit each other: \
-                    the state machine goes on behind a hole",
-        source: "the check in `recover`, taken out",
+        mechanism: "as B-S07, and startup does not check that log and data are consistent: the \
+                    state machine continues after a gap",
+        source: "the check in `recover`, removed",
         invariants: &["I-R17b"],
         build: doing(Environment {
             split: log_before_snapshot,
@@ -275,8 +275,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F31.raft",
-        mechanism: "a snapshot is named before its chunks are there: after a crash the state \
-            machine goes on from old data",
+        mechanism: "a snapshot is recorded before its chunks are stored: after a crash the state \
+                    machine continues from old data",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-L4"],
         build: splitting(name_before_data),
@@ -284,8 +284,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S06",
-        mechanism: "snapshot and entries are returned together, in no order: the snapshot takes \
-                    the entries behind it away",
+        mechanism: "snapshot and entries are returned together, unordered: installing the snapshot \
+                    discards the entries after it",
         source: "etcd-io/etcd#14721",
         invariants: &["I-R19", "I-R6", "I-R12", "I-N4", "I-R17b"],
         build: splitting(entries_overtake_snapshots),
@@ -293,7 +293,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S15.raft",
-        mechanism: "promises leave before they are synced; a whole cluster that crashes loses them",
+        mechanism: "votes and acknowledgements are sent before they are synced; a crash of the \
+                    whole cluster loses them",
         source: "nats-io/nats-server#7564, #7567",
         invariants: &["I-R4", "I-R5", "I-R1"],
         build: outbox::<NothingWaits>(),
@@ -301,7 +302,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C10b",
-        mechanism: "any completed write opens every gate",
+        mechanism: "any completed write releases all messages that wait for the disk",
         source: "the ABA case of asynchronous appends, etcd-io/raft",
         invariants: &["I-R19", "I-R10", "I-R12"],
         build: outbox::<NextCompletionCounts>(),
@@ -309,8 +310,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C10c",
-        mechanism: "a promise waits for the writes of its own step only: a duplicate's \
-            acknowledgement overtakes the write",
+        mechanism: "a response waits only for the writes of its own step: a duplicate's \
+                    acknowledgement overtakes the write",
         source: "openraft@ee460f37, the neighbouring bug",
         invariants: &["I-R19", "I-R10", "I-R12"],
         build: outbox::<OwnStepOnly>(),
@@ -318,7 +319,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S15b",
-        mechanism: "promises do not wait for an installed snapshot",
+        mechanism: "responses do not wait for an installed snapshot to be durable",
         source: "etcd-io/etcd#14721, the neighbouring bug",
         invariants: &["I-R19", "I-R12", "I-R10"],
         build: outbox::<SnapshotsAreNotAwaited>(),
@@ -326,8 +327,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C24",
-        mechanism: "a leader that steps down tells its clients that nothing happened; their \
-                    entries are committed, and written again",
+        mechanism: "a leader that steps down tells its clients that their writes failed; the \
+                    entries are committed, and the retries apply them again",
         source: "openraft#2095",
         invariants: &["I-L4"],
         build: doing(Environment { answers: Answers::RefusedOnStepDown, ..Environment::DUTIFUL }),
@@ -335,7 +336,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F23",
-        mechanism: "clients wait by index alone: another leader's entry there answers them",
+        mechanism: "clients wait by index alone: another leader's entry at that index completes \
+                    their requests",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-L5"],
         build: doing(Environment { answers: Answers::ByIndex, ..Environment::DUTIFUL }),

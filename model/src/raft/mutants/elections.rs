@@ -161,7 +161,7 @@ pub(super) const BUGS: &[Bug] = &[
         id: "B-E02b",
         mechanism: "a candidate asks for votes before its own term and vote are durable, leads, \
             crashes, and votes again in the same term",
-        source: "dissertation §3.8, read too kindly; the same class as bakwc/PySyncObj#202",
+        source: "dissertation §3.8, read too loosely; the same class as bakwc/PySyncObj#202",
         invariants: &["I-R1", "I-R4"],
         build: core::<AsksBeforeDisk>(),
         // Twenty million random steps do not find it.
@@ -210,7 +210,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E13",
-        mechanism: "votes of nodes that are no voters are counted",
+        mechanism: "votes of non-voters are counted",
         source: "etcd-io/raft@db54973; hashicorp/raft#398; ktoso/akka-raft#49",
         invariants: &["I-R9b"],
         build: core::<AnybodyVotes>(),
@@ -218,8 +218,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E14",
-        mechanism: "a refused pre-vote does not teach its term: a short log in a high term and a \
-            long log in a low one refuse each other forever",
+        mechanism: "the term in a pre-vote rejection is not adopted: a short log in a high term \
+                    and a long log in a low one reject each other forever",
         source: "openraft#1796; etcd-io/etcd#8501, #8243; canonical/raft#279; rabbitmq/ra#439",
         invariants: &["I-V1"],
         build: core::<RefusalTeachesNothing>(),
@@ -227,8 +227,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E15",
-        mechanism: "whom a node voted for counts as its leader, so that the former leader's \
-            pre-votes are always refused",
+        mechanism: "a node treats the candidate that it voted for as its leader, so the former \
+                    leader's pre-votes are always refused",
         source: "hashicorp/raft#605/#606",
         invariants: &["I-V1"],
         build: core::<FormerLeaderIsRefused>(),
@@ -244,8 +244,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E17",
-        mechanism: "a pre-vote is granted without a look at the log: a hopeless member deposes \
-            leaders again and again",
+        mechanism: "a pre-vote is granted without checking the log: a member that cannot win \
+                    repeatedly deposes leaders",
         source: "ClickHouse/ClickHouse#121252",
         invariants: &["I-R4b"],
         build: core::<PreVoteIgnoresLog>(),
@@ -253,8 +253,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E19",
-        mechanism: "an append that does not fit leaves the election timer running, so that a \
-            follower that catches up campaigns",
+        mechanism: "an append that fails the consistency check does not reset the election timer, \
+                    so a follower campaigns while it catches up",
         source: "redpanda-data/redpanda#30817; baidu/braft#465",
         invariants: &["I-R22"],
         build: core::<OnlyMatchesRestartTheTimer>(),
@@ -262,8 +262,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E23",
-        mechanism: "a leader that hears no quorum goes on, and its heartbeats suppress every \
-            election",
+        mechanism: "a leader without contact to a quorum does not step down, and its heartbeats \
+                    suppress every election",
         source: "openraft#2079/#2080; signalapp/SecureValueRecovery#4",
         invariants: &["I-R24"],
         build: core::<LeadsWithoutQuorum>(),
@@ -271,8 +271,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-Q09",
-        mechanism: "a leader whose disk is stalled goes on sending heartbeats: it answers nobody, \
-            and nobody else is elected",
+        mechanism: "a leader whose disk is stalled keeps sending heartbeats: it serves no \
+                    requests, and no other leader is elected",
         source: "hashicorp/raft#503, #666",
         invariants: &["I-V1"],
         build: core::<LeadsWithoutDisk>(),
@@ -289,8 +289,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F27",
-        mechanism: "the quorum is tested only when an answer arrives: a group of one never has a \
-            leader",
+        mechanism: "the quorum is tested only when a response arrives: a single-member group never \
+                    has a leader",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-V1"],
         build: core::<NeedsAnAnswer>(),
@@ -298,7 +298,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F28.raft",
-        mechanism: "who answers is not compared with who was asked: unknown nodes count as votes",
+        mechanism: "the sender of a vote response is not checked: votes of unknown nodes are \
+                    counted",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R1", "I-R4"],
         build: core::<AnybodyElects>(),
@@ -306,7 +307,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F35.raft",
-        mechanism: "terms are cut to 32 bits on their way",
+        mechanism: "terms are truncated to 32 bits in transit",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R8"],
         build: core::<TermsOf32Bits>(),
@@ -314,7 +315,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F37",
-        mechanism: "no pre-vote: whoever times out disturbs a leader that everybody hears",
+        mechanism: "no pre-vote: any member that times out disrupts a healthy leader",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R21"],
         build: core::<NoPreVote>(),

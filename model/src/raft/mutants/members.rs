@@ -180,8 +180,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-N7",
-        mechanism: "a configuration is in force when it is committed, so the one before commits \
-            it",
+        mechanism: "a configuration takes effect only when it is committed, so the previous one \
+                    commits it",
         source: "NuRaft, reproduced",
         invariants: &["I-R13", "I-C5"],
         build: core::<InForceWhenCommitted>(),
@@ -205,7 +205,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M06",
-        mechanism: "a snapshot brings only the new side of a configuration",
+        mechanism: "a snapshot carries only C_new of a joint configuration",
         source: "etcd-io/etcd#11003, #12631",
         invariants: &["I-C4"],
         build: core::<SnapshotDropsOldSide>(),
@@ -245,7 +245,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M13",
-        mechanism: "a leader goes on after its removal is committed",
+        mechanism: "a leader does not step down after its removal is committed",
         source: "dissertation §4.2.2",
         invariants: &["I-C6"],
         build: core::<LeadsAfterRemoval>(),
@@ -253,7 +253,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M14",
-        mechanism: "a member that is added again counts for what it should have had when it went",
+        mechanism: "a member that is added again is credited with its replication progress from \
+                    before its removal",
         source: "ClickHouse/ClickHouse#118740",
         invariants: &["I-R12"],
         build: core::<RemembersProgress>(),
@@ -261,7 +262,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M16",
-        mechanism: "of two requests that saw the same members, both are carried out",
+        mechanism: "two concurrent changes that are based on the same configuration are both \
+                    executed",
         source: "openraft, FAQ on parallel changes",
         invariants: &["I-C3"],
         build: core::<Unconditional>(),
@@ -293,7 +295,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M19",
-        mechanism: "majorities of the two sides of a joint configuration share nobody",
+        mechanism: "majorities of the two sides of a joint configuration are disjoint",
         source: "etcd-io/raft#372",
         invariants: &[],
         build: Build::PAPER,
@@ -317,7 +319,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M22",
-        mechanism: "a member whose data was deleted campaigns under a configuration of the past",
+        mechanism: "a member whose data was deleted campaigns under a stale configuration",
         source: OURS,
         invariants: HARM,
         build: core::<BlankCampaigns>(),
@@ -341,7 +343,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-M25",
-        mechanism: "a member takes no entries from a leader that its configuration lacks",
+        mechanism: "a member rejects entries from a leader that is not in its configuration",
         source: "dissertation §4.1",
         invariants: &["I-R22", "I-V4"],
         build: Build::PAPER.stepping(hears_members_only),
@@ -357,8 +359,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-N5.raft",
-        mechanism: "a vote is given to a node that is in no configuration; the candidate's \
-            decides whether it counts",
+        mechanism: "a vote is granted to a node that is in no configuration; the candidate's \
+                    configuration decides whether it counts",
         source: "NuRaft; dissertation §4.1",
         invariants: &[],
         build: Build::PAPER,

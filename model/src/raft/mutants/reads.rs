@@ -49,7 +49,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R02",
-        mechanism: "answers to a round that began before the read confirm it",
+        mechanism: "responses to a heartbeat round that began before a read confirm that read",
         source: "etcd-io/etcd#20418; etcd-io/raft#397",
         invariants: &["I-L2"],
         build: core::<OlderRoundConfirms>(),
@@ -65,7 +65,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R04",
-        mechanism: "to lead counts as a lease, which a timer checks now and then",
+        mechanism: "leadership alone counts as a lease, which a timer checks only periodically",
         source: "sofastack/sofa-jraft#25, #34; hashicorp/raft#108; tikv/raft-rs#140; \
             etcd-io/etcd#8450",
         invariants: &["I-L2"],
@@ -74,7 +74,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R07",
-        mechanism: "a leader that was restarted serves before it has applied again what clients \
+        mechanism: "a restarted leader serves reads before it has reapplied what clients already \
                     saw",
         source: "openraft#1511, #1246; RedisLabs/redisraft#18",
         invariants: &["I-L2"],
@@ -83,7 +83,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R09",
-        mechanism: "leadership is verified, and then the state machine is read as it is",
+        mechanism: "leadership is verified, but the read does not wait for the state machine to \
+                    catch up",
         source: "hashicorp/raft#603",
         invariants: &["I-L1", "I-L2"],
         build: Build::PAPER.within(Environment { serves_unapplied: true, ..Environment::DUTIFUL }),
@@ -91,7 +92,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R11",
-        mechanism: "whoever leads serves what it has applied, confirmed or not",
+        mechanism: "a leader serves reads from its applied state without confirming its leadership",
         source: "redpanda-data/redpanda#5090",
         invariants: &["I-L1", "I-L2"],
         build: core::<Unconfirmed>(),

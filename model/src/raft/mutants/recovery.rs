@@ -54,8 +54,8 @@ rules! {
 pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-L01",
-        mechanism: "a member whose disk was replaced by an older copy goes on as if nothing were: \
-            it votes at once",
+        mechanism: "a member whose disk was replaced by an older copy skips recovery, and votes \
+                    immediately",
         source: "docs/design/replication.md",
         invariants: &["I-R1", "I-R4"],
         build: core::<GoesOnAsIfNothingWere>(),
@@ -72,8 +72,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-L03",
-        mechanism: "a member that lost data asks a quorum, not everybody: who got its vote is not \
-            asked",
+        mechanism: "a member that lost data asks only a quorum, and misses the candidate that it \
+                    voted for",
         source: "docs/design/replication.md",
         invariants: &["I-R1", "I-R4"],
         build: core::<AsksAQuorum>(),

@@ -227,8 +227,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-N1",
-        mechanism: "a leader commits the quorum-th largest matched index without a look at the \
-            entry's term",
+        mechanism: "a leader commits the quorum-th largest match index without checking the \
+                    entry's term",
         source: "NuRaft, reproduced",
         invariants: &["I-R4", "I-R5"],
         build: core::<CountsOlderTerms>(),
@@ -252,7 +252,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C04",
-        mechanism: "a follower's commit index follows the leader's, even back",
+        mechanism: "a follower's commit index follows the leader's, even backwards",
         source: "bakwc/PySyncObj#166",
         invariants: &["I-R7", "I-R17"],
         build: core::<CommitGoesBack>(),
@@ -268,7 +268,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C06",
-        mechanism: "a late acknowledgement takes the match index back",
+        mechanism: "a late acknowledgement decreases the match index",
         source: "bakwc/PySyncObj#167; zhebrak/raftos#25",
         invariants: &["I-R11b"],
         build: core::<LateAckCounts>(),
@@ -276,8 +276,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C08",
-        mechanism: "the progress of peers is taken for sorted when it is not: an index is \
-                    committed without a quorum",
+        mechanism: "the progress of peers is wrongly assumed to be sorted: an index is committed \
+                    without a quorum",
         source: "openraft#1802",
         invariants: &["I-R4", "I-R5"],
         build: core::<UnsortedProgress>(),
@@ -293,7 +293,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C09b",
-        mechanism: "the same in a group of three: the second trace that searches missed",
+        mechanism: "the same in a group of three, with a scripted trace that the searches miss",
         source: "openraft@a9f696a9",
         invariants: &["I-R4"],
         build: core::<OwnCopyTooEarly>(),
@@ -309,8 +309,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C11",
-        mechanism: "what is durable is remembered by index and not taken back by a truncation: the \
-            rewrite is acknowledged before it is durable",
+        mechanism: "the durable index is not lowered by a truncation: rewritten entries are \
+                    acknowledged before they are durable",
         source: "ClickHouse/ClickHouse#102629",
         invariants: &["I-R19", "I-R12", "I-R6"],
         build: outbox::<RewritesCountAsDurable>(),
@@ -318,7 +318,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C19",
-        mechanism: "a late refusal is read as a log that went back, and ends the leader's process",
+        mechanism: "a late rejection is mistaken for a log rollback, and crashes the leader",
         source: "openraft#1500",
         invariants: &["I-R11"],
         build: Build::PAPER.stepping(late_refusal_panics),
@@ -326,8 +326,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E11",
-        mechanism: "a client's entry is accepted by a leader, and stamped after another thread \
-                    made it step down: two entries of one name",
+        mechanism: "a leader accepts a client's entry, and assigns its term after another thread \
+                    made it step down: two entries share index and term",
         source: "hashicorp/raft#695",
         invariants: &["I-R3", "I-R5", "I-R4", "I-R12"],
         build: Build::PAPER.stepping(stamps_late),
@@ -335,8 +335,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C20",
-        mechanism: "a peer that needs what the log no longer holds is asked again and again, and \
-            never sent a snapshot",
+        mechanism: "a peer that needs compacted entries is probed forever, and never sent a \
+                    snapshot",
         source: "openraft#1828",
         invariants: &["I-V1", "I-V2", "I-V3"],
         build: core::<NeverSendsSnapshots>(),
@@ -369,8 +369,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-C29",
-        mechanism: "what was committed before it was flushed is not looked at again after the \
-                    flush",
+        mechanism: "entries that were committed before they were flushed are not rechecked after \
+                    the flush",
         source: "redpanda-data/redpanda#31642",
         invariants: &["I-V3"],
         build: Build { durable: forgets_to_apply, ..Build::PAPER },
@@ -378,8 +378,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F01",
-        mechanism: "appended entries are never compared: what conflicts stays, and an old tail \
-            survives behind new entries",
+        mechanism: "appended entries are never compared: conflicting entries stay, and an old tail \
+                    survives after new entries",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R3", "I-R14", "I-R5", "I-R12", "I-R6"],
         build: core::<NeverComparesTerms>(),
@@ -421,7 +421,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O02",
-        mechanism: "the same on heartbeats, with an unverified tail behind the previous index",
+        mechanism: "the same on heartbeats, with an unverified tail after prevLogIndex",
         source: "ResilientDB's Raft branch",
         invariants: &["I-R14"],
         build: core::<CommitsUnverified>(),
@@ -429,8 +429,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F05",
-        mechanism: "a missing entry's term is 0, and so matches: an append behind a gap is \
-                    accepted",
+        mechanism: "a missing entry's term is 0, and so matches: an append after a gap is accepted",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-N3", "I-R19b", "I-R16", "I-R19"],
         build: core::<GapsMatch>(),
@@ -438,7 +437,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F09",
-        mechanism: "the log takes entries behind a gap, and loading skips what is missing",
+        mechanism: "the log accepts entries after a gap, and loading skips what is missing",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R4", "I-R5", "I-R1", "I-L5"],
         build: core::<GapsMatch>(),
@@ -446,7 +445,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F11",
-        mechanism: "a log cannot be cut at its first entry",
+        mechanism: "a log cannot be truncated at its first entry",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R3", "I-R12", "I-R14", "I-R5", "I-R19", "I-R6"],
         build: core::<CannotCutTheFirst>(),
@@ -454,7 +453,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F13",
-        mechanism: "the match index is assigned, not raised: reordered answers move it back",
+        mechanism: "the match index is assigned, not raised: reordered responses decrease it",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-R11b"],
         build: core::<LateAckCounts>(),
@@ -462,8 +461,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F22",
-        mechanism: "entries leave only with a client's write: a follower that missed one never \
-            catches up",
+        mechanism: "entries are sent only on a client's write: a follower that missed one never \
+                    catches up",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-V2", "I-V3"],
         build: Build::PAPER.stepping(sends_entries_with_writes_only),
@@ -479,8 +478,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O11",
-        mechanism: "no entry at the start of a term: what older leaders left waits for the next \
-            write, and reads with it",
+        mechanism: "no entry at the start of a term: entries of earlier leaders, and reads, wait \
+                    for the next write",
         source: "ResilientDB's Raft branch",
         invariants: &["I-R11"],
         build: core::<NoOpeningEntry>(),
@@ -488,8 +487,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O03",
-        mechanism: "after a refusal the leader asks at the follower's end: an equally long \
-            divergent log is asked at the same place forever",
+        mechanism: "after a rejection the leader probes at the follower's last index: an equally \
+                    long divergent log is probed there forever",
         source: "ResilientDB's Raft branch",
         invariants: &["I-V1", "I-V2", "I-V3"],
         build: core::<AsksAtTheSamePlace>(),
@@ -497,7 +496,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-N6",
-        mechanism: "an acknowledgement beyond the leader's log ends the leader's process",
+        mechanism: "an acknowledgement beyond the leader's log crashes the leader",
         source: "NuRaft, reproduced",
         invariants: &["I-R11", "I-R19"],
         build: core::<AcknowledgesOneMore>(),

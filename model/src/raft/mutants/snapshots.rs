@@ -32,7 +32,7 @@ rules! {
 pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-S01",
-        mechanism: "an installed snapshot keeps entries behind it that conflict with it",
+        mechanism: "installing a snapshot keeps later entries that conflict with it",
         source: "hashicorp/raft#697/#704; openraft#559, #753",
         invariants: &["I-N2", "I-R3", "I-R5"],
         build: core::<KeepsAnySuffix>(),
@@ -48,7 +48,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S03.raft",
-        mechanism: "applying that ends after a snapshot was installed moves the applied index back",
+        mechanism: "an apply that completes after a snapshot was installed moves the applied index \
+                    back",
         source: "openraft@eed681d5",
         invariants: &["I-R17", "I-N2"],
         build: core::<LateApplyGoesBack>(),
@@ -56,7 +57,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S11",
-        mechanism: "an empty snapshot is taken for a real one and streamed",
+        mechanism: "an empty snapshot is mistaken for a real one and streamed",
         source: "nats-io/nats-server#3844",
         invariants: &["I-N1"],
         build: Build::PAPER
@@ -74,8 +75,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-F19.raft",
-        mechanism: "the data is durable apart from its applied index: a restart applies entries \
-            twice",
+        mechanism: "the data is persisted separately from its applied index: a restart applies \
+                    entries twice",
         source: "apache/incubator-resilientdb#212",
         invariants: &["I-L4"],
         build: Build::PAPER
@@ -84,7 +85,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S18.raft",
-        mechanism: "the log is cut before the snapshot that covers it is durable",
+        mechanism: "the log is compacted before the snapshot that covers it is durable",
         source: "openraft@1a781e1b",
         invariants: &["I-N3", "I-N4"],
         build: Build::PAPER
@@ -93,7 +94,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-S18b",
-        mechanism: "the log is cut beyond its snapshot",
+        mechanism: "the log is compacted beyond its snapshot",
         source: "openraft@1a781e1b",
         invariants: &["I-N3", "I-R17"],
         build: core::<CutsBeyondTheSnapshot>(),
@@ -117,8 +118,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-O04",
-        mechanism: "sending a snapshot is an empty function: who is behind the log's beginning \
-            stays behind",
+        mechanism: "sending a snapshot is an empty function: a follower that needs compacted \
+                    entries never catches up",
         source: "ResilientDB's Raft branch",
         invariants: &["I-V1", "I-V2", "I-V3"],
         build: Build::PAPER.within(Environment { streams: |_| None, ..Environment::DUTIFUL }),

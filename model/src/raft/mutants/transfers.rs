@@ -34,7 +34,8 @@ rules! {
 pub(super) const BUGS: &[Bug] = &[
     Bug {
         id: "B-E20",
-        mechanism: "an heir is told to campaign before it has its leader's log, and does",
+        mechanism: "a transfer target gets TimeoutNow before it has the leader's log, and \
+                    campaigns",
         source: "openraft#1805",
         invariants: &["I-R25"],
         build: core::<HeirNeedsNoLog>(),
@@ -42,7 +43,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E20.late",
-        mechanism: "a member campaigns at the word of a leader that it no longer follows",
+        mechanism: "a member campaigns on TimeoutNow from a leader that it no longer follows",
         source: "openraft#1805",
         invariants: &["I-R25"],
         build: core::<LateWordCounts>(),
@@ -50,7 +51,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E20.writes",
-        mechanism: "a leader takes writes in while its heir catches up, which it then never does",
+        mechanism: "a leader accepts writes during a transfer, so the target never catches up",
         source: "hashicorp/raft#581",
         invariants: &["I-R26"],
         build: core::<WritesGoOn>(),
@@ -58,7 +59,7 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-E21",
-        mechanism: "the mark of a transfer outlives it, so that the leader refuses all writes",
+        mechanism: "the transfer flag is never cleared, so the leader refuses all writes",
         source: "hashicorp/raft#696",
         invariants: &["I-V2"],
         build: core::<HeirForEver>(),
@@ -66,8 +67,8 @@ pub(super) const BUGS: &[Bug] = &[
     },
     Bug {
         id: "B-R05",
-        mechanism: "a lease, which no other election would harm in time, is held on to after the \
-            leader has told its heir to campaign",
+        mechanism: "a leader lease, which no ordinary election could violate, is kept after the \
+                    leader has sent TimeoutNow",
         source: "openraft#1747; etcd-io/raft#99; etcd-io/etcd#12704; tikv/tikv#4688",
         invariants: &["I-L2"],
         build: core::<LeaseOutlivesTransfer>(),

@@ -88,7 +88,7 @@ impl Admin {
             }
             let alarms = node.named_alarms().await;
             let is_false = alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT);
-            check(Check::Status, !is_false, || format!("nothing is corrupt: {alarms:?}"));
+            check(Check::Status, !is_false, || format!("false corruption alarm: {alarms:?}"));
         }
     }
 

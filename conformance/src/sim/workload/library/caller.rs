@@ -57,7 +57,9 @@ pub(super) fn draw_burst() -> u32 {
 
 pub(super) fn decode(request: &Request, result: &[u8]) -> Reply {
     request.decode_reply(result).unwrap_or_else(|| {
-        check(Check::TableRead, false, || format!("{result:?} is no result of {request:?}"));
+        check(Check::TableRead, false, || {
+            format!("{result:?} is not a valid result of {request:?}")
+        });
         Reply::default()
     })
 }

@@ -89,7 +89,10 @@ impl History {
         let is_pending = self.pending.remove(&command.id).as_ref() == Some(command);
         self.check(Check::TableWrite, is_pending && index >= last.index, || {
             let before = self.execution(command).map(|it| it.index);
-            format!("command {} is not due at {index:?}; earlier execution: {before:?}", command.id)
+            format!(
+                "command {} is unexpected at {index:?}; earlier execution: {before:?}",
+                command.id
+            )
         });
         let mut map = last.map.clone();
         let reply = command.execute(&mut map).expect("a map has no errors");

@@ -65,7 +65,9 @@ async fn add_own_group(id: NodeId, node: &Handle) -> Option<SizeGauge> {
         let other = GroupOptions { generation: 2, ..options.clone() };
         let added = node.add_group(other, Some(Box::new(Machine::default()))).await;
         let holds = matches!(added, Err(GroupError::Differs { .. } | GroupError::ShuttingDown));
-        check(Check::Lifecycle, holds, || format!("other options claim a group: {added:?}"));
+        check(Check::Lifecycle, holds, || {
+            format!("a group is claimed with different options: {added:?}")
+        });
     }
     let (gauge, defect) = (SizeGauge::default(), Defect::draw(id));
     let machine = Machine {
@@ -104,7 +106,10 @@ async fn read_locally(caller: &Caller, gauge: &SizeGauge) {
         if let Ok(index) = caller.group.barrier().await {
             let (seen, named) = (gauge.keys() as usize, history(OWN, |it| it.version_at(index)));
             check(Check::Barrier, seen >= named && named >= floor, || {
-                format!("after version {floor}, a barrier for {named} shows the program {seen}")
+                format!(
+                    "after version {floor}, the program sees a barrier for version {named}, but \
+                     reads version {seen}"
+                )
             });
         }
     }

@@ -105,7 +105,7 @@ impl Operator {
             let heads = healthy.map(|node| handle(node)?.with_catalog(|it| it.head));
             (BTreeSet::from_iter(heads), self.configurations())
         };
-        within(Check::Still, CONVERGENCE, "the controller to rest", async || {
+        within(Check::Still, CONVERGENCE, "the controller to become idle", async || {
             let before = look();
             // Longer than it waits before it balances.
             sleep(Duration::from_millis(3_500)).await;
