@@ -108,22 +108,22 @@ impl Index {
     }
 }
 
-/// A group's number on the wire: 0 is the default group (the one that legacy frames mean),
-/// `1..=i32::MAX` are ordinary. Negative numbers cannot be made: they are invalid everywhere.
+/// Identifies a group. 0 is the default group, which legacy (NuRaft) frames address implicitly, and
+/// `1..=i32::MAX` are ordinary groups. Negative ids are invalid, and cannot be constructed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct GroupId(i32);
 
 impl GroupId {
-    /// The group that version 0 frames belong to.
+    /// The default group, 0. Legacy (version 0) frames always belong to it.
     pub const DEFAULT: Self = Self(0);
 
-    /// The group of this number, or `None` for a negative one.
+    /// Creates a group id. Returns `None` if `id` is negative.
     pub const fn new(id: i32) -> Option<Self> {
         if id < 0 { None } else { Some(Self(id)) }
     }
 
-    /// The number, `0..=i32::MAX`.
+    /// Returns the id as a number in `0..=i32::MAX`.
     pub const fn get(self) -> i32 {
         self.0
     }
@@ -142,13 +142,14 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// Names the content of an entry: the same id means the same bytes (Log Matching, Raft paper §5.3).
-/// Ordered by term first: exactly the "more up-to-date" order of §5.4.1.
+/// Identifies a log entry. Entries with the same id have the same contents (Log Matching, Raft
+/// paper §5.3). Ids are ordered by term, then by index, which is the "more up-to-date" order of
+/// §5.4.1.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct EntryId {
-    /// Term of the leader that made the entry.
+    /// The term of the leader that created the entry.
     pub term: Term,
     /// Position in the log.
     pub index: Index,

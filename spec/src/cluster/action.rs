@@ -19,43 +19,44 @@ pub struct Plan {
     pub waits: BTreeMap<GroupId, Wait>,
 }
 
-/// Something that one node is to do to one incarnation of a group.
+/// An operation that the controller tells one node to perform on one incarnation of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Action {
-    /// Who does it.
+    /// The node that performs the operation.
     pub node: NodeId,
     /// The group.
     pub group: GroupId,
-    /// The incarnation that it was planned for.
+    /// The group incarnation that the action was planned for.
     pub incarnation: Incarnation,
-    /// What is done.
+    /// The operation to perform.
     pub operation: Operation,
 }
 
-/// See [`Action`].
+/// The operation of an [`Action`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Operation {
-    /// Create a founder's replica, as the group's record describes it.
+    /// Creates the replica of an initial member, as described by the group's catalog record.
     Create,
-    /// Delete the replica with its data.
+    /// Deletes the replica and its data.
     Delete,
-    /// Start a membership change. The group adds before it removes.
+    /// Starts a membership change. The group adds members before it removes any.
     Change {
-        /// The index of the configuration that it was planned on.
+        /// The log index of the membership that the change was planned against.
         on: Index,
-        /// The new members.
+        /// The target membership.
         goal: Goal,
     },
-    /// Transfer the leadership to this node.
+    /// Transfers leadership to the given node.
     Lead(NodeId),
-    /// Start the first election of a new Raft group now. It only saves an election timeout.
+    /// Starts the first election of a new Raft group immediately. This is an optimization that
+    /// avoids waiting for an election timeout.
     Campaign,
 }
 
-/// What a group that differs from the intent is waiting for.
+/// What a group is waiting for before it matches its desired state in the catalog.
 #[derive(
     Clone,
     Copy,
@@ -111,7 +112,7 @@ pub enum Wait {
 }
 
 impl Wait {
-    /// Whether the controller is working on it, rather than blocked.
+    /// Returns whether the controller is making progress on the group, rather than being blocked.
     pub const fn is_progress(self) -> bool {
         use Wait::{Creating, Deleting, Moving, Policy, Recording, Transferring};
         matches!(self, Recording | Creating | Deleting | Moving | Transferring | Policy)

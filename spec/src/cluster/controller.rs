@@ -37,15 +37,15 @@ const STABLE_MS: u64 = 30_000;
 /// Balancing waits for so much calm, so that nodes that join together cause one round of moves.
 const CALM_MS: u64 = 3_000;
 
-/// A group that differs from the intent.
+/// The controller's pending work for a group that differs from its desired state in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Task {
-    /// What it waits for.
+    /// What the group is waiting for.
     pub wait: Wait,
-    /// Since when, on the controller's clock.
+    /// When the wait began, in milliseconds on the controller's clock.
     pub since_ms: u64,
-    /// When its turn came; `None` while it is queued behind other groups.
+    /// When the task started, on the same clock, or `None` while it is queued behind other groups.
     pub started_ms: Option<u64>,
     /// The next actions.
     pub actions: Vec<Action>,

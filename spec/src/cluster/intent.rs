@@ -168,9 +168,9 @@ pub enum GroupState {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Operator {
-    /// With a client certificate whose common name is the operator's name.
+    /// The operator presents a client certificate whose Common Name is the operator's name.
     Certificate,
-    /// With the password of this bcrypt hash.
+    /// The operator presents a password. Contains its bcrypt hash.
     Password(String),
 }
 

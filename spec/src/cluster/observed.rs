@@ -100,11 +100,11 @@ impl Replica {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Presence {
-    /// It reports.
+    /// The node is sending status reports.
     Up,
-    /// It does not report, but a node that does is connected to it.
+    /// The node is not sending status reports, but a reporting node is connected to it.
     Silent,
-    /// Nobody is connected to it.
+    /// No reporting node is connected to the node.
     Down,
 }
 

@@ -67,25 +67,25 @@ impl Params {
     }
 }
 
-/// Why [`Params::new`] refused.
+/// Why [`Params::new`] rejected the parameters of a PBFT group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadParams {
-    /// Too few members to tolerate one that lies, or too many.
+    /// There are too few members to tolerate one Byzantine fault, or too many members.
     Members {
-        /// How many were named.
+        /// The number of members that were listed.
         count: usize,
     },
-    /// Not a node id.
+    /// A node id is invalid.
     InvalidId {
         /// The id.
         id: NodeId,
     },
-    /// One node, two votes.
+    /// A node is listed twice.
     TwiceNamed {
         /// The id.
         id: NodeId,
     },
-    /// No batch could ever be proposed.
+    /// The limit on uncommitted batches is 0, so no batch could ever be proposed.
     NoBatches,
 }
 

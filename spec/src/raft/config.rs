@@ -81,9 +81,9 @@ impl Part {
 /// The complete desired membership of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Goal {
-    /// 1 to [`VOTERS_MAX`].
+    /// The voters: at least 1, and at most [`VOTERS_MAX`].
     pub voters: NodeSet,
-    /// None of them is a voter.
+    /// The learners. A node cannot be both a voter and a learner.
     pub learners: NodeSet,
 }
 
@@ -104,7 +104,7 @@ pub enum BadConfig {
          {0}"
     )]
     Members(usize),
-    /// Not a node id.
+    /// A node id is invalid.
     #[error("{0} is not a valid node id")]
     InvalidId(NodeId),
     /// A node is listed twice.

@@ -17,22 +17,23 @@ use super::{
 };
 use crate::Index;
 
-/// Why a change of the members does not begin.
+/// Why Raft rejected a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
-    /// This member does not lead, or must commit something first.
+    /// This member is not the leader, or must first commit an entry, such as an earlier membership
+    /// change.
     #[error(
         "the leader is newly elected, is committing a membership change, or is transferring \
          leadership; try again"
     )]
     NotNow,
-    /// The request names another configuration than the newest, which has this index.
+    /// The request is not based on the latest membership. Contains the log index of the latest one.
     #[error(
         "the membership was changed concurrently, at index {0}; check the current members and \
          retry"
     )]
     Outdated(Index),
-    /// The goal is no configuration.
+    /// The target membership is invalid.
     #[error(transparent)]
     Bad(#[from] BadConfig),
 }

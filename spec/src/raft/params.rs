@@ -29,19 +29,19 @@ impl FromIterator<NodeId> for NodeSet {
 }
 
 impl NodeSet {
-    /// The empty set.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The set of one node.
+    /// Creates a set that contains one node.
     pub fn of(id: NodeId) -> Self {
         let mut set = Self::default();
         set.insert(id);
         set
     }
 
-    /// Adds a node. False when it was there already.
+    /// Adds a node. Returns `false` if it was already in the set.
     pub fn insert(&mut self, id: NodeId) -> bool {
         self.0.binary_search(&id).map_err(|at| self.0.insert(at, id)).is_err()
     }
@@ -51,12 +51,12 @@ impl NodeSet {
         self.0.contains(&id)
     }
 
-    /// How many nodes there are.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

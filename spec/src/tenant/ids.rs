@@ -4,13 +4,13 @@ use alloc::string::String;
 use core::{fmt, str::FromStr};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// Distinguishes tenants that had the same name one after the other.
+/// Distinguishes tenants that have had the same name at different times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TenantId(Hex<8>);
 
 impl TenantId {
-    /// From a random number.
+    /// Creates an id from a random number.
     pub const fn new(random: u64) -> Self {
         Self(Hex(random.to_be_bytes()))
     }
@@ -70,7 +70,7 @@ impl FromStr for Fingerprint {
     }
 }
 
-/// A text is not a [`TenantId`], or not a [`Fingerprint`].
+/// The error for a string that is not a valid [`TenantId`] or [`Fingerprint`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected {digits} hexadecimal digits")]
 pub struct InvalidHex {

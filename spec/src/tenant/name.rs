@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String")]
 pub struct TenantName(String);
 
-/// A tenant name is not a DNS label.
+/// The error for a tenant name that is not a DNS label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a tenant name must be a DNS label: 1 to 63 lowercase letters, digits or hyphens, with no \

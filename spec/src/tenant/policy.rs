@@ -13,24 +13,25 @@ pub enum TenantState {
     Serving,
     /// It rejects all clients until it is resumed.
     Suspended,
-    /// It never serves again. Operators can back up its data until that is purged.
+    /// The tenant permanently rejects clients. Operators can back up its data until it is purged.
     Deleted,
 }
 
-/// What a tenant may use. `None` leaves only the limits of the node.
+/// A tenant's resource limits. Where a field is `None`, only the node's own limits apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Bytes of keys and values with their history, of leases, and of users.
+    /// The storage quota in bytes, which covers keys and values with their history, leases, and
+    /// users.
     pub quota_bytes: Option<u64>,
-    /// Leases.
+    /// The maximum number of leases.
     pub leases: Option<u64>,
-    /// Requests per second, on each node.
+    /// The maximum number of requests per second on each node.
     pub rate: Option<u64>,
-    /// Connections, on each node.
+    /// The maximum number of connections on each node.
     pub connections: Option<u64>,
-    /// Watches, on each node.
+    /// The maximum number of watches on each node.
     pub watches: Option<u64>,
 }
 

@@ -7,11 +7,12 @@ use core::{fmt, str::FromStr};
 /// Leaves room for the longest tenant name in a DNS name of 253 bytes.
 const DOMAIN_BYTES_MAX: usize = 253 - 64;
 
-/// The DNS domain below which server names select tenants: `acme.db.example` in `db.example`.
+/// The parent domain of tenant host names. With `db.example`, the server name `acme.db.example`
+/// selects the tenant `acme`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Domain(String);
 
-/// A text is not a [`Domain`].
+/// The error for a string that is not a valid [`Domain`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the tenants' domain must be {}", Domain::ALLOWED)]
 #[non_exhaustive]
@@ -22,12 +23,13 @@ impl Domain {
     pub const ALLOWED: &'static str =
         "a DNS name of up to 189 characters, such as \"db.example\", without a wildcard or port";
 
-    /// In lowercase, without a trailing dot.
+    /// Returns the domain in lowercase, without a trailing dot.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// What precedes the domain in `host`, if that is below it.
+    /// Returns the labels that precede this domain in `host`, or `None` if `host` is not a
+    /// subdomain of it.
     pub fn subdomain<'a>(&self, host: &'a str) -> Option<&'a str> {
         let host = host.trim_end_matches('.');
         let (head, tail) = host.split_at_checked(host.len().checked_sub(self.0.len())?)?;

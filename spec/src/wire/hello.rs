@@ -46,14 +46,15 @@ pub const HELLO_BYTES_MAX: usize = 1024;
 const HELLO_BYTES_WATERMARKS: usize = HELLO_BYTES_NODE + 32;
 const CRC_OFFSET: usize = 12;
 
-/// Names a cluster: nodes of different clusters never talk.
+/// Identifies a cluster. Nodes of different clusters reject each other's connections.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct ClusterId(pub u128);
 
-/// Names one life of a data folder: minted with it, never copied. A wiped disk under an old node id
-/// has another one and is refused.
+/// Identifies a data directory. The id is generated when the directory is created, and is never
+/// reused. A node whose disk was wiped has a new store id, so peers reject it under its old node
+/// id.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -84,27 +85,28 @@ impl Starts {
     }
 }
 
-/// A start of a peer's folder, as it is remembered of the last meeting.
+/// Identifies one start of a peer's process, as recorded at the last handshake with it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Start {
-    /// The folder's count of starts.
+    /// How many times the peer has started with its data directory.
     pub boot: u64,
-    /// The start's number.
+    /// A random number chosen at this start.
     pub number: u32,
 }
 
 impl Start {
-    /// Stands for any start of release 0.1.
+    /// A placeholder for any start of a peer that runs release 0.1.
     pub const UNCOUNTED: Self = Self { boot: 1, number: 0 };
 
-    /// Whether the peer ran release 0.1: its hello has no numbers of starts, and a random `boot`.
+    /// Returns whether the peer ran release 0.1, whose handshake has no start numbers and a random
+    /// `boot`.
     pub const fn is_uncounted(self) -> bool {
         self.boot != 0 && self.number == 0
     }
 }
 
 impl ClusterId {
-    /// What a client says that knows only an address. No cluster has this id.
+    /// The wildcard id, sent by a client that knows only a node's address. No cluster has this id.
     pub const ANY: Self = Self(0);
 }
 

@@ -23,7 +23,7 @@ pub use transfers::TransferStatus;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, ops::Deref};
 
-/// Response to `GET /v1/status`: the fields of [`NodeStatus`], and further ones beside them.
+/// Response to `GET /v1/status`: the fields of [`NodeStatus`], plus those added by later releases.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StatusAnswer {
@@ -33,7 +33,7 @@ pub struct StatusAnswer {
     /// The format version of the data directory; absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_format: Option<u32>,
-    /// The alarms that [`NodeStatus::alarms`] has no kind for.
+    /// Active alarms whose kinds [`NodeStatus::alarms`] cannot represent.
     #[serde(default)]
     pub named_alarms: Vec<NamedAlarm>,
     /// The `zone` of the node's configuration.
@@ -45,7 +45,7 @@ pub struct StatusAnswer {
     /// Per-group priorities, which override `priority`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group_priorities: BTreeMap<i32, u8>,
-    /// What this node sends to replicas that are catching up; at most 1,000, running ones first.
+    /// This node's transfers to replicas that are catching up: at most 1,000, running ones first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<TransferStatus>,
 }
@@ -76,23 +76,23 @@ impl Deref for StatusAnswer {
 /// A summary of a node, its peers, its disk and its groups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The node.
+    /// The node id.
     pub node: u32,
-    /// Its cluster: `0x` and 32 hexadecimal digits.
+    /// The cluster id: `0x` followed by 32 hexadecimal digits.
     pub cluster: String,
-    /// Version of the program.
+    /// The Roadstead version.
     pub version: String,
-    /// Operating system's id of the process.
+    /// The process id.
     pub pid: u32,
-    /// Seconds since the process began.
+    /// Seconds since the process started.
     pub uptime_seconds: f64,
     /// The address that the port is bound to.
     pub listen: String,
     /// The other nodes, ascending by id.
     pub peers: Vec<PeerStatus>,
-    /// The disk.
+    /// Disk and storage statistics.
     pub storage: StorageStatus,
-    /// How many groups are in which state.
+    /// The number of groups in each state.
     pub groups: GroupCounts,
     /// Active alarms; empty if the node is healthy. An alarm clears when its cause is resolved.
     #[serde(default)]
@@ -123,7 +123,7 @@ impl AlarmKind {
     /// Every kind.
     pub const ALL: [Self; 1] = [Self::NoSpace];
 
-    /// The name in JSON, metrics and texts.
+    /// Returns the name used in JSON, metrics and messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::NoSpace => "no_space",
@@ -140,16 +140,16 @@ impl fmt::Display for AlarmKind {
 /// A peer as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerStatus {
-    /// The peer.
+    /// The peer's node id.
     pub id: u32,
     /// The peer's address.
     pub addr: String,
     /// The state of the connection.
     pub state: PeerState,
-    /// The header that was negotiated: 0 legacy, 1 extended; absent while not connected.
+    /// The negotiated header version: 0 for legacy, 1 for extended. Absent while disconnected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header_version: Option<u8>,
-    /// Why it is not connected, with what to do.
+    /// Why the peer is disconnected, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -186,7 +186,7 @@ pub struct StorageStatus {
     pub reserve_bytes: u64,
 }
 
-/// How many groups of this node are in which state.
+/// The number of groups on this node in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupCounts {
     /// All groups on this node.
@@ -233,22 +233,22 @@ pub struct GroupStatus {
     pub role: Role,
     /// The leader that this node knows.
     pub leader: Option<u32>,
-    /// Raft's term, PBFT's view.
+    /// The current Raft term or PBFT view.
     pub epoch: u64,
     /// First index that is still in the log.
     pub first: u64,
     /// Last index in the log.
     pub last: u64,
-    /// Raft: the term of that entry.
+    /// Raft only: the term of the last entry.
     #[serde(default)]
     pub last_epoch: u64,
-    /// Last index known to be on a quorum.
+    /// The commit index, as known to this node.
     pub commit: u64,
     /// Last index applied to the state machine.
     pub applied: u64,
-    /// Last index of the newest snapshot; 0: none.
+    /// The last index that the latest snapshot covers, or 0 if there is no snapshot.
     pub snapshot: u64,
-    /// The other members; filled by the leader only.
+    /// The replication progress of the other members. Only the leader reports it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub progress: Vec<MemberProgress>,
     /// Queue lengths.
@@ -273,12 +273,12 @@ pub struct Equivocation {
     pub view: u64,
     /// The two signed messages, in hexadecimal.
     pub signed: [String; 2],
-    /// Its Ed25519 signatures for them, hexadecimal.
+    /// The primary's Ed25519 signatures of the two messages, in hexadecimal.
     pub signatures: [String; 2],
 }
 
 impl Equivocation {
-    /// What it means, and what to do.
+    /// A message for operators that explains the problem and how to resolve it.
     pub const ADVICE: &'static str = "the member signed conflicting proposals for one log position, so it is Byzantine or its \
          key is stolen; stop that node, and replace it (docs/protocols.md, When a member lies)";
 }
@@ -293,10 +293,10 @@ pub enum GroupState {
     Recovering,
     /// The replica has stopped permanently; other replicas keep running.
     Failed {
-        /// Why, and what to do.
+        /// The cause of the failure, and how to resolve it.
         reason: String,
     },
-    /// It is being removed.
+    /// The replica is being removed.
     Removing,
 }
 
@@ -304,13 +304,13 @@ pub enum GroupState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// It orders the writes.
+    /// The Raft leader or PBFT primary, which orders the writes.
     Leader,
-    /// It follows the leader.
+    /// A member that replicates from the leader.
     Follower,
-    /// It seeks votes.
+    /// A member that is campaigning for leadership.
     Candidate,
-    /// The group does not run here.
+    /// The group is not running on this node.
     None,
 }
 
@@ -321,7 +321,7 @@ pub struct MemberProgress {
     pub node: u32,
     /// Last index known to be in its log.
     pub matched: u64,
-    /// Entries that it lacks.
+    /// The number of entries by which the member lags.
     pub behind: u64,
     /// The replication mode.
     pub flow: Flow,
@@ -346,11 +346,11 @@ pub struct Queues {
     pub writes: u64,
     /// Bytes of those writes.
     pub write_bytes: u64,
-    /// Reads that wait for their confirmation.
+    /// Linearizable reads that are waiting for a quorum to confirm them.
     pub reads: u64,
     /// Peer messages waiting to be processed.
     pub mailbox: u64,
-    /// Entries of the log that are not durable here yet.
+    /// Log entries that are not yet durable on this node.
     pub persist: u64,
     /// Committed entries that are not applied here yet.
     pub apply: u64,
@@ -362,21 +362,21 @@ pub struct Queues {
 pub struct GroupSpec {
     /// The group id, `0..=i32::MAX`. The type is wider so that an invalid id gets a helpful error.
     pub id: i64,
-    /// Default 1.
+    /// The group's generation. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// Default `kv`.
+    /// The name of the group's service. Defaults to `kv`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
-    /// Node ids.
+    /// The node ids of the initial members.
     pub members: Vec<u32>,
-    /// `raft`; absent means `pbft`.
+    /// `raft` or `pbft`. Defaults to `pbft`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consensus_protocol: Option<String>,
-    /// The text of its genesis, if its service takes one.
+    /// The group's genesis (its initial settings), if the service uses one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub genesis: String,
-    /// No member has the group, under any generation: see `GroupOptions::is_new`.
+    /// Declares that no member has the group, under any generation; see `GroupOptions::is_new`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_new: bool,
 }
@@ -421,12 +421,12 @@ pub struct NextLeader {
 pub struct Led {
     /// The group.
     pub id: i32,
-    /// The node that leads it now.
+    /// The new leader.
     pub leader: u32,
 }
 
-/// Response to `GET /v1/groups/ID/log?from=&to=`: entries `from..=to`, as far as they are in the log;
-/// at most [`LOG_ENTRIES_MAX`].
+/// Response to `GET /v1/groups/ID/log?from=&to=`: the entries in `from..=to` that are still in the
+/// log, at most [`LOG_ENTRIES_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPage {
     /// The group.
@@ -435,7 +435,7 @@ pub struct LogPage {
     pub first: u64,
     /// Last index in the log.
     pub last: u64,
-    /// Last index known to be on a quorum.
+    /// The commit index, as known to this node.
     pub commit: u64,
     /// The entries, in log order.
     pub entries: Vec<LogEntry>,
@@ -444,7 +444,7 @@ pub struct LogPage {
 /// The maximum number of entries in a [`LogPage`]. Request the next page from the following index.
 pub const LOG_ENTRIES_MAX: u64 = 1_000;
 
-/// Bytes of a payload that a [`LogEntry`] shows at most.
+/// The maximum number of payload bytes in the preview of a [`LogEntry`].
 pub const LOG_PREVIEW_BYTES: usize = 64;
 
 /// One entry of a log.
@@ -477,7 +477,7 @@ pub enum EntryKind {
     Batch,
     /// PBFT: a node's signature for the commands that follow.
     Bundle,
-    /// PBFT: every member takes the digest of its state here.
+    /// PBFT: a checkpoint, at which every member computes the digest of its state.
     Checkpoint,
     /// Raft: a membership change.
     Members,
@@ -492,12 +492,12 @@ pub struct Routed {
     pub group: i32,
 }
 
-/// Response to `GET /v1/routes?range=KEY,END`: the parts into which the routes cut a range,
-/// ascending. The range is written as for [`Routed`].
+/// Response to `GET /v1/routes?range=KEY,END`: the range, split at route boundaries, in ascending
+/// order. The range has the same format as for [`Routed`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RoutedParts {
-    /// Each begins where the one before ends.
+    /// The subranges. Each starts where the previous one ends.
     pub parts: Vec<RoutedPart>,
 }
 
@@ -511,9 +511,9 @@ impl FromIterator<RoutedPart> for RoutedParts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RoutedPart {
-    /// Its first key, hexadecimal.
+    /// The first key, in hexadecimal.
     pub key: String,
-    /// Its end, written as that of the range.
+    /// The end of the subrange, in the same format as `END` in the request.
     pub range_end: String,
     /// Null if these keys are not routed to any group.
     pub group: Option<i32>,
@@ -529,11 +529,11 @@ impl RoutedPart {
 /// The body of every error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
-    /// What failed, on which object, why.
+    /// The error message: what failed, on which object, and why.
     pub error: String,
     /// A machine-readable error code.
     pub code: ErrorCode,
-    /// What to do.
+    /// A suggestion for how to resolve the error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
 }
@@ -542,25 +542,25 @@ pub struct ErrorBody {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorCode {
-    /// The request itself is wrong.
+    /// The request is invalid.
     BadRequest,
-    /// The caller may not do this: see `docs/operate/access.md`.
+    /// The caller lacks permission; see `docs/operate/access.md`.
     Forbidden,
     /// No such path.
     NotFound,
-    /// The path does not know this method.
+    /// The path does not support this HTTP method.
     MethodNotAllowed,
     /// No such group on this node.
     NoSuchGroup,
     /// The group already exists.
     AlreadyRegistered,
-    /// This incarnation was removed; a higher generation makes a new group.
+    /// This incarnation of the group was removed. Use a higher generation to create a new group.
     Removed,
     /// A queue or limit is full; retry later.
     Busy,
     /// Temporarily unavailable: there is no leader, or the node is recovering or shutting down.
     Unavailable,
-    /// A write may have happened, or may still happen: read before writing again.
+    /// A write may have been applied, or may still be applied. Read the state before retrying.
     OutcomeUnknown,
     /// Data on disk is corrupt or unreadable.
     Damaged,
@@ -571,7 +571,7 @@ pub enum ErrorCode {
 }
 
 impl ErrorCode {
-    /// The HTTP status that goes with it.
+    /// Returns the corresponding HTTP status code.
     pub const fn http_status(self) -> u16 {
         match self {
             Self::BadRequest => 400,

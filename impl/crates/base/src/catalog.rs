@@ -11,13 +11,14 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 /// How many tasks of each kind a [`Progress`] lists.
 const TASKS_MAX: usize = 100;
 
-/// One history of the catalog. A restore or a rebuild begins a later one.
+/// Identifies one history of the catalog. Restoring or rebuilding the catalog starts a new lineage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Lineage {
-    /// Orders the lineages; 0 for none.
+    /// The lineage's sequence number, unrelated to Raft terms. Later lineages have higher numbers,
+    /// and 0 means that there is no lineage.
     pub epoch: u64,
-    /// The group that stores it.
+    /// The group that stores the catalog.
     pub group: GroupId,
     /// That group's incarnation.
     pub incarnation: Incarnation,
@@ -27,9 +28,9 @@ pub struct Lineage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Head {
-    /// Its history.
+    /// The lineage that this version belongs to.
     pub lineage: Lineage,
-    /// Counts the records that were written.
+    /// The number of records written so far.
     pub revision: u64,
 }
 
@@ -53,13 +54,13 @@ pub struct Listing {
     pub records: Vec<Record>,
 }
 
-/// A request has been recorded.
+/// The response to a request that the catalog has recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Applied {
-    /// The version that includes it.
+    /// The catalog version that includes the request.
     pub head: Head,
-    /// The groups whose records it wrote.
+    /// The groups whose catalog records the request wrote.
     pub groups: Vec<GroupId>,
 }
 
@@ -72,21 +73,22 @@ impl Applied {
     }
 }
 
-/// What a controller still has to do.
+/// The remaining work of the controller, which reconciles the cluster with the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The node that runs it.
+    /// The node that runs the controller.
     pub controller: NodeId,
-    /// The version of the catalog that it works on.
+    /// The catalog version that the controller is working from.
     pub head: Head,
-    /// Its clock, to which the times of tasks refer.
+    /// The controller's current time in milliseconds. The timestamps in `tasks` use the same clock.
     pub now_ms: u64,
-    /// The nodes as it sees them.
+    /// The liveness of each node, as seen by the controller.
     pub nodes: BTreeMap<NodeId, Presence>,
     /// The number of waiting groups, by reason.
     pub waiting: BTreeMap<Wait, usize>,
-    /// Up to 100 groups for each of those, with the ones that have started first.
+    /// The tasks of up to 100 groups for each reason in `waiting`. Started tasks are selected
+    /// before queued ones.
     pub tasks: BTreeMap<GroupId, Task>,
 }
 

@@ -22,7 +22,7 @@ pub enum Space {
     State,
 }
 
-/// One change of a batch.
+/// A single write in a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Insert or overwrite.
@@ -31,10 +31,11 @@ pub enum Change {
     Delete(Space, Bytes),
 }
 
-/// Changes that become visible and durable together, or not at all; later changes of a key win.
+/// A set of changes that become visible and durable atomically. If a key is changed more than once,
+/// the last change wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// In order.
+    /// The changes, in the order in which they are applied.
     pub changes: Vec<Change>,
 }
 
@@ -50,10 +51,10 @@ impl Batch {
     }
 }
 
-/// What a commit waits for.
+/// The durability that a commit must reach before it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// Survives the end of the process, not a power cut.
+    /// The batch survives a process crash, but not a power failure.
     Buffered,
     /// On disk when the call returns (fdatasync).
     Synced,

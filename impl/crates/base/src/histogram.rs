@@ -5,7 +5,8 @@ use std::{
     time::Duration,
 };
 
-/// Upper bounds of the buckets, in microseconds; one more bucket takes the rest.
+/// The upper bounds of the histogram buckets, in microseconds. An additional overflow bucket counts
+/// longer durations.
 pub const BOUNDS_US: [u64; 18] = [
     50, 100, 150, 200, 300, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000,
     500_000, 1_000_000, 5_000_000, 10_000_000,
@@ -22,7 +23,7 @@ pub struct Histogram {
 }
 
 impl Histogram {
-    /// Counts one duration.
+    /// Records one duration.
     pub fn record(&self, took: Duration) {
         let micros = took.as_micros();
         let bucket = BOUNDS_US.partition_point(|bound| u128::from(*bound) < micros);
@@ -37,13 +38,13 @@ impl Histogram {
         Duration::from_nanos(self.nanos.load(Relaxed))
     }
 
-    /// How many durations each bucket has; not cumulative.
+    /// Returns the number of samples in each bucket. The counts are not cumulative.
     pub fn counts(&self) -> Counts {
         self.counts.each_ref().map(|count| count.load(Relaxed))
     }
 
-    /// The given quantile in seconds, as the upper bound of its bucket; 0 if the histogram is
-    /// empty.
+    /// Returns the given quantile in seconds, as the upper bound of its bucket, or 0 if the
+    /// histogram is empty. A quantile in the overflow bucket is reported as the highest bound.
     pub fn quantile(&self, share: f64) -> f64 {
         quantile(&self.counts(), share)
     }

@@ -53,7 +53,7 @@ impl PublicKey {
         VerifyingKey::from_bytes(bytes).ok().filter(|key| !key.is_weak()).map(Self)
     }
 
-    /// Its 32 bytes.
+    /// Returns the key's 32-byte encoding.
     pub fn as_bytes(&self) -> &[u8; 32] {
         self.0.as_bytes()
     }
@@ -203,7 +203,7 @@ pub fn read_secret(file: &Path) -> Result<String, KeyError> {
 /// A node's private key and the public keys of all nodes.
 #[derive(Clone, Debug)]
 pub struct Keyring {
-    /// The cluster that they belong to.
+    /// The id of the cluster that the keys belong to.
     pub cluster: u128,
     /// This node's private key.
     pub own: SecretKey,
@@ -216,7 +216,7 @@ pub struct Keyring {
 pub type Verify = fn(&PublicKey, &[u8], &Signature) -> bool;
 
 impl Keyring {
-    /// The keys of a node of this cluster.
+    /// Creates a keyring for a node of the given cluster.
     pub fn new(cluster: u128, own: SecretKey, nodes: BTreeMap<NodeId, PublicKey>) -> Self {
         Self { cluster, own, nodes, verify: PublicKey::has_signed }
     }

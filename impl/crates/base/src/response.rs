@@ -69,7 +69,7 @@ pub enum NoAnswer {
 /// Why a request was rejected. A rejected request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejection {
-    /// Another node leads the group.
+    /// This node is not the group's leader.
     #[error(
         "this node is not the group's leader; {}",
         leader.map_or("no leader is known, try again".into(), |id| format!("send the request to node {id}"))

@@ -75,12 +75,12 @@ pub const KEY_BYTES_MAX: usize = 32 << 10;
 /// The maximum value length in bytes. An item must fit in one snapshot frame.
 pub const VALUE_BYTES_MAX: usize = 33 << 20;
 
-/// Changes a group's data; commits together with the applied index. Reads see the transaction's own
-/// writes.
+/// Write access to a group's data. The writes are committed atomically with the applied index, and
+/// reads see the transaction's own writes.
 pub trait StateWrite: StateRead {
-    /// Inserts or overwrites. A key above [`KEY_BYTES_MAX`] or a value above [`VALUE_BYTES_MAX`]
-    /// stops the group when `apply` returns: answer commands that would need one with an error of
-    /// your own.
+    /// Inserts or overwrites a key. A key longer than [`KEY_BYTES_MAX`] or a value longer than
+    /// [`VALUE_BYTES_MAX`] stops the group when `apply` returns, so reject such commands with an
+    /// error in their response.
     fn put(&mut self, key: Bytes, value: Bytes);
     /// Removes a key. A missing key is not an error.
     fn delete(&mut self, key: Bytes);
@@ -96,7 +96,7 @@ pub trait StateWrite: StateRead {
     }
 }
 
-/// A test of the bytes of a command or query. It must be quick: it runs on the event loop.
+/// A predicate on an encoded command or query. It must be fast, because it runs on the event loop.
 pub type Predicate = fn(&[u8]) -> bool;
 
 /// An alias of [`Predicate`].
@@ -207,12 +207,13 @@ impl Genesis<'_> {
     }
 }
 
-/// A deterministic state machine: the same commands in the same order give the same data and the
-/// same answers on every member.
+/// A deterministic state machine: the same commands in the same order must produce the same data
+/// and the same responses on every member.
 pub trait StateMachine: Send + 'static {
-    /// Called before [`StateMachine::open`], perhaps more than once, and always with the same text.
-    /// A group that is restored from a backup gets the incarnation of the saved group from then
-    /// on. By default a machine takes no genesis.
+    /// Receives the group's initial parameters. Called before [`StateMachine::open`], possibly more
+    /// than once, and always with the same text. After a group is restored from a backup, it
+    /// receives the incarnation of the group that was backed up. The default implementation accepts
+    /// only an empty text.
     ///
     /// # Errors
     /// Return a message that explains how to correct the text. The group is then not created.
@@ -220,8 +221,8 @@ pub trait StateMachine: Send + 'static {
         genesis.expect_empty()
     }
 
-    /// Rebuilds what the machine keeps in memory; called once at start and again after a snapshot
-    /// has replaced the data.
+    /// Rebuilds the in-memory state from `state`. Called once at startup, and again after a
+    /// snapshot has replaced the data.
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         let _ = state;
         Ok(())
@@ -309,7 +310,8 @@ pub trait StateMachine: Send + 'static {
     }
 
     /// Returns a predicate for commands and queries that only nodes may send, such as those that
-    /// name a user whom a node has authenticated. Clients of the port are refused. Default: none.
+    /// name a user whom a node has authenticated. Matching requests from clients are rejected. By
+    /// default no request matches.
     fn is_for_nodes(&self) -> Predicate {
         |_| false
     }
@@ -380,9 +382,10 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
-    /// Clients may have been unable to write for some time: an entry of a new leader was applied,
-    /// or the leader was paused, had no quorum, or refused a [renewal](StateMachine::is_renewal).
-    /// Called right before [`StateMachine::time_passed`], and under the same rule.
+    /// Signals that clients may have been unable to write for some time: an entry of a new leader
+    /// was applied, or the leader was paused, had no quorum, or rejected a
+    /// [renewal](StateMachine::is_renewal). Called right before [`StateMachine::time_passed`]. Like
+    /// that method, it must not affect stored data or responses to commands.
     fn leader_changed(&mut self) {}
 
     /// Whether a query takes more than about a millisecond. It then runs on another thread and

@@ -33,7 +33,7 @@ pub struct TenantInfo {
     pub replicas: usize,
     /// Its group's voters and learners.
     pub members: Vec<NodeId>,
-    /// What it may use.
+    /// The tenant's resource limits.
     pub limits: Limits,
     /// Whether it accepts anonymous clients while its authentication is disabled.
     pub is_public: bool,
@@ -45,11 +45,12 @@ pub struct TenantInfo {
     pub deleted_at: Option<u64>,
     /// When its data will be purged.
     pub purge_at: Option<u64>,
-    /// What it uses. Only `GET` reports this, `health` and `causes`.
+    /// The tenant's resource usage. This field, `health` and `causes` are set only in responses to
+    /// `GET`.
     pub usage: Option<TenantUsage>,
     /// The health of its group.
     pub health: Option<Health>,
-    /// What is wrong with it.
+    /// The causes of the tenant's health problems, if any.
     #[serde(default)]
     pub causes: Vec<String>,
 }
@@ -82,16 +83,17 @@ impl TenantInfo {
     }
 }
 
-/// `GET /v1/tenants`.
+/// Response to `GET /v1/tenants`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct TenantList {
-    /// In the order of their names, including deleted ones that are not purged yet.
+    /// The tenants, sorted by name, including deleted ones that are not purged yet.
     pub tenants: Vec<TenantInfo>,
-    /// The domain below which this node serves tenants by name.
+    /// The parent domain of tenant host names on this node: `NAME.domain` selects the tenant
+    /// `NAME`.
     pub domain: Option<String>,
-    /// The catalog did not respond, so the list is this node's copy.
+    /// Whether the list comes from this node's cached copy, because the catalog did not respond.
     pub is_stale: bool,
 }
 
@@ -100,12 +102,14 @@ pub struct TenantList {
 #[serde(default)]
 #[non_exhaustive]
 pub struct TenantResponse {
-    /// `None` if a tenant that was to be deleted does not exist.
+    /// The tenant, or `None` if the request was to delete a tenant that does not exist.
     pub tenant: Option<TenantInfo>,
-    /// False if the tenant already was as requested.
+    /// Whether the request changed anything. `false` if the tenant was already in the requested
+    /// state.
     pub changed: bool,
-    /// The domain below which this node serves tenants by name.
+    /// The parent domain of tenant host names on this node: `NAME.domain` selects the tenant
+    /// `NAME`.
     pub domain: Option<String>,
-    /// What the operator should know.
+    /// Warnings to show to the operator.
     pub warnings: Vec<String>,
 }

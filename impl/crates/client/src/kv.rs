@@ -115,7 +115,7 @@ impl KvClient {
         expect!(self, self.change(&Request::Compact(request)).await?, Compact)
     }
 
-    /// Removes some superseded data; call it again while the response says `pending`.
+    /// Removes a batch of compacted data. Call it again while `pending` is set in the response.
     pub async fn sweep(&self) -> Result<SweepResponse, KvFailure> {
         expect!(self, self.change(&Request::Sweep).await?, Sweep)
     }

@@ -303,9 +303,9 @@ impl DeleteRangeRequest {
 /// A transaction. Executes `success` if all comparisons succeed and `failure` otherwise, in one
 /// revision.
 ///
-/// The compares of the whole tree, nested transactions included, look at the data before the
-/// transaction; the operations see the writes of the operations before them. A key may be put once
-/// only, and not both put and deleted.
+/// All comparisons, including those of nested transactions, are evaluated against the data as it
+/// was before the transaction. Each operation sees the writes of earlier operations. A transaction
+/// may not put a key twice, or both put and delete it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(deserialize = "B: Deserialize<'de>"))]
 pub struct TxnRequest<B = Bytes> {

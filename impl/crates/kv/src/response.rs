@@ -148,9 +148,9 @@ pub struct HashKvResponse {
     /// CRC-32 (IEEE) over the visible items in revision order: 12 bytes of revision, then the
     /// stored item.
     pub hash: u32,
-    /// The revision hashed at.
+    /// The revision at which the hash was computed.
     pub hash_revision: i64,
-    /// The compact revision hashed from; -1 if there never was a compaction.
+    /// The compaction revision at which the hash starts, or -1 if the store was never compacted.
     pub compact_revision: i64,
 }
 
@@ -210,10 +210,11 @@ pub enum KvError {
     /// A lease together with `ignore_lease`.
     #[error("etcdserver: lease is provided")]
     LeaseProvided,
-    /// A put with a lease that does not exist.
+    /// The lease does not exist.
     #[error("etcdserver: requested lease not found")]
     LeaseNotFound,
-    /// More than [`super::TXN_OPS_MAX`] compares or operations in a branch.
+    /// A transaction has too many comparisons, or too many operations in a branch. The default
+    /// limit is [`super::TXN_OPS_MAX`].
     #[error("etcdserver: too many operations in txn request")]
     TooManyOps,
     /// A transaction that puts a key twice, or puts and deletes it.
@@ -225,10 +226,10 @@ pub enum KvError {
          most 16 deep); use the same version on client and server"
     )]
     Malformed,
-    /// A command of more than [`super::COMMAND_BYTES_MAX`].
+    /// The command exceeds the size limit, which defaults to [`super::COMMAND_BYTES_MAX`].
     #[error("etcdserver: request is too large")]
     TooLarge,
-    /// A query that writes.
+    /// A request that writes was sent as a query.
     #[error("roadstead: a read-only query cannot modify keys; send the request as a write")]
     QueryWrites,
     /// The response exceeds [`super::ANSWER_BYTES_MAX`] for a query, or

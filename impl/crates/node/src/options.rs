@@ -135,7 +135,7 @@ pub(super) fn founding(
 }
 
 impl GroupOptions {
-    /// A Raft group of the first generation.
+    /// Returns the options for a Raft group with generation 1.
     pub fn raft(group: GroupId, service: &str, members: &[NodeId]) -> Self {
         Self {
             group,
@@ -443,8 +443,8 @@ pub enum GroupError {
         /// What is wrong, and what is allowed.
         reason: String,
     },
-    /// A new incarnation of group 0 while the legacy header is spoken, which cannot tell one
-    /// incarnation from another.
+    /// Group 0 was given a generation above 1 while the legacy (NuRaft) header is in use, which
+    /// cannot distinguish generations.
     #[error(
         "group {group}: PeerIsLegacy: a generation above 1 needs the extended header, because the \
          legacy (NuRaft) header cannot distinguish generations; {who} first \
@@ -453,7 +453,7 @@ pub enum GroupError {
     PeerIsLegacy {
         /// Group 0.
         group: GroupId,
-        /// What to switch.
+        /// The configuration change that is needed first.
         who: String,
     },
     /// The node has reached its group limit.

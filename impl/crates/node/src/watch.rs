@@ -29,7 +29,7 @@ pub enum Role {
     Stopped,
 }
 
-/// A group as this node's member sees it.
+/// The state of a group, as seen by this node's replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberState {
@@ -79,7 +79,7 @@ impl MemberState {
 pub struct Watch(watch::Receiver<MemberState>);
 
 impl Watch {
-    /// The newest state.
+    /// Returns the latest state.
     pub fn get(&self) -> MemberState {
         self.0.borrow().clone()
     }

@@ -16,8 +16,8 @@ pub struct Condition {
     pub trouble: Option<Trouble>,
     /// Whether the member forwards requests to the leader. A PBFT member trusts only its own state.
     pub forwards: bool,
-    /// Changes when the group is recreated, which restarts its terms and revisions. 0 if the log
-    /// does not record it.
+    /// An id that changes when the group is recreated, which resets its terms and revisions. It is
+    /// 0 if the log does not record it.
     pub lineage: u64,
     /// Raft's term, PBFT's view.
     pub term: Term,
@@ -119,7 +119,7 @@ impl Trouble {
         }
     }
 
-    /// Whether the member takes part in its group, and is only behind.
+    /// Returns whether the member participates in its group, and is only lagging.
     pub const fn is_lag(self) -> bool {
         matches!(self, Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag)
     }

@@ -66,7 +66,7 @@ pub enum FormatError {
         #[source]
         source: io::Error,
     },
-    /// Another process has the lock.
+    /// Another process holds the directory's lock.
     #[error(
         "data directory {} is in use by process {holder}; stop that process, or give this node \
          its own directory",
@@ -107,7 +107,7 @@ pub enum FormatError {
         /// The configured id.
         expected: u128,
     },
-    /// Written by a later release.
+    /// The directory was written by a later release, in an unsupported format.
     #[error(
         "data directory {} has format {found}, but this program reads formats up to {FORMAT}; use \
          the Roadstead release that wrote the directory, or a later one",
@@ -116,7 +116,7 @@ pub enum FormatError {
     OtherFormat {
         /// The data directory.
         dir: PathBuf,
-        /// Its format.
+        /// The directory's format version.
         found: u32,
     },
     /// The identity file is corrupt.

@@ -41,7 +41,7 @@ const MAGIC: &[u8] = b"FJL\x03";
 pub struct Damage {
     /// The file.
     pub file: PathBuf,
-    /// Where its last good batch ends.
+    /// The offset at which the last intact batch ends.
     pub offset: u64,
     /// The number of the last intact batch in this or an earlier file, if known.
     pub last_batch: Option<u64>,

@@ -159,7 +159,7 @@ type Wrap = dyn Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync;
 
 impl Engines {
     /// Passes each opened database to `wrap`, and makes the node use the result. The wrapper must
-    /// preserve the invariant of [`Engine`].
+    /// preserve the guarantees of [`Engine`].
     pub fn wrapped(
         wrap: impl Fn(Kind, Arc<dyn Engine>) -> Arc<dyn Engine> + Send + Sync + 'static,
     ) -> Self {

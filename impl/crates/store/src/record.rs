@@ -21,13 +21,13 @@ pub enum RecordError {
     /// The record is truncated, or its checksum does not match.
     #[error("checksum mismatch: the data directory is damaged; {REPLACE}")]
     Checksum,
-    /// Written by another version of the program.
+    /// The record has an unsupported format version.
     #[error(
         "the record has version {0}, but this release reads version {VERSION}; use the Roadstead \
          release that wrote the data directory"
     )]
     Version(u8),
-    /// The checksum is right, the content is malformed.
+    /// The checksum matches, but the contents are malformed.
     #[error("failed to decode the record: it was written by a different program or release")]
     Content,
 }

@@ -21,10 +21,10 @@ pub enum Health {
 }
 
 impl Health {
-    /// All of them.
+    /// All variants.
     pub const ALL: &[Self] = &[Self::Ok, Self::Degraded, Self::Unknown, Self::Unavailable];
 
-    /// The name in JSON, metrics and texts.
+    /// Returns the name used in JSON, metrics and messages.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Ok => "ok",

@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 #[non_exhaustive]
 pub struct TenantData {
-    /// Keys.
+    /// The number of keys.
     pub keys: u64,
-    /// The bytes that count towards its quota.
+    /// The bytes that count towards the tenant's quota.
     pub bytes: u64,
-    /// Leases.
+    /// The number of leases.
     pub leases: u64,
-    /// Its own `NOSPACE` alarm is active.
+    /// Whether the tenant's own `NOSPACE` alarm is active.
     pub no_space: bool,
 }
 
-/// What a tenant's clients are doing.
+/// The load from a tenant's clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -27,9 +27,9 @@ pub struct TenantLoad {
     pub connections: u64,
     /// Open watches.
     pub watches: u64,
-    /// Over the last few seconds, weighted as for the rate limit.
+    /// The request rate over the last few seconds, weighted in the same way as for the rate limit.
     pub requests_per_second: u64,
-    /// A limit has rejected something within the last minute.
+    /// Whether one of the tenant's limits caused a rejection within the last minute.
     pub throttled: bool,
 }
 
@@ -60,7 +60,8 @@ pub struct TenantFacts {
 #[serde(default)]
 #[non_exhaustive]
 pub struct TenantUsage {
-    /// According to the most recent replica; `None` if no replica has responded.
+    /// The stored data according to the most up-to-date replica, or `None` if no replica has
+    /// responded.
     pub data: Option<TenantData>,
     /// The sum over all nodes.
     pub total: TenantLoad,
@@ -69,7 +70,7 @@ pub struct TenantUsage {
 }
 
 impl TenantUsage {
-    /// From one replica's data, and each node's load.
+    /// Combines one replica's data with the load on each node.
     pub fn new(data: Option<TenantData>, loads: impl IntoIterator<Item = TenantLoad>) -> Self {
         loads.into_iter().fold(Self { data, ..Self::default() }, |usage, load| Self {
             total: usage.total.combine(load, u64::saturating_add),
@@ -78,7 +79,7 @@ impl TenantUsage {
         })
     }
 
-    /// How much it uses of the limit that it is closest to.
+    /// Returns the highest utilization of any of the given limits, in percent.
     pub fn percent_of(&self, limits: &Limits) -> u64 {
         let data = self.data.unwrap_or_default();
         percent(data.bytes, limits.quota_bytes)

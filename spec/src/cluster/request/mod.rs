@@ -17,17 +17,20 @@ use serde::{Deserialize, Serialize};
 /// The most ids in a range.
 pub const GROUPS_MAX: i32 = 100_000;
 
-/// What an operator can ask for. Ranges include both ends, and `None` leaves a setting as it is.
+/// An operator's request to change the cluster. Ranges are inclusive, and `None` leaves a setting
+/// unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum Request {
-    /// Records all nodes and groups that are not listed. The groups are pinned.
+    /// Adds all unlisted nodes and groups to the catalog. The groups are pinned: their members
+    /// change only on request.
     Adopt,
     /// Creates groups.
     AddGroups(NewGroups),
-    /// Changes groups. A replica count unpins them, and pinning keeps the members that they have.
+    /// Changes the settings of groups. Setting `replicas` unpins them. Pinning a group keeps its
+    /// current members.
     SetGroups {
         first: GroupId,
         last: GroupId,
@@ -37,26 +40,27 @@ pub enum Request {
     },
     /// Deletes groups with their data.
     RemoveGroups { first: GroupId, last: GroupId },
-    /// Deletes a group, unless its id belongs to another incarnation by now.
+    /// Deletes a group, unless its id now belongs to another incarnation.
     RemoveIncarnation { id: GroupId, incarnation: Incarnation },
-    /// Evens out leaders and, unless `leaders_only`, replicas. Pinned groups move too.
+    /// Rebalances leaders and, unless `leaders_only` is set, replicas. This also moves pinned
+    /// groups.
     Balance { leaders_only: bool },
     /// Transfers the leadership of all groups that a node leads.
     DrainLeaders { node: NodeId },
-    /// Admits a node, or takes back one that was removed or is draining.
+    /// Adds a node, or readmits one that was removed or is draining.
     AddNode { node: NodeId, address: String },
     /// Moves all replicas off a node, to `successor` if there is one, and then removes it.
     RemoveNode { node: NodeId, successor: Option<NodeId> },
     /// Changes the [`Settings`].
     Set { is_paused: Option<bool>, replace_after_ms: Option<u64>, moves: Option<u16> },
-    /// Adds or changes an operator, or removes it.
+    /// Adds or updates an operator, or removes it if `operator` is `None`.
     SetOperator { name: String, operator: Option<Operator> },
     /// Gives a group that is being restored the record of its tenant from the backup.
     #[doc(hidden)]
     RestoreTenant { group: GroupId, tenant: Box<Tenant> },
 }
 
-/// Groups that differ only in their ids and members.
+/// A range of groups to create, which differ only in their ids and members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -65,26 +69,27 @@ pub struct NewGroups {
     pub first: GroupId,
     /// The last id.
     pub last: GroupId,
-    /// Must exceed that of a deleted group with the same id.
+    /// The groups' generation, which must exceed that of any deleted group with the same id.
     pub generation: u64,
-    /// What they replicate.
+    /// The name of the groups' service (state machine).
     pub service: String,
     /// Whether they run PBFT rather than Raft.
     #[serde(default)]
     pub is_pbft: bool,
-    /// Their genesis.
+    /// The groups' genesis (initial settings), if the service uses one.
     #[serde(default)]
     pub genesis: String,
-    /// Their pinned members. If there are none, each gets `replicas` members.
+    /// The members to pin the groups to. If empty, the controller chooses `replicas` members for
+    /// each group.
     #[serde(default)]
     pub members: NodeSet,
-    /// See `members`.
+    /// The number of members per group. Used only if `members` is empty.
     #[serde(default)]
     pub replicas: usize,
     /// Whether they stay open to all clients when authentication is enabled.
     #[serde(default)]
     pub is_public: bool,
-    /// The first argument of [`Incarnation::of`], which the driver computes.
+    /// The first argument of [`Incarnation::of`]. The node computes it, so callers need not set it.
     #[serde(skip)]
     pub salt: u128,
 }

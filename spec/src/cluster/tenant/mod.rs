@@ -48,16 +48,16 @@ pub struct Tenant {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Certificate {
-    /// Identifies it.
+    /// The certificate's SHA-256 fingerprint.
     pub fingerprint: Fingerprint,
-    /// Its common name.
+    /// The certificate's Common Name.
     pub user: Option<String>,
     /// When it expires, as Unix time in seconds.
     pub expires_at: Option<u64>,
 }
 
 impl Certificate {
-    /// A certificate of which nothing else is known.
+    /// Creates a certificate entry that has only a fingerprint.
     pub const fn new(fingerprint: Fingerprint) -> Self {
         Self { fingerprint, user: None, expires_at: None }
     }

@@ -22,14 +22,15 @@ const EXPIRY_MAX: u64 = 253_402_300_799;
 pub struct TenantRequest {
     /// The tenant's name.
     pub name: TenantName,
-    /// Which tenant of that name, if not the newest. A new tenant gets this id.
+    /// Selects among tenants that have had this name; `None` selects the newest. When a tenant is
+    /// created, it gets this id.
     pub id: Option<TenantId>,
-    /// What to do.
+    /// The change to make.
     pub change: TenantChange,
 }
 
 impl TenantRequest {
-    /// A request about the newest tenant of this name.
+    /// Creates a request for the newest tenant with this name.
     pub const fn new(name: TenantName, change: TenantChange) -> Self {
         Self { name, id: None, change }
     }
@@ -43,25 +44,26 @@ impl TenantRequest {
     }
 }
 
-/// See [`TenantRequest`].
+/// The change that a [`TenantRequest`] makes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum TenantChange {
-    /// Creates the tenant. If it exists, it must have these settings already.
+    /// Creates the tenant. If it already exists, the request succeeds only if the settings match.
     Create(TenantSettings),
-    /// Changes its settings.
+    /// Changes the tenant's settings.
     Set(TenantSettings),
-    /// Rejects its clients.
+    /// Suspends the tenant, which then rejects all clients.
     Suspend,
-    /// Accepts them again.
+    /// Resumes a suspended tenant.
     Resume,
-    /// Rejects its clients permanently, and frees its name.
+    /// Deletes the tenant, which permanently rejects its clients and frees its name.
     Delete {
-        /// How long its data is kept, counted from the first such request. By default, seven days.
+        /// How long the data is kept, counted from the first delete request. Defaults to seven
+        /// days.
         grace_seconds: Option<u64>,
     },
-    /// Deletes it with its data.
+    /// Deletes the tenant and its data, without a grace period.
     Purge,
 }
 
@@ -78,7 +80,7 @@ pub enum Limit {
     Watches,
 }
 
-/// Settings of a tenant. Those that are left out keep their value, or get their default.
+/// A tenant's settings. Omitted settings keep their current value, or get their default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -92,7 +94,7 @@ pub struct TenantSettings {
     /// The nodes to pin a new tenant to, instead of `replicas`.
     #[serde(skip_serializing_if = "NodeSet::is_empty")]
     pub members: NodeSet,
-    /// New limits. `None` lifts one.
+    /// The limits to change. A value of `None` removes the limit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<Limit, Option<u64>>,
     /// See [`Policy::is_public`].

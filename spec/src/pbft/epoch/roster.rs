@@ -69,16 +69,16 @@ impl Roster {
     }
 }
 
-/// Why these cannot be the members.
+/// Why the membership of a PBFT group is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BadRoster {
-    /// Their number, or their ids.
+    /// The number of members or one of their ids is invalid.
     Nodes(BadParams),
-    /// One node could sign for another.
+    /// A key is or was used by another node, which could then sign as this one.
     KeyInUse {
-        /// Who is to get the key.
+        /// The node that was to be assigned the key.
         node: NodeId,
-        /// Who has or had it.
+        /// The node that has or had the key.
         owner: NodeId,
     },
 }

@@ -68,13 +68,15 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// How fresh the answer to a query is.
+/// The consistency level of a query.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Consistency {
-    /// As if asked between its request and its answer, by ReadIndex. Dissertation §6.4.
+    /// The query sees every write that was acknowledged before it was sent. Raft groups use
+    /// ReadIndex (Raft dissertation §6.4).
     #[default]
     Linearizable,
-    /// Whatever the node has applied.
+    /// The query reads the state that the responding replica has applied, which may be out of date.
+    /// This corresponds to a serializable read in etcd.
     Stale,
 }
 

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 /// the bit with other messages of the same release.
 pub const FEATURE_PBFT_CONTROL: u64 = super::FEATURE_REJOIN;
 
-/// An Ed25519 signature. What is signed is the runtime's; this crate carries it.
+/// An Ed25519 signature, as raw bytes. The type does not define which data is signed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Signature(pub [[u8; 32]; 2]);

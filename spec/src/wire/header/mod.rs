@@ -37,13 +37,14 @@ pub const MARKER_EXTENDED_REQUEST: u8 = 0x10;
 /// First byte of a version 1 answer.
 pub const MARKER_EXTENDED_RESPONSE: u8 = 0x11;
 
-/// Which layout a connection speaks; fixed by the negotiation for the connection's life.
+/// The frame header version of a connection. It is negotiated in the handshake, and stays fixed
+/// until the connection closes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum Version {
-    /// Version 0: NuRaft's layout. Carries group 0 only.
+    /// Version 0: NuRaft's header, which supports only group 0.
     Legacy = 0,
-    /// Version 1: 43 bytes, with a group id.
+    /// Version 1: a 43-byte header that includes a group id.
     Extended = 1,
 }
 
@@ -63,18 +64,19 @@ pub const ENTRY_BYTES_MAX: u32 = 64 << 20;
 /// Most bytes of a version 1 body that carries more than one entry, on any node.
 pub const FRAME_BYTES_MAX: u32 = 16 << 20;
 
-/// What a receiver takes.
+/// Size limits for received frames.
 ///
-/// The default is the protocol's own bound. Between nodes no other one holds: what one node has
-/// accepted from its clients, every other one must take, or a member with smaller settings would be
-/// cut off for good. Only towards clients may a node set less.
+/// The defaults are the protocol's maximums, and always apply between nodes. Every node must accept
+/// what another node has accepted from its clients, or a member with lower limits would be cut off
+/// permanently. A node may use lower limits only for client connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// Most bytes of a version 1 body that carries more than one entry.
+    /// The maximum size in bytes of a version 1 frame body that carries more than one entry.
     pub frame_bytes_max: u32,
-    /// Most bytes of one entry, one client request, one answer.
+    /// The maximum size in bytes of one log entry, client request or response.
     pub entry_bytes_max: u32,
-    /// Most bytes of a version 0 body: NuRaft batches up to 100 entries whatever their size.
+    /// The maximum size in bytes of a version 0 frame body. NuRaft batches up to 100 entries,
+    /// regardless of their size.
     pub legacy_bytes_max: u32,
 }
 
@@ -101,7 +103,7 @@ impl Limits {
         if size <= limit { Ok(()) } else { Err(WireError::BodyTooLarge { size, limit }) }
     }
 
-    /// Most bytes of any body of this version.
+    /// Returns the maximum size in bytes of any frame body with this header version.
     pub fn body_bytes_max(&self, version: Version) -> u32 {
         match version {
             Version::Legacy => self.legacy_bytes_max.min(i32::MAX as u32),

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NamedAlarm {
-    /// What it is: one of the constants below, or a kind of a later release.
+    /// The kind of alarm: one of this type's constants, or a kind added by a later release.
     pub kind: String,
-    /// The node that it is about; not always the one that reports it.
+    /// The affected node, which may differ from the node that reports the alarm.
     pub node: u32,
-    /// The group that it is about, if it is about one.
+    /// The affected group, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<i32>,
     /// For [`Self::CORRUPT`]: the replica differs from a quorum and has been stopped.
@@ -24,18 +24,20 @@ pub struct NamedAlarm {
 }
 
 impl NamedAlarm {
-    /// The members of a group hold different states after the same entry. etcd's CORRUPT.
+    /// Replicas of a group have different states at the same applied index. Corresponds to etcd's
+    /// CORRUPT.
     pub const CORRUPT: &'static str = "corrupt";
-    /// Groups take writes faster than the node receives them, so its replicas cannot catch up.
+    /// Groups accept writes faster than the node receives them, so its replicas cannot catch up.
     pub const FALLING_BEHIND: &'static str = "falling_behind";
-    /// A member on the node gave up a history that may hold acknowledged writes. It lasts until an
-    /// operator clears it.
+    /// A replica on the node discarded a diverged history that may contain acknowledged writes. The
+    /// alarm stays active until an operator clears it.
     pub const SET_ASIDE: &'static str = "set_aside";
-    /// The node refuses some keys, because it is not settled which group they are routed to.
+    /// The node rejects requests for some keys, because nodes disagree about their route, or a
+    /// route change would hide existing keys.
     pub const ROUTES: &'static str = "routes";
     /// A storage engine on the node has stopped flushing its memtables to disk.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
-    /// A member on the node does not apply what its group has committed.
+    /// A replica on the node is not applying committed entries.
     pub const NOT_APPLYING: &'static str = "not_applying";
 
     #[doc(hidden)]

@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 pub struct Approvals {
     /// The responding node.
     pub node: u32,
-    /// The key that it signs with in this group, or would sign with as a new member.
+    /// The public key that the node signs with in this group, or would sign with as a new member.
     pub key: String,
     /// The number of membership changes so far.
     pub epoch: u64,
-    /// Index of the last change; 0: none.
+    /// The log index of the last membership change, or 0 if there was none.
     pub index: u64,
     /// The key of each member. Empty if the node does not have the group.
     pub members: BTreeMap<u32, String>,
     /// Whether this state and the node's own approval are persisted.
     pub stored: bool,
-    /// The changes that somebody has approved.
+    /// The pending changes that at least one member has approved.
     pub changes: Vec<PendingChange>,
     /// The configured keys with which the node would create the group. Empty if it has the group.
     #[serde(default)]
@@ -32,13 +32,13 @@ pub struct Approvals {
 pub struct PendingChange {
     /// Identifies the change: a digest of the group, epoch, new members and keys.
     pub code: String,
-    /// The key of each next member.
+    /// The public key of each member of the proposed membership.
     pub members: BTreeMap<u32, String>,
     /// The reachable members that have approved the change.
     pub approved_by: Vec<u32>,
-    /// Approvals that it still needs.
+    /// The number of approvals that are still needed.
     pub missing: usize,
-    /// The next members that have caught up.
+    /// The members of the proposed membership that have caught up.
     pub ready: Vec<u32>,
     /// Whether it can no longer be cancelled.
     pub released: bool,
@@ -56,13 +56,14 @@ pub struct Approval {
     pub on: u64,
     /// The complete list of desired members.
     pub voters: Vec<u32>,
-    /// New keys. Other members keep theirs; other newcomers get that of their `[[peer]]`.
+    /// New public keys, by node id. An existing member that is not listed keeps its key. A new
+    /// member that is not listed gets the key from its `[[peer]]` table.
     #[serde(default)]
     pub keys: BTreeMap<u32, String>,
 }
 
 impl Approval {
-    /// A request with these fields.
+    /// Creates a request with these fields.
     pub const fn new(on: u64, voters: Vec<u32>, keys: BTreeMap<u32, String>) -> Self {
         Self { on, voters, keys }
     }

@@ -7,7 +7,7 @@ use roadstead_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The newest configuration of a group that a member holds.
+/// A group's latest membership, as known to one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     /// The log index of this configuration; 0 for the initial one. It is committed once the group's
@@ -17,7 +17,7 @@ pub struct Configuration {
     pub voters: Vec<u32>,
     /// The learners after any change in progress completes, in ascending order.
     pub learners: Vec<u32>,
-    /// Whether a change is under way.
+    /// Whether a membership change is in progress.
     pub changing: bool,
     /// A human-readable description of the members' current roles.
     pub text: String,
@@ -51,7 +51,7 @@ pub struct NodeAddress {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct NodePriority {
-    /// The priority of the node that is asked.
+    /// The leader priority to set on the node that receives the request.
     pub priority: u8,
     /// The group to set it for. If absent, it applies to all groups without an override.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ pub struct NodePriority {
 }
 
 impl NodePriority {
-    /// A request with these fields.
+    /// Creates a request with these fields.
     pub const fn new(group: Option<i32>, priority: u8) -> Self {
         Self { priority, group }
     }
@@ -145,7 +145,7 @@ impl GroupStatus {
         self.configuration.as_ref().is_some_and(|it| it.learners.contains(&node))
     }
 
-    /// Whether no change of the members is under way, and the last one is committed.
+    /// Returns whether the last membership change is committed, and no other is in progress.
     pub fn is_settled(&self) -> bool {
         self.configuration.as_ref().is_some_and(|it| !it.changing && it.index <= self.commit)
     }

@@ -2,19 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Response to `GET /v1/nuraft` and of a takeover. Indices are those of NuRaft's log.
+/// Response to `GET /v1/nuraft` and to a takeover. Indexes refer to NuRaft's log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NuRaftStatus {
-    /// The group that gets NuRaft's state.
+    /// The group that NuRaft's state is replicated into.
     pub group: i32,
     /// Whether the NuRaft cluster has added this node.
     pub joined: bool,
     /// Whether a snapshot transfer is in progress.
     pub receives_snapshot: bool,
-    /// Whether it has taken over, and serves its own clients.
+    /// Whether the group has taken over from NuRaft, and serves clients.
     pub taken_over: bool,
-    /// The last entry that it has applied.
+    /// The index of the last applied entry.
     pub applied: u64,
     /// The last entry that this node knows to be committed.
     pub commit: u64,
@@ -31,7 +31,7 @@ pub struct NuRaftStatus {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TakeOver {
-    /// The end of the NuRaft leader's log, once its writers had stopped.
+    /// The last index in the NuRaft leader's log, after all writers have stopped.
     pub last_index: u64,
 }
 

@@ -13,7 +13,7 @@ pub struct TransferStatus {
     pub from: u32,
     /// The node that receives.
     pub to: u32,
-    /// One of the constants below, or a phase of a later release.
+    /// The current phase: one of this type's constants, or a phase added by a later release.
     pub phase: String,
     /// Bytes of the snapshot that the receiver has acknowledged.
     pub sent_bytes: u64,
@@ -26,7 +26,7 @@ pub struct TransferStatus {
 }
 
 impl TransferStatus {
-    /// The snapshot waits for others to the same node.
+    /// The snapshot is queued behind other snapshots for the same node.
     pub const QUEUED: &'static str = "queued";
     /// The snapshot is being sent.
     pub const SNAPSHOT: &'static str = "snapshot";

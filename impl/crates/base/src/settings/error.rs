@@ -37,7 +37,7 @@ pub enum ConfigError {
     },
 }
 
-/// A setting that is not allowed, wherever it came from (a file, a request, code).
+/// An invalid setting, from a configuration file, a request or code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invalid {
     /// The key with its table, for example `timers.heartbeat_ms` or `group 3: members`.
@@ -47,7 +47,7 @@ pub struct Invalid {
 }
 
 impl Invalid {
-    /// A problem of this key.
+    /// Creates an error for the given key.
     pub fn new(key: impl Into<String>, problem: Problem) -> Self {
         Self { key: key.into(), problem }
     }
@@ -61,7 +61,7 @@ impl fmt::Display for Invalid {
 
 impl std::error::Error for Invalid {}
 
-/// What is wrong with a setting, and what would be right.
+/// Describes why a setting is invalid, and which values are allowed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The key is unknown, probably because of a typo.
@@ -70,13 +70,13 @@ pub enum Problem {
         /// The keys of this table.
         allowed: String,
     },
-    /// The key has no default and is not there.
+    /// A required key is missing.
     #[error("missing; add {allowed}")]
     Missing {
         /// An example of a valid line.
         allowed: String,
     },
-    /// A value of another type.
+    /// The value has the wrong type.
     #[error("{found} is not allowed; expected {allowed}")]
     WrongType {
         /// The value.
@@ -84,7 +84,7 @@ pub enum Problem {
         /// What is allowed.
         allowed: String,
     },
-    /// A value of the right type that is not among the allowed ones.
+    /// The value has the right type, but is not one of the allowed values.
     #[error("{value} is not allowed; allowed: {allowed}")]
     OutOfRange {
         /// The value.
@@ -112,7 +112,7 @@ pub enum Problem {
         /// The member.
         member: u32,
     },
-    /// The node is given a group that it is not part of.
+    /// The node is configured with a group that does not list it as a member.
     #[error(
         "node {node} is not among the members {members}; add it, or configure this group only on \
          its members"

@@ -67,11 +67,11 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// `HOST:PORT` of a peer. A name is looked up anew at each attempt to connect, so that a peer may
-/// move.
+/// A peer's address, as `HOST:PORT`. Host names are resolved on every connection attempt, so a
+/// peer's IP address may change.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HostPort {
-    /// A name or an IP address; a v6 address without its brackets.
+    /// A host name or an IP address. IPv6 addresses have no brackets.
     pub host: String,
     /// `1..=65535`.
     pub port: u16,

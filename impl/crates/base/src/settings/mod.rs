@@ -20,6 +20,6 @@ pub use self::{
 /// two applies.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 
-/// Members below which a Byzantine protocol tolerates nothing: 3f + 1 with f = 1 (Castro & Liskov
-/// 1999, §2).
+/// The minimum number of members that can tolerate a Byzantine fault: 3f + 1 with f = 1 (Castro &
+/// Liskov 1999, §2).
 pub const PBFT_MEMBERS_MIN: usize = 4;

@@ -17,17 +17,17 @@ use super::{
 /// Describes a numeric configuration setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parameter {
-    /// Its table, `timers` or `limits`.
+    /// The TOML table that contains the setting: `timers` or `limits`.
     pub section: &'static str,
-    /// Its key, with the unit as last word where it has one.
+    /// The setting's key. If the setting has a unit, the key ends with it.
     pub key: &'static str,
     /// The default value.
     pub default: u64,
     /// The default value with `profile = "fast"`.
     pub fast: u64,
-    /// Least allowed value.
+    /// The minimum allowed value.
     pub min: u64,
-    /// Greatest allowed value.
+    /// The maximum allowed value.
     pub max: u64,
     /// The description, taken from the field's documentation.
     pub about: &'static str,
@@ -218,7 +218,8 @@ parameters! {
     }
 }
 
-/// Heartbeats that must be lost in a row before a follower campaigns.
+/// The minimum ratio of the election timeout to the heartbeat interval, so that a single lost
+/// heartbeat does not trigger an election.
 pub const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 3;
 
 /// Bytes of a message besides its largest entry, generously.

@@ -268,10 +268,10 @@ pub enum AuthError {
     /// role.
     #[error("etcdserver: permission denied")]
     Denied,
-    /// A role that the user does not have.
+    /// The user does not have this role.
     #[error("etcdserver: role is not granted to the user")]
     RoleNotGranted,
-    /// A permission that the role does not have.
+    /// The role does not have this permission.
     #[error("etcdserver: permission is not granted to the role")]
     PermissionNotGranted,
     /// Login failed because authentication is not enabled.

@@ -25,7 +25,7 @@ pub struct Traffic {
     pub bytes_in: u64,
     /// Frames read and delivered. Each message of a batch counts as one.
     pub frames_in: u64,
-    /// Bytes taken for sending.
+    /// Total bytes accepted for sending, excluding dropped buffers.
     pub bytes_out: u64,
     /// Buffers dropped whole because the queue was full.
     pub buffers_dropped: u64,

@@ -20,7 +20,7 @@ pub enum NotSent {
 /// Why the port cannot be opened.
 #[derive(Debug, Error)]
 pub enum BindError {
-    /// Another process listens there.
+    /// The address is already in use.
     #[error("{address} is in use by another process; stop it, or set another `[listen] addr`")]
     InUse {
         /// The listen address.

@@ -15,7 +15,8 @@ pub struct PortStatus {
     pub connections: ConnectionCounts,
     /// Total traffic of client connections, including closed ones.
     pub clients: Traffic,
-    /// Ended connections and attempts, by [`roadstead_base::close::CloseReason::label`].
+    /// The number of closed connections and failed connection attempts, by
+    /// [`roadstead_base::close::CloseReason::label`].
     pub closed: BTreeMap<&'static str, u64>,
 }
 
@@ -26,7 +27,7 @@ pub struct ConnectionCounts {
     pub strangers: usize,
     /// Native clients.
     pub clients: usize,
-    /// HTTP.
+    /// HTTP connections.
     pub http: usize,
     /// Peers.
     pub peers: usize,
@@ -66,8 +67,10 @@ pub enum LinkState {
         /// The negotiated header version.
         version: Version,
     },
-    /// Waiting before the next attempt; it could not be reached or the link was lost.
+    /// Backing off before the next attempt, because the peer was unreachable or the connection was
+    /// lost.
     Waiting,
-    /// One end refused the other; waiting before the next attempt, since a restart may fix it.
+    /// One end rejected the other. The node retries after a backoff, since a restart may fix the
+    /// cause.
     Refused,
 }

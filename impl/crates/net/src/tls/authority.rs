@@ -1,7 +1,7 @@
 //! A certificate authority for trials and tests: `roadstead certs init`, `roadstead dev --tls`.
 //!
-//! Its key lies beside the certificates and it issues no revocation lists. In production an
-//! authority that you operate signs certificates with the same names.
+//! The CA's key is stored next to the certificates, and the CA issues no revocation lists. In
+//! production, use your own CA to sign certificates with the same names.
 
 #![expect(
     clippy::disallowed_methods,

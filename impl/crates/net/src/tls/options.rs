@@ -29,14 +29,14 @@ impl Protection {
 /// The minimum security level for each kind of connection. The default allows plain text for all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demands {
-    /// Native clients, and clients of etcd's interface.
+    /// Native clients and etcd API clients.
     pub clients: Protection,
     /// Other nodes: [`Protection::Plain`] or [`Protection::Certificate`]. With `Plain`, the node
     /// falls back to plain text if a peer rejects TLS, which allows enabling TLS in a rolling
     /// restart.
     pub peers: Protection,
-    /// The admin API and the metrics. From [`Protection::Tls`] on, requests that change something
-    /// need an operator's certificate or credentials, also from this machine.
+    /// The admin API and the metrics. At [`Protection::Tls`] and above, mutating requests need an
+    /// operator's certificate or credentials, even on loopback connections.
     pub admin: Protection,
 }
 

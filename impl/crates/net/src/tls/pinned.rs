@@ -52,10 +52,11 @@ pub enum InvalidTenantCertificate {
 }
 
 impl TenantCertificate {
-    /// Reads the first certificate of a PEM file. It may be out of date.
+    /// Parses the first certificate of a PEM file. Expired certificates are accepted.
     ///
     /// # Errors
-    /// If it does not name one tenant, or is not suitable for a client.
+    /// Fails if the certificate does not name exactly one tenant, or is not suitable for client
+    /// authentication.
     pub fn from_pem(pem: &[u8]) -> Result<Self, InvalidTenantCertificate> {
         let text = roadstead_base::input::text(pem);
         let certificate =

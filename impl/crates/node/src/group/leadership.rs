@@ -18,9 +18,9 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// The fencing token: higher than that of every earlier leader of the group. Send it with each
-    /// request to another system, and have that refuse a token below the highest that it has seen.
-    /// `docs/use/leaders.md` says what it does not promise.
+    /// Returns the fencing token, which is higher than that of every earlier leader of the group.
+    /// Send it with each request to an external system, which must reject tokens lower than the
+    /// highest that it has seen. See `docs/use/leaders.md` for the limits of this guarantee.
     pub fn token(&self) -> u64 {
         self.term.0
     }
@@ -101,8 +101,9 @@ impl Group {
         })
     }
 
-    /// Sets this member's priority until the node restarts: a higher one is preferred as the leader,
-    /// and 0 leads only while nobody else can. The default is 1.
+    /// Sets this member's leader priority until the node restarts. Members with a higher priority
+    /// are preferred as the leader, and a member with priority 0 leads only while no other can. The
+    /// default is 1.
     ///
     /// # Errors
     /// Fails if the group is not on this node, or uses PBFT.

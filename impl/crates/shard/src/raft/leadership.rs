@@ -99,13 +99,13 @@ pub enum NotPassedOn {
         /// The leader, if known.
         leader: Option<NodeId>,
     },
-    /// Only Raft groups have priorities.
+    /// The group uses PBFT, which has no leader priorities.
     #[error(
         "a pbft group has no priorities; move its primary with `roadstead group lead` \
          (library: `Handle::lead`)"
     )]
     TakeTurns,
-    /// The node has no vote in the group, or has priority 0.
+    /// The target is not a voter in the group, or has priority 0.
     #[error(
         "node {0} cannot become leader: it is not a voting member of the group, or has priority 0"
     )]
@@ -113,7 +113,7 @@ pub enum NotPassedOn {
     /// The node is not connected.
     #[error("node {0} is not connected to the leader; start it, or choose another member")]
     Away(NodeId),
-    /// The node runs a release without transfers.
+    /// The node runs a release that does not support leadership transfer.
     #[error("node {0} runs a release that does not support leadership transfer; upgrade it")]
     TooOld(NodeId),
     /// The node is shutting down, or its disk is slow or full.
