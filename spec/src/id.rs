@@ -115,7 +115,8 @@ impl Index {
 pub struct GroupId(i32);
 
 impl GroupId {
-    /// The default group, 0. Legacy (version 0) frames always belong to it.
+    /// The default group, 0. Legacy (version 0) frames always belong to it. It does not support
+    /// exactly-once writes, so prefer another id unless you need the legacy header.
     pub const DEFAULT: Self = Self(0);
 
     /// Creates a group id. Returns `None` if `id` is negative.

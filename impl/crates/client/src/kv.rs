@@ -84,8 +84,8 @@ impl KvClient {
     }
 
     /// Sets the user to authenticate as. The client logs in when the group first requires it, and
-    /// again when the token expires. Clones share the token. Without TLS, the password is sent
-    /// unencrypted.
+    /// again when the group rejects its token. Clones share the token. Without TLS, the password is
+    /// sent unencrypted.
     #[must_use]
     pub fn with_user(self, name: impl Into<String>, password: impl Into<String>) -> Self {
         let credentials = Credentials { user: name.into(), password: password.into() };
