@@ -8,14 +8,14 @@ RunAcceptor == "nuraft"
 RunConnections == 7
 
 Trace == <<
-    \* NuRaft answered an offer
+    \* NuRaft responded to an offer
     [event |-> "Dial", connection |-> 1, state |-> "offered"],
     [event |-> "ReadFirst", connection |-> 1, state |-> "v0"],
     [event |-> "ReadAnswer", connection |-> 1, state |-> "v0"],
     \* a request of the default group arrived
     [event |-> "Send", connection |-> 1, group |-> 0],
     [event |-> "ReadData", connection |-> 1, state |-> "v0", message |-> [group |-> 0, id |-> 1]],
-    \* a hello was cut
+    \* a hello was fragmented
     [event |-> "Change", end |-> "dialer", kind |-> "extended1"],
     [event |-> "Dial", connection |-> 2, state |-> "offered"],
     \* version 1 was agreed
@@ -33,16 +33,16 @@ Trace == <<
     [event |-> "DialerNotices", connection |-> 3, state |-> "over"],
     \* end
     [event |-> "AcceptorNotices", connection |-> 3, state |-> "over"],
-    \* two connections lived at once
+    \* two connections were open at once
     [event |-> "Dial", connection |-> 4, state |-> "offered"],
     [event |-> "Change", end |-> "dialer", kind |-> "legacy"],
     [event |-> "Dial", connection |-> 5, state |-> "v0"],
-    \* ends without a common version parted
+    \* peers without a common version disconnected
     [event |-> "Change", end |-> "dialer", kind |-> "extended1"],
     [event |-> "Change", end |-> "acceptor", kind |-> "legacy"],
     [event |-> "Dial", connection |-> 6, state |-> "offered"],
     [event |-> "ReadFirst", connection |-> 6, state |-> "over"],
-    \* a second answer of version 0 arrived
+    \* a second version 0 response arrived
     [event |-> "Change", end |-> "dialer", kind |-> "legacy"],
     [event |-> "Change", end |-> "acceptor", kind |-> "nuraft"],
     [event |-> "Dial", connection |-> 7, state |-> "v0"],
