@@ -201,7 +201,7 @@ mod tests {
         assert!(!asking.is_over(others()), "one of them answered an earlier question");
         assert_eq!(asking.lets(&Message::Recovery { nonce: 7 }), Ok(()));
         let vote = Message::RequestVoteResponse { term: Term(3), granted: true };
-        assert!(asking.lets(&vote).unwrap_err().why.contains("only {NodeId(2)} have said"));
+        assert!(asking.lets(&vote).unwrap_err().why.contains("only {NodeId(2)} have responded"));
         asking.hear(&answer(3, 7));
         assert!(asking.is_over(others()));
         asking.hear(&Event::Recover { nonce: 8 });
