@@ -101,6 +101,8 @@ fn dead_nodes_are_replaced_while_clients_write() {
     assert_eq!(cluster.shows("group members 2"), "group 2: 4, 5, 6\n");
     assert_eq!(load.check_all().unknown, 0);
     cluster.wait_for_equal_digests();
+    cluster.refuses("node replace 3 6", "run `roadstead node remove 3`");
+    cluster.does("node remove 3");
 }
 
 /// `CHANGES=200` for a long run.

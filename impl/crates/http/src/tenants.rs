@@ -141,7 +141,7 @@ pub(super) async fn create(
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
         response.warnings.push(format!(
             "a tenant that omits its certificate can use the groups that are open to anonymous \
-             clients ({}{}); enable authentication, or require client certificates",
+             clients (group {}{}); enable authentication, or require client certificates",
             ids.join(", "),
             if open.len() > GROUPS_SHOWN { ", and more" } else { "" },
         ));

@@ -318,7 +318,10 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     output.warn_of_silent(&nodes.silent_besides(old), &consequence);
     let groups = Vec::from_iter(nodes.all().filter(|it| it.status.everybody().contains(&old)));
     if groups.is_empty() {
-        return Err(Failure::refused(format!("no reachable node has a group with node {old}")));
+        return Err(Failure::refused(format!(
+            "no reachable node has a group with node {old}; if its replicas have already moved, \
+             run `roadstead node remove {old}`"
+        )));
     } else if groups.iter().all(|it| it.status.configuration.is_none()) {
         groups[0].configuration()?;
     }
