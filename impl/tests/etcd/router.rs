@@ -166,7 +166,8 @@ async fn older_users_do_not_cancel_a_permitted_watch() {
     let at_leader = Client::of(nodes.address(ONE)).await;
     let root = at_leader.login("root").await;
     root.auth().auth_disable(root.request(pb::AuthDisableRequest {})).await.unwrap();
-    Client::of(nodes.address(THREE)).await.put("a").await.unwrap();
+    // A read finds the detour. After a write, the node would serve no stale reads from its replica.
+    Client::of(nodes.address(THREE)).await.kv().range(get("a")).await.unwrap();
 
     let (_, mut watch) = watch_while_losing_detour(&nodes, &valve).await;
     valve.open();
@@ -219,7 +220,11 @@ async fn resume_at_new_replica(
         assert_eq!(next_key(&mut proxied).await, "a");
     }
     let mut resumed = None;
-    let resume = valve.while_holding(async { resumed = Some(nobody.watch_from("a", last).await) });
+    let resume = valve.while_holding(async {
+        resumed = Some(nobody.watch_from("a", last).await);
+        // The replica must stay behind for as long as the proxied feed can serve the new watch.
+        timeout(DEADLINE, proxied.message()).await.unwrap().unwrap_err();
+    });
     tokio::join!(set_learners(nodes, NodeSet::of(THREE)), resume);
     match timeout(DEADLINE, resumed.unwrap().1.message()).await.unwrap() {
         Ok(response) => Some((last, response.unwrap())),
