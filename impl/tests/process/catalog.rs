@@ -2,10 +2,14 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, until},
+    cluster::{Cluster, roadstead, until},
 };
 use serde_json::{Value, json};
-use std::process::{Command, Stdio};
+use std::{
+    io::Read,
+    net::TcpListener,
+    process::{Command, Stdio},
+};
 
 fn value(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.does(&format!("{line} --json"))).unwrap()
@@ -200,4 +204,36 @@ fn commands_approve_and_delete_for_pbft_groups() {
     assert_kept(&cluster, &[1]);
     cluster.does("group remove 1 --yes");
     assert!(cluster.nodes.iter().all(|it| it.group(1).is_none()));
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_command_waits_for_a_hung_endpoint_only_once() {
+    let mut cluster = Cluster::new(&[1], "[tenants]\ndomain = \"db.test\"").start_steady();
+    cluster.wait_until_connected();
+    cluster.does("cluster adopt --yes");
+    let dir = cluster.node(1).folder.display().to_string();
+    cluster.does("tenant create acme --public");
+    cluster.does(&format!("tenant backup acme {dir}/acme.db"));
+    cluster.node(1).kill();
+    // Connections wait in its backlog, as they do at a stopped process.
+    let hung = TcpListener::bind(cluster.endpoint(1)).unwrap();
+    hung.set_nonblocking(true).unwrap();
+    let endpoints = cluster.endpoints().join(",");
+    for line in [
+        "group members 1..2",
+        &format!("tenant restore acme {dir}/acme.db --yes"),
+        "tenant restore acme --undo",
+        &format!("tenant create other --public --out {dir}/other"),
+        "tenant delete acme --yes",
+    ] {
+        let output = roadstead(&Vec::from_iter(line.split(' ').chain(["--endpoints", &endpoints])));
+        assert!(output.status.success(), "{line}: {output:?}");
+        // Peers connect too, but do not speak HTTP.
+        let requests = hung.incoming().map_while(Result::ok).filter(|stream| {
+            let mut method = [0; 4];
+            (&*stream).read_exact(&mut method).is_ok() && [b"GET ", b"POST"].contains(&&method)
+        });
+        assert_eq!(requests.count(), 1, "{line}");
+    }
 }

@@ -301,6 +301,9 @@ fn changes_that_would_stop_the_group_are_refused() {
     until("no leader", || cluster.node(1).group(1)?["leader"].is_null().then_some(()));
     cluster.refuses("group members 1 remove 2,3", "roadstead group recover");
     cluster.refuses("group recover 1 --lost 3", "member 2 does not respond");
+    cluster.refuses("node remove 2", "first run `roadstead group recover 1 --lost 2,3`");
+    cluster.does("group recover 1 --lost 2,3 --yes");
+    cluster.does("node remove 2");
 }
 
 #[test]

@@ -50,3 +50,18 @@ pub(super) async fn ask_each<T: DeserializeOwned + Send + 'static>(
     }
     answers
 }
+
+/// Like [`ask_each`], but a hung node counts as silent without being asked. Do not poll with this:
+/// it would never notice that the node is back.
+pub(super) async fn ask_responsive<T: DeserializeOwned + Send + 'static>(
+    admin: &Admin,
+    nodes: &BTreeMap<u32, HostPort>,
+    path: &str,
+) -> Answers<T> {
+    let (hung, others): (BTreeMap<_, _>, _) =
+        nodes.clone().into_iter().partition(|(_, address)| admin.is_hung(address));
+    let mut answers = ask_each(admin, &others, path).await;
+    answers.silent.extend(hung.keys());
+    answers.silent.sort_unstable();
+    answers
+}

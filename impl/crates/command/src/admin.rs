@@ -1,6 +1,10 @@
 //! The client side of the admin API.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -53,6 +57,8 @@ pub struct Admin {
     /// Whether errors may advise `--cacert` and the like, which `roadstead etcd` lacks.
     has_tls_flags: bool,
     timeout: Duration,
+    /// The nodes whose last request timed out. Clones share it.
+    hung: Arc<Mutex<BTreeSet<HostPort>>>,
 }
 
 /// A request without an answer, or with one that says no.
@@ -142,13 +148,36 @@ impl Admin {
         if let Some(value) = &mut authorization {
             value.set_sensitive(true);
         }
-        Ok(Self { client, scheme, authorization, has_tls_flags: false, timeout })
+        Ok(Self {
+            client,
+            scheme,
+            authorization,
+            has_tls_flags: false,
+            timeout,
+            hung: Arc::default(),
+        })
     }
 
     /// The same client, with a timeout that lets a node report a catalog without a quorum.
     #[must_use]
     pub fn patient(&self) -> Self {
         Self { timeout: self.timeout.max(CATALOG_TIMEOUT), ..self.clone() }
+    }
+
+    /// Whether the last request to a node timed out. Asking it again costs another timeout.
+    pub fn is_hung(&self, node: &HostPort) -> bool {
+        self.hung().contains(node)
+    }
+
+    /// The endpoints in the order in which to try them: hung ones come last.
+    pub fn in_order(&self, options: &Endpoints) -> Vec<HostPort> {
+        let (mut nodes, hung) = (options.nodes(), self.hung());
+        nodes.sort_by_key(|node| hung.contains(node));
+        nodes
+    }
+
+    fn hung(&self) -> MutexGuard<'_, BTreeSet<HostPort>> {
+        self.hung.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// `GET path` of one node.
@@ -201,7 +230,7 @@ impl Admin {
         path: &str,
     ) -> Result<(HostPort, T), Failure> {
         let (mut refusal, mut reasons) = (None, Vec::new());
-        for endpoint in options.nodes() {
+        for endpoint in self.in_order(options) {
             match self.get(&endpoint, path).await {
                 Ok(answer) => return Ok((endpoint, answer)),
                 Err(error @ AdminError::Refused { .. }) => refusal = Some(error),
@@ -263,9 +292,12 @@ impl Admin {
         endpoint: &HostPort,
         work: impl Future<Output = Result<T, AdminError>>,
     ) -> Result<T, AdminError> {
-        let answer = tokio::time::timeout(self.timeout, work).await;
+        let Ok(answer) = tokio::time::timeout(self.timeout, work).await else {
+            self.hung().insert(endpoint.clone());
+            return Err(unreachable(endpoint, format!("no response within {:?}", self.timeout)));
+        };
+        self.hung().remove(endpoint);
         answer
-            .map_err(|_| unreachable(endpoint, format!("no response within {:?}", self.timeout)))?
     }
 
     async fn answer(

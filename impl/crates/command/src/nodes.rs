@@ -14,7 +14,11 @@ pub async fn addresses(
     admin: &Admin,
     options: &Endpoints,
 ) -> Result<BTreeMap<u32, HostPort>, Failure> {
-    let (endpoints, mut own, mut reasons) = (options.nodes(), Vec::new(), Vec::new());
+    let (mut endpoints, mut own, mut reasons) = (options.nodes(), Vec::new(), Vec::new());
+    // The other endpoints know the address of a hung one.
+    if !endpoints.iter().all(|it| admin.is_hung(it)) {
+        endpoints.retain(|it| !admin.is_hung(it));
+    }
     let answers =
         join_all(endpoints.iter().map(|it| admin.get::<NodeStatus>(it, "/v1/status"))).await;
     for (endpoint, answer) in endpoints.iter().zip(&answers) {

@@ -2,7 +2,7 @@
 
 use crate::{
     admin::Admin,
-    copies::{ask_each, newest},
+    copies::{ask_each, ask_responsive, newest},
     endpoints::Endpoints,
     failure::Failure,
     nodes::addresses,
@@ -40,7 +40,7 @@ impl Inventory {
         let mut nodes = addresses(admin, endpoints).await?;
         let (mut unasked, mut silent) = (nodes.clone(), Vec::new());
         while !unasked.is_empty() {
-            let answers = ask_each::<NodeStatus>(admin, &unasked, "/v1/status").await;
+            let answers = ask_responsive::<NodeStatus>(admin, &unasked, "/v1/status").await;
             silent.extend(answers.silent);
             let peers = answers.said.into_values().flat_map(|status| status.peers);
             let unknown = peers.filter(|peer| !nodes.contains_key(&peer.id));

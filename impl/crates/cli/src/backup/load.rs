@@ -193,7 +193,8 @@ impl<'a> Loader<'a> {
     }
 
     fn client(&self) -> Result<Client, Failure> {
-        let (endpoints, named) = (&self.writer.endpoints, self.writer.endpoints.nodes());
+        let endpoints = &self.writer.endpoints;
+        let named = self.admin.in_order(endpoints);
         let nodes = named.iter().chain(self.inventory.nodes.values()).map(ToString::to_string);
         Ok(Client::new(ClientOptions {
             timeout: endpoints.timeout,

@@ -9,7 +9,7 @@ pub(super) mod recover;
 
 use super::{
     admin::{Admin, AdminError, UPGRADE},
-    copies::{Answers, ask_each, current},
+    copies::{Answers, ask_each, ask_responsive, current},
     endpoints::Writer,
     failure::Failure,
     nodes::{addresses, pick},
@@ -122,7 +122,7 @@ impl Nodes {
     /// Nodes that do not answer are left out, so that later requests do not wait for them.
     async fn at(admin: Admin, known: BTreeMap<u32, HostPort>, timeout: Duration) -> Self {
         let Answers { said: mut statuses, silent } =
-            ask_each::<StatusAnswer>(&admin, &known, "/v1/status").await;
+            ask_responsive::<StatusAnswer>(&admin, &known, "/v1/status").await;
         // A new node may have the address of the one that it replaces.
         statuses.retain(|node, status| status.node == *node);
         let (mut addresses, groups) = (known.clone(), BTreeMap::new());
@@ -188,7 +188,7 @@ impl Nodes {
         if let Some(id) = ids.single() {
             return run(id).await;
         }
-        let lists = ask_each::<GroupList>(&self.admin, &self.known, "/v1/groups").await;
+        let lists = ask_responsive::<GroupList>(&self.admin, &self.known, "/v1/groups").await;
         output
             .warn_of_silent(&lists.silent, "skipping groups that exist only on unreachable nodes");
         let all = lists.said.values().flat_map(|it| &it.groups).map(|it| it.id);

@@ -325,8 +325,32 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     } else if groups.iter().all(|it| it.status.configuration.is_none()) {
         groups[0].configuration()?;
     }
+    warn_of_lost_quorums(nodes, old, output);
     let request = Request::RemoveNode { node: NodeId(old), successor: Some(NodeId(new)) };
     moves::run(nodes, request, Moving::default(), output).await
+}
+
+/// Any other advice for these groups, such as removing a member, would need a leader.
+fn warn_of_lost_quorums(nodes: &Nodes, node: u32, output: Output) {
+    let has_lost_quorum = |it: &Seen| {
+        let voters = &it.status.members;
+        let reachable = voters.iter().filter(|it| nodes.addresses.contains_key(it)).count();
+        it.is_raft() && voters.contains(&node) && reachable <= voters.len() / 2
+    };
+    let mut groups = nodes.all().filter(has_lost_quorum);
+    let Some(Seen { status, .. }) = groups.next() else { return };
+    let others = match groups.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let missing = status.members.iter().filter(|it| !nodes.addresses.contains_key(it));
+    let missing = Vec::from_iter(missing.map(ToString::to_string)).join(",");
+    output.warn(&format!(
+        "no quorum is reachable for group {id}{others}, and a membership change needs one; start \
+         the missing nodes or, if they are permanently lost, first run `roadstead group recover \
+         {id} --lost {missing}`",
+        id = status.id
+    ));
 }
 
 async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
@@ -393,6 +417,7 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
     if nodes.silent.contains(&node) {
         output.warn_of_silent(&[node], "a group that has no other member is not moved");
     }
+    warn_of_lost_quorums(&nodes, node, output);
     let request = Request::RemoveNode { node: NodeId(node), successor: None };
     let state = async |nodes: &Nodes| {
         Some(nodes.catalog(Ids::ALL).await?.intent.nodes().get(&NodeId(node))?.state)

@@ -81,7 +81,7 @@ impl Tenants {
         send: impl AsyncFn(&Admin, &HostPort) -> Result<T, AdminError>,
     ) -> Result<T, Failure> {
         let (patient, mut reasons) = (self.admin.patient(), Vec::new());
-        for node in self.endpoints.nodes() {
+        for node in self.admin.in_order(&self.endpoints) {
             // A request may have to wait for elections, but a hung node gets only --timeout.
             let result = match self.admin.get::<IgnoredAny>(&node, "/version").await {
                 Err(error @ AdminError::Unreachable { .. }) => Err(error),
