@@ -18,9 +18,9 @@ use std::{collections::BTreeMap, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 
 const AFTER_HELP: &str = "\
-Each member hashes its entire state. The digests are comparable only if all members have the same \
-applied index, so run the command while no client is writing. Exits with 0 if the digests are \
-equal.
+Each member hashes its entire state. Different digests prove nothing unless the members have the \
+same applied index, so run the command while no client is writing. Exits with 0 if the digests \
+are equal.
 
 Example:
   roadstead group digest 1 --timeout 60";
@@ -95,7 +95,9 @@ fn compare(digests: &Digests) -> Result<(), Failure> {
              data directories, and report this as a bug",
         ));
     }
-    if !all(digests, |a, b| a == b) {
+    // The indexes may never agree: in a PBFT group, every linearizable read appends an entry, and
+    // a node may need such a read to authorize this very request.
+    if !all(digests, |a, b| a.sha256 == b.sha256) {
         return Err(Failure::unavailable(
             "cannot compare the digests, because the members have applied different entries",
             "retry while no client is writing",
@@ -113,12 +115,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_digests_of_the_same_entry_are_compared() {
+    fn different_digests_count_only_at_the_same_index() {
         let judged = |digests: [(u64, &str); 3]| {
             let digests = digests.map(|(applied, it)| StateDigest { applied, sha256: it.into() });
             format!("{:?}", compare(&(1..).zip(digests).collect()))
         };
         assert_eq!(judged([(7, "a"), (7, "a"), (7, "a")]), "Ok(())");
+        assert_eq!(judged([(7, "a"), (9, "a"), (7, "a")]), "Ok(())");
         assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different entries"));
         assert!(judged([(7, "a"), (8, "b"), (7, "c")]).contains("have diverged"));
     }
