@@ -133,12 +133,8 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
             revisions.event(watcher, revision, (key, value));
         }
         if response.canceled {
-            // A busy node may refuse a new watch, and one that was removed ends all, also if it is
-            // back already.
-            let was_removed = ["is not on this node", "may have been replaced on this node"]
-                .iter()
-                .any(|words| response.cancel_reason.contains(words));
-            if !response.created && !was_removed {
+            // A busy node may refuse a new watch.
+            if !response.created {
                 revisions.canceled(watcher, response.compact_revision, &response.cancel_reason);
             }
             break;
