@@ -122,6 +122,12 @@ impl Replica {
         {
             self.leader_commit = commit;
         }
+        if let Message::AppendEntriesResponse { term, result: Err(_), .. } = message
+            && term == self.core.state.hard.term
+            && self.core.leads()
+        {
+            self.replication.refused(from);
+        }
         let first = match &message {
             Message::AppendEntries { slice, .. } => slice.prev.index.next(),
             _ => Index(0),

@@ -5,6 +5,9 @@
 //! Entries that are committed before they are sent are a *backlog*, as are all for a lagging
 //! follower. They also wait for the window that all [transfers](crate::transfers) to its node share.
 
+mod refusals;
+
+use self::refusals::Refusals;
 use super::{
     catch_up::{LagDetector, id, margin},
     copies::{Allowance, Copies, ENTRY_COST},
@@ -34,6 +37,10 @@ use roadstead_spec::{
 };
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
+
+/// For how many election timeouts refusals may count as outdated. The count is too high if the peer
+/// has dropped requests.
+const OUTDATED_TIMEOUTS_MAX: u64 = 4;
 
 /// An AppendEntries whose bytes are not in memory, or for which the window has no room.
 #[derive(Debug)]
@@ -80,6 +87,7 @@ struct Appends {
     active: Millis,
     /// The first entry of the last resend, and when that was.
     resent: (Index, Millis),
+    refusals: Refusals,
     lag: LagDetector,
 }
 
@@ -102,6 +110,10 @@ impl Appends {
             self.backlog_through = append.slice.last;
             others = ctx.transfers.in_flight(to).saturating_sub(self.charged);
         }
+        match self.inflights.last() {
+            Some(_) => self.refusals.expect(append.slice.prev.index),
+            None => self.refusals.begin(append.first(), ctx.now),
+        }
         self.active = ctx.now;
         self.inflights.send(append.slice.last, bytes, others)
     }
@@ -121,6 +133,7 @@ impl Appends {
     fn acknowledge(&mut self, ctx: &mut Context, id: Id, matched: Index) {
         let before = self.inflights.bytes();
         self.inflights.acknowledged(matched);
+        self.refusals.acknowledged(matched);
         let bytes = before - self.inflights.bytes();
         if bytes > 0 {
             (self.active, self.charged) = (ctx.now, self.charged.saturating_sub(bytes));
@@ -158,6 +171,11 @@ impl Replication {
         self.0.iter().any(|(to, appends)| *to == peer && appends.inflights.lane() == Lane::Bulk)
     }
 
+    /// `peer` has refused an AppendEntries of this term.
+    pub(super) fn refused(&mut self, peer: NodeId) {
+        self.to(peer).refusals.refused();
+    }
+
     pub(super) fn lag(&mut self, peer: NodeId) -> &mut LagDetector {
         &mut self.to(peer).lag
     }
@@ -178,7 +196,7 @@ impl Replication {
     /// Drops what waits for `to` or is in flight: the connection broke, or this node leads no more.
     pub(super) fn forget(&mut self, ctx: &mut Context, core: &Core, to: NodeId) {
         let appends = self.to(to);
-        appends.inflights = Inflights::default();
+        (appends.inflights, appends.refusals) = Default::default();
         appends.charge(ctx, id(core, to));
         std::mem::take(&mut appends.waiting).iter().for_each(|it| it.note_dropped(ctx, core, to));
     }
@@ -237,6 +255,9 @@ impl Sender<'_> {
         }
         let mut appends = std::mem::take(self.replication.to(to));
         let lane = appends.waiting.is_empty().then(|| appends.inflights.lane());
+        if lane.is_some() {
+            appends.refusals.expect(slice.prev.index);
+        }
         let is_silent = appends.inflights.last().is_some()
             && ctx.now.since(appends.active) >= ctx.election_ms();
         if is_silent || appends.waiting.front().is_some_and(|it| !appends.is_backlog(self.core, it))
@@ -259,8 +280,10 @@ impl Sender<'_> {
         // Responses that waited for the follower's disk arrive all at once. Their refusals are older
         // than the resend that the first of them has caused.
         let (first, at) = appends.resent;
-        let is_accepted =
-            is_accepted || (first == append.first() && ctx.now.since(at) < ctx.heartbeat_ms());
+        let is_recent = first == append.first() && ctx.now.since(at) < ctx.heartbeat_ms();
+        let is_outdated = (appends.refusals.sent_after_last(append.first()))
+            .is_some_and(|at| ctx.now.since(at) < OUTDATED_TIMEOUTS_MAX * ctx.election_ms());
+        let is_accepted = is_accepted || is_recent || is_outdated;
         match appends.inflights.last().filter(|last| is_accepted && *last >= append.first()) {
             Some(last) => {
                 let (in_flight, rest) = append.split(last);

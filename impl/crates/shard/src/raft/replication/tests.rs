@@ -99,6 +99,24 @@ fn the_same_entries_are_resent_at_most_once_per_heartbeat_interval() {
 }
 
 #[test]
+fn refusals_of_earlier_heartbeats_cause_no_resend() {
+    // The election timeout is 1 s.
+    for (heartbeats, steps) in
+        [(2, [(500, 0), (1_000, 0), (1_500, 1)]), (9, [(500, 0), (3_999, 0), (4_000, 1)])]
+    {
+        let (mut ctx, mut it) = raft_replica();
+        it.log.tail.extend(Index(11), &entries(1, 6));
+        (0..heartbeats).for_each(|_| it.replication.to(PEER).refusals.expect(Index(16)));
+        assert_eq!(append(&mut ctx, &mut it, 11, 16), 1);
+        for (now, frames) in steps {
+            ctx.now = Millis(now);
+            it.replication.refused(PEER);
+            assert_eq!(append(&mut ctx, &mut it, 11, 16), frames, "{heartbeats} at {now}");
+        }
+    }
+}
+
+#[test]
 fn an_append_replaces_waiting_ones_from_its_first_entry_on() {
     let (mut ctx, mut it) = raft_replica();
     for (first, last, waiting) in [(11, 12, 1), (13, 14, 2), (14, 15, 2), (16, 16, 3), (11, 11, 1)]
