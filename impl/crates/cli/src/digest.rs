@@ -55,6 +55,13 @@ async fn run_one(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     let (admin, path) = (&nodes.admin, format!("/v1/groups/{id}"));
     let (_, group): (_, GroupStatus) = admin.get_any(&args.writer.endpoints, &path).await?;
     let members = pick(&nodes.known, &group.everybody())?;
+    // In a range, asking it again would cost a timeout for each group.
+    if let Some((node, address)) = members.iter().find(|(node, _)| nodes.silent.contains(node)) {
+        return Err(Failure::unavailable(
+            format!("member {node} at {address} does not respond"),
+            "the digests of all members are needed; start the node, or increase --timeout",
+        ));
+    }
     let mut digests = ask(admin, &members, &path).await?;
     for attempt in 0..ATTEMPTS - 1 {
         if all(&digests, |a, b| a.applied == b.applied) {
