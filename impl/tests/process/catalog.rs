@@ -114,6 +114,56 @@ fn a_catalog_without_a_quorum_stops_only_changes_and_can_be_recovered() {
 
 #[test]
 #[ignore = "step slow-tests"]
+fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
+    let (mut cluster, catalog) = adopted();
+    add_with_key(&cluster, 2, "1");
+    add_with_key(&cluster, 3, "1,2,3");
+    for group in [1, 3, catalog] {
+        until("equal replicas", || {
+            cluster.command(&format!("group digest {group}")).0.then_some(())
+        });
+    }
+    cluster.kill_all();
+    cluster.node(1).start();
+    cluster.node(1).wait_until_up();
+    assert_kept(&cluster, &[2]);
+    // Group 2 lies within the range, and has kept its quorum.
+    let recover = "group recover 1..3 --lost 2,3";
+    let advice = format!("first run `roadstead {recover}`");
+    cluster.refuses("node replace 3 4", &advice);
+    cluster.refuses("node remove 3", &advice);
+    assert_eq!(cluster.does(&format!("{recover} --yes")).matches("done;").count(), 2);
+    assert_eq!(cluster.does(&format!("{recover} --yes")), "");
+    cluster.refuses("node remove 3", "`roadstead cluster adopt --rebuild`");
+    cluster.does("cluster adopt --rebuild --yes");
+    wait_until_paused(&cluster);
+    let paused = roadstead(&["node", "remove", "3", "--endpoints", cluster.endpoint(1)]);
+    let said = String::from_utf8_lossy(&paused.stderr);
+    assert!(!paused.status.success() && said.contains("`roadstead cluster resume`"), "{said}");
+    cluster.does("cluster resume");
+    cluster.does("node remove 3");
+    assert_kept(&cluster, &[1, 2, 3]);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn removing_a_running_node_advises_stopping_it() {
+    let (mut cluster, _) = adopted();
+    (0..3).for_each(|_| grow(&mut cluster));
+    let advises_stopping = |cluster: &Cluster, line: &str| {
+        let options = ["--timeout", "30", "--endpoints", cluster.endpoint(5)];
+        let output = roadstead(&Vec::from_iter(line.split(' ').chain(options)));
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("is still running; stop it")
+    };
+    assert!(advises_stopping(&cluster, "node replace 1 4"));
+    assert!(advises_stopping(&cluster, "node remove 2"));
+    cluster.node(3).terminate();
+    assert!(!advises_stopping(&cluster, "node remove 3"));
+}
+
+#[test]
+#[ignore = "step slow-tests"]
 fn a_lost_catalog_is_rebuilt_from_the_copies() {
     let (cluster, catalog) = adopted();
     cluster.does("group set 1 --replicas 3 --private");
@@ -220,6 +270,17 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
     let hung = TcpListener::bind(cluster.endpoint(1)).unwrap();
     hung.set_nonblocking(true).unwrap();
     let endpoints = cluster.endpoints().join(",");
+    let requests = || {
+        // Peers connect too, but do not speak HTTP.
+        let requests = hung.incoming().map_while(Result::ok).filter(|stream| {
+            let mut method = [0; 4];
+            (&*stream).read_exact(&mut method).is_ok() && [b"GET ", b"POST"].contains(&&method)
+        });
+        requests.count()
+    };
+    let digest = roadstead(&["group", "digest", "1..2", "--endpoints", &endpoints]);
+    let said = String::from_utf8_lossy(&digest.stderr);
+    assert!(said.contains("member 1 at") && requests() == 1, "{said}");
     for line in [
         "group members 1..2",
         &format!("tenant restore acme {dir}/acme.db --yes"),
@@ -229,11 +290,6 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
     ] {
         let output = roadstead(&Vec::from_iter(line.split(' ').chain(["--endpoints", &endpoints])));
         assert!(output.status.success(), "{line}: {output:?}");
-        // Peers connect too, but do not speak HTTP.
-        let requests = hung.incoming().map_while(Result::ok).filter(|stream| {
-            let mut method = [0; 4];
-            (&*stream).read_exact(&mut method).is_ok() && [b"GET ", b"POST"].contains(&&method)
-        });
-        assert_eq!(requests.count(), 1, "{line}");
+        assert_eq!(requests(), 1, "{line}");
     }
 }

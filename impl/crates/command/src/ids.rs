@@ -27,6 +27,23 @@ impl Ids {
         is_valid.then_some(ids).ok_or_else(|| format!("group ids are in 0..={}", i32::MAX))
     }
 
+    /// The fewest ranges that cover these ascending ids, each short enough for one command.
+    pub fn covering(ids: impl IntoIterator<Item = i32>) -> Vec<Self> {
+        let mut ranges: Vec<Self> = Vec::new();
+        for id in ids.into_iter().map(i64::from) {
+            match ranges.last_mut() {
+                Some(range) if id - range.first < COUNT_MAX => range.last = id,
+                _ => ranges.push(Self { first: id, last: id }),
+            }
+        }
+        ranges
+    }
+
+    /// The ids as an argument of a command.
+    pub fn argument(self) -> String {
+        self.single().map_or_else(|| format!("{}..{}", self.first, self.last), |id| id.to_string())
+    }
+
     /// The id, unless this is a range.
     pub fn single(self) -> Option<i32> {
         self.first.try_into().ok().filter(|_| self.first == self.last)
@@ -73,6 +90,14 @@ impl fmt::Display for Ids {
 #[cfg(test)]
 mod tests {
     use super::Ids;
+
+    #[test]
+    fn covering_ranges_are_valid_arguments() {
+        let ranges = Ids::covering([0, 7, 99_999, 100_000, 1_000_000_001, 1_000_000_020]);
+        let arguments = Vec::from_iter(ranges.iter().map(|it| it.argument()));
+        assert_eq!(arguments, ["0..99999", "100000", "1000000001..1000000020"]);
+        assert_eq!(Vec::from_iter(arguments.iter().map(|it| Ids::valid(it).unwrap())), ranges);
+    }
 
     #[test]
     fn ranges_are_read_as_people_type_them() {

@@ -6,6 +6,7 @@ use super::{
     batch::Batch,
     group::{Verb, edit},
     moves::{self, Moving},
+    recover::warn_of_lost_quorums,
 };
 use crate::{
     block_on,
@@ -29,7 +30,7 @@ use tokio::time::{Instant, sleep};
 const REMOVE_HELP: &str = "\
 Moves each of the node's replicas to another node, chosen by zone and load. Every group needs a \
 running node that is not yet one of its voters. The node is then removed from the cluster, and \
-can be stopped. This also works if it is already down. Clients can keep writing through the other \
+must be stopped. This also works if it is already down. Clients can keep writing through the other \
 nodes.
 
 If the cluster has a catalog, the operation continues even if you interrupt the command. \
@@ -42,8 +43,8 @@ Examples:
 const REPLACE_HELP: &str = "\
 Start the new node first, with `roadstead node --join`. If the cluster has no catalog, give it a \
 new id, an empty data directory, the other nodes as [[peer]] entries, and no [[group]] entries \
-instead. The old node may be down. Clients can keep writing while the data is copied, at a rate \
-limited by each leader's copy_bytes_per_second.
+instead. The old node may be down; otherwise, stop it afterwards. Clients can keep writing while \
+the data is copied, at a rate limited by each leader's copy_bytes_per_second.
 
 If the cluster has a catalog, the operation continues even if you interrupt the command. \
 Otherwise, run the command again to resume it.
@@ -309,6 +310,8 @@ fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
 }
 
 async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<(), Failure> {
+    // It comes first, because no node can join while the catalog has no quorum.
+    warn_of_lost_quorums(nodes, old, output);
     if !nodes.addresses.contains_key(&new) {
         let hint = "start the new node, and pass its address with --addr";
         return Err(Failure::unavailable(format!("node {new} does not respond"), hint));
@@ -325,32 +328,20 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     } else if groups.iter().all(|it| it.status.configuration.is_none()) {
         groups[0].configuration()?;
     }
-    warn_of_lost_quorums(nodes, old, output);
     let request = Request::RemoveNode { node: NodeId(old), successor: Some(NodeId(new)) };
-    moves::run(nodes, request, Moving::default(), output).await
+    moves::run(nodes, request, Moving::default(), output).await?;
+    warn_if_running(nodes, old, output);
+    Ok(())
 }
 
-/// Any other advice for these groups, such as removing a member, would need a leader.
-fn warn_of_lost_quorums(nodes: &Nodes, node: u32, output: Output) {
-    let has_lost_quorum = |it: &Seen| {
-        let voters = &it.status.members;
-        let reachable = voters.iter().filter(|it| nodes.addresses.contains_key(it)).count();
-        it.is_raft() && voters.contains(&node) && reachable <= voters.len() / 2
-    };
-    let mut groups = nodes.all().filter(has_lost_quorum);
-    let Some(Seen { status, .. }) = groups.next() else { return };
-    let others = match groups.count() {
-        0 => String::new(),
-        count => format!(" and {count} more"),
-    };
-    let missing = status.members.iter().filter(|it| !nodes.addresses.contains_key(it));
-    let missing = Vec::from_iter(missing.map(ToString::to_string)).join(",");
-    output.warn(&format!(
-        "no quorum is reachable for group {id}{others}, and a membership change needs one; start \
-         the missing nodes or, if they are permanently lost, first run `roadstead group recover \
-         {id} --lost {missing}`",
-        id = status.id
-    ));
+/// etcd's clients keep sending a share of their requests to an endpoint that accepts connections.
+fn warn_if_running(nodes: &Nodes, node: u32, output: Output) {
+    if nodes.addresses.contains_key(&node) {
+        output.warn(&format!(
+            "node {node} is still running; stop it, because it no longer serves requests, and \
+             clients switch to their other endpoints only when it is stopped"
+        ));
+    }
 }
 
 async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
@@ -442,9 +433,15 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         sleep(LOOK_AGAIN).await;
     }
     if state(&nodes).await == Some(NodeState::Draining) {
-        let hint = "the cluster keeps moving replicas off the node, unless moves are paused; run the \
-             command again to keep waiting";
+        let catalog = nodes.catalog(Ids::ALL).await;
+        let hint = if catalog.is_some_and(|it| it.intent.settings().is_paused) {
+            "moves are paused; run `roadstead cluster resume`, and then this command again"
+        } else {
+            "the cluster keeps moving replicas off the node; run the command again to keep waiting"
+        };
         return Err(Failure::unavailable(format!("node {node} is still draining"), hint));
     }
-    set_address(Nodes::find(writer).await?, node, None, output).await
+    set_address(Nodes::find(writer).await?, node, None, output).await?;
+    warn_if_running(&nodes, node, output);
+    Ok(())
 }

@@ -12,12 +12,14 @@ use futures_util::TryFutureExt;
 use roadstead_base::api_types::Role;
 use roadstead_command::ids::Ids;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 const AFTER_HELP: &str = "\
 Use this only as a last resort: acknowledged writes that were stored only on the lost nodes are \
 lost. The surviving member with the newest log restarts the group as a new incarnation, and the \
 other survivors copy its data. The lost nodes must stay off: if they run where no survivor can \
-reach them, they continue as a second group (split brain). Without --yes, this is a dry run.
+reach them, they continue as a second group (split brain). Without --yes, this is a dry run. In a \
+range, groups that have a quorum are skipped.
 
 Example:
   roadstead group recover 7 --lost 1,2";
@@ -38,6 +40,9 @@ pub(crate) struct Args {
     #[command(flatten)]
     writer: Writer,
 }
+
+/// Commands that one warning names at most. Its next occurrence names the others.
+const ADVISED_MAX: usize = 5;
 
 /// What is done, or would be.
 #[derive(Serialize)]
@@ -70,7 +75,14 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
         )));
     }
     seen.configuration()?;
-    let (best, plan) = plan(args, id, nodes.views(id).await)?;
+    let mut views = nodes.views(id).await;
+    views.retain(|seen| seen.status.configuration.is_some());
+    // This also lets the command be repeated after it has failed for some groups.
+    if args.id.single().is_none() && has_quorum(&views) {
+        output.warn(&format!("group {id}: skipped, because a quorum of its voters is running"));
+        return Ok(());
+    }
+    let (best, plan) = plan(args, id, &views)?;
     if args.yes {
         nodes.post(&best, "recover", &()).await?;
         let add = async |survivor| {
@@ -99,9 +111,17 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     })
 }
 
-fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Failure> {
+fn has_quorum(views: &[Seen]) -> bool {
+    let votes =
+        |node: &&u32| views.iter().any(|it| it.node == **node && it.status.role != Role::None);
+    Seen::newest(views.iter().cloned()).is_some_and(|Seen { status, .. }| {
+        status.configuration.is_some_and(|it| !it.changing)
+            && 2 * status.members.iter().filter(votes).count() > status.members.len()
+    })
+}
+
+fn plan(args: &Args, id: i32, views: &[Seen]) -> Result<(Seen, Plan), Failure> {
     let refuse = |why: String| Err(Failure::refused(format!("group {id}: {why}")));
-    views.retain(|seen| seen.status.configuration.is_some());
     if let Some(alive) =
         views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
     {
@@ -124,16 +144,38 @@ fn plan(args: &Args, id: i32, mut views: Vec<Seen>) -> Result<(Seen, Plan), Fail
              --lost"
         ));
     }
-    let votes =
-        |node: &u32| views.iter().any(|it| it.node == *node && it.status.role != Role::None);
-    let voters = &best.status.members;
-    if !best.configuration()?.changing
-        && 2 * voters.iter().filter(|it| votes(it)).count() > voters.len()
-    {
+    if has_quorum(views) {
         return refuse(roadstead_base::api_types::HAS_QUORUM.to_owned());
     }
     let commit = views.iter().map(|seen| seen.status.commit).max().unwrap_or(0);
     let (from, last) = (best.node, best.status.last);
     let uncommitted = last.saturating_sub(commit);
     Ok((best, Plan { id, from, last, uncommitted, survivors, done: args.yes }))
+}
+
+/// Advises recovery for the groups of `node` that lack a quorum. Any other advice for them, such as
+/// removing a member, would need a leader.
+pub(super) fn warn_of_lost_quorums(nodes: &Nodes, node: u32, output: Output) {
+    let is_reachable = |node: &u32| nodes.addresses.contains_key(node);
+    let has_lost_quorum = |it: &Seen| {
+        let voters = &it.status.members;
+        let reachable = voters.iter().filter(|it| is_reachable(it)).count();
+        it.is_raft() && voters.contains(&node) && reachable <= voters.len() / 2
+    };
+    let groups = Vec::from_iter(nodes.all().filter(has_lost_quorum).map(|it| it.status));
+    let named = match &groups[..] {
+        [] => return,
+        [group] => format!("group {}", group.id),
+        _ => format!("{} groups", groups.len()),
+    };
+    let members = groups.iter().flat_map(|it| it.everybody());
+    let lost = BTreeSet::from_iter(members.filter(|it| !is_reachable(it)));
+    let lost = Vec::from_iter(lost.iter().map(ToString::to_string)).join(",");
+    let ranges = Ids::covering(groups.iter().map(|it| it.id)).into_iter().take(ADVISED_MAX);
+    let command = |ids: Ids| format!("`roadstead group recover {} --lost {lost}`", ids.argument());
+    output.warn(&format!(
+        "no quorum is reachable for {named}, and a membership change needs one; start the missing \
+         nodes or, if they are permanently lost, first run {}",
+        Vec::from_iter(ranges.map(command)).join(" and ")
+    ));
 }
