@@ -3,10 +3,19 @@
 use super::Replica;
 use crate::{condition::Level, context::Context, member::Member, ticks::Activity, timers::Millis};
 use roadstead_spec::{
-    priority,
+    NodeId, priority,
     quiet::Rest,
     raft::{Event, Role},
 };
+
+impl Replica {
+    /// Whether this node leads, and `peer` has not acknowledged its whole log.
+    pub(crate) fn awaits_acknowledgement(&self, peer: NodeId) -> bool {
+        let state = &self.core.state;
+        let progress = state.as_leader().and_then(|leader| leader.peers.get(peer));
+        progress.is_some_and(|it| it.matched < state.log.last())
+    }
+}
 
 /// See [`Member::rest`].
 pub(super) fn rest(replica: &Replica, ctx: &Context) -> Option<Rest> {

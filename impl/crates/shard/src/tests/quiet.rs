@@ -180,6 +180,21 @@ fn lost_questions_and_answers_only_delay_sleep(kind: Kind) {
     }
 }
 
+#[test]
+fn a_leader_does_not_sleep_while_it_sees_a_follower_as_behind() {
+    let mut group = sleeping(Kind::Raft);
+    let third = group.third;
+    group.lose(move |sent| sent.from == third && sent.name.ends_with("Response"));
+    group.fill(1, 10);
+    group.within(2_500, |it| asleep(&it.hosts[&third].shard) == 1);
+    group.pass(200);
+    let behind = |group: &Group| group.status(group.leader).progress.iter().any(|it| it.behind > 0);
+    assert!(behind(&group));
+    group.lose(|_| false);
+    group.within(2_500, all_sleep);
+    assert!(!behind(&group));
+}
+
 /// Lets time pass as if the leader's node led many awake groups.
 fn pass_among_many(group: &mut Group, ms: u64) {
     for _ in 0..ms / STEP_MS {
