@@ -345,23 +345,28 @@ impl Intake {
     pub(crate) fn expire(&mut self, ctx: &mut Context) {
         while let Some(late) = self.large.iter().position(|request| request.deadline <= ctx.now) {
             let Some(request) = self.large.remove(late) else { break };
-            self.write_bytes = self.write_bytes.saturating_sub(request.bytes());
-            self.reject(ctx, request.reply, Rejection::DeadlineExceeded);
+            self.reject_large(ctx, &request, Rejection::DeadlineExceeded);
         }
         for query in self.reads.take_expired(ctx.now) {
             self.reject(ctx, query.reply, Rejection::DeadlineExceeded);
         }
     }
 
-    /// Rejects everything that waits here: the group stops.
+    /// Rejects everything that waits here: the group stops, or this member was removed.
     pub(crate) fn dismiss(&mut self, ctx: &mut Context, rejection: &Rejection) {
         for request in std::mem::take(&mut self.arrived) {
             self.refuse(ctx, &request, rejection.clone());
         }
         for request in std::mem::take(&mut self.large) {
-            self.reject(ctx, request.reply, rejection.clone());
+            self.reject_large(ctx, &request, rejection.clone());
         }
         self.reject_reads(ctx, rejection);
+    }
+
+    /// Answers a large write that was still waiting for its turn.
+    fn reject_large(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
+        self.write_bytes = self.write_bytes.saturating_sub(request.bytes());
+        self.reject(ctx, request.reply, rejection);
     }
 }
 

@@ -31,6 +31,16 @@ fn small_large_and_taken_writes_share_the_quota_until_they_end() {
 }
 
 #[test]
+fn a_dismissed_large_write_returns_its_share_of_the_quota() {
+    let (mut ctx, Replica { mut intake, .. }) = raft_replica();
+    let large = machine_request(&ctx, vec![7; 4 << 20].into());
+    intake.admit(&mut ctx, large, None);
+    assert!(intake.arrived.is_empty() && intake.queues(0).write_bytes > 0);
+    intake.dismiss(&mut ctx, &Rejection::NotLeader { leader: None });
+    assert_eq!(intake.queues(0).write_bytes, 0);
+}
+
+#[test]
 fn a_write_may_be_exactly_as_large_as_the_limit() {
     let (mut ctx, it) = raft_replica();
     ctx.options.limits.max_entry_bytes = 50;
