@@ -15,9 +15,6 @@ use crate::{
 use roadstead_spec::{Index, NodeId, wire::body::Fetch};
 use std::collections::BTreeMap;
 
-/// A laggard gets proof of the same commit point with one of so many of its reports.
-const PROOF_EVERY: u64 = 32;
-
 pub(super) const fn id(core: &Core, peer: NodeId) -> Id {
     Id { peer, local: core.key.local }
 }
@@ -29,8 +26,6 @@ struct Laggard {
     checkpoint: Index,
     since: Millis,
     heard: Millis,
-    /// The commit point that it last lacked proof of, and in how many reports.
-    proofs: (Index, u64),
 }
 
 #[derive(Debug, Default)]
@@ -66,15 +61,6 @@ impl Laggards {
         } else {
             self.on_committed(now, by, fetch.after);
         }
-    }
-
-    /// Whether `to` should get the COMMITs for `at`. It reports with each heartbeat, and may wait
-    /// long for its turn, so proofs for many groups would fill its link. But it needs them if it
-    /// reaches fewer than f + 1 members.
-    pub(super) fn is_proof_due(&mut self, to: NodeId, at: Index) -> bool {
-        let Some(Laggard { proofs, .. }) = self.all.get_mut(&to) else { return true };
-        *proofs = (at, if proofs.0 == at { proofs.1 + 1 } else { 0 });
-        proofs.1.is_multiple_of(PROOF_EVERY)
     }
 
     pub(super) fn margin(&self, nodes: &PeerNodes, core: &Core, of: NodeId) -> Margin {

@@ -259,8 +259,9 @@ impl Member for Replica {
 
     fn campaign(&mut self, _: &mut Context) {}
 
-    // A bundle that the primary never got would be repeated only along with a complaint.
     fn reachable(&mut self, ctx: &mut Context, peer: NodeId) {
+        self.epoch.reminders.on_connect(peer);
+        // A bundle that the primary never got would be repeated only along with a complaint.
         if peer == self.core.primary() {
             self.clients.resubmit(ctx, &self.core, &mut self.epoch.batcher);
         }

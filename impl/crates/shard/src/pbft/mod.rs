@@ -33,6 +33,7 @@ mod quiet;
 mod read_index;
 mod receive;
 mod record;
+mod reminders;
 #[doc(hidden)]
 pub mod restored;
 mod send;

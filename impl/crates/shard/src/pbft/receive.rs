@@ -9,6 +9,7 @@ use super::{
     checkpoints::Proof,
     core::Core,
     read_index,
+    reminders::Reminder,
     send::forward,
     state_transfer::Snapshot,
     step::{NO_PAYLOAD, Payload},
@@ -277,15 +278,18 @@ impl Replica {
         if let Some((at, commits)) = self.epoch.votes.committed(self.core.quorum())
             && standing.committed < at.index
             && self.epoch.timer.is_stalled()
-            && (!self.is_dispensable(ctx, from)
-                || self.peers.committed(&self.core) < at.index
-                || self.laggards.is_proof_due(from, at.index))
+            && self.epoch.reminders.poll(
+                ctx,
+                from,
+                Reminder::Commits { at: at.index, reported: standing },
+            )
         {
             commits.for_each(|commit| forward(ctx, &self.core, from, commit));
         }
         let own = self.core.state.hard;
         let is_behind = (standing.view, standing.entered) < (own.view, own.entered);
-        if !is_behind {
+        let reminder = Reminder::View { view: own.view, entered: own.entered, reported: standing };
+        if !is_behind || !self.epoch.reminders.poll(ctx, from, reminder) {
             return;
         }
         if !own.entered && standing.view < own.view {

@@ -4,6 +4,7 @@
 mod catch_up;
 mod fetches;
 mod member;
+mod reminders;
 mod states;
 mod timers;
 

@@ -2,7 +2,7 @@
 //! repeated while it matters.
 
 use super::{
-    super::{Replica, core::timeout_ms},
+    super::{Replica, core::timeout_ms, reminders::Reminder},
     LAPSE_TIMEOUTS, invitation,
 };
 use crate::context::Context;
@@ -53,9 +53,12 @@ impl Replica {
             Ordering::Less => {
                 self.epoch.handover.informed.remove(&node);
                 self.peers.standings.remove(&node);
-                let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
-                let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
-                self.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
+                if self.epoch.reminders.poll(ctx, node, Reminder::Certificates { reported: epoch })
+                {
+                    let lacking = self.membership.epochs.certificates.iter().skip(epoch as usize);
+                    let lacking = lacking.take(CERTIFICATES_MAX).cloned().collect();
+                    self.tell(ctx, node, EpochBody::Certificates(epoch, lacking));
+                }
             }
         }
         false

@@ -5,8 +5,8 @@ use crate::{
     context::Context,
     pbft::{
         batcher::Batcher, catch_up::CatchUp, core::Core, deferred::DeferredCommits,
-        evidence::Evidence, read_index::Round, send::Sender, state_sender::StateSender,
-        view_change_timer::ViewChangeTimer, votes::Votes,
+        evidence::Evidence, read_index::Round, reminders::Reminders, send::Sender,
+        state_sender::StateSender, view_change_timer::ViewChangeTimer, votes::Votes,
     },
     timers::Millis,
 };
@@ -22,6 +22,7 @@ pub(in crate::pbft) struct EpochState {
     pub(in crate::pbft) deferred: DeferredCommits,
     pub(in crate::pbft) timer: ViewChangeTimer,
     pub(in crate::pbft) catch_up: CatchUp,
+    pub(in crate::pbft) reminders: Reminders,
     pub(in crate::pbft) state_sender: StateSender,
     pub(in crate::pbft) evidence: Evidence,
     pub(in crate::pbft) handover: Handover,

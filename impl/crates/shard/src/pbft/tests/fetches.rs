@@ -279,12 +279,8 @@ fn a_silent_laggard_is_forgotten_sooner_if_it_is_disconnected() {
 }
 
 #[test]
-fn a_laggard_gets_few_proofs_and_is_dispensable_while_the_others_are_a_quorum() {
+fn a_laggard_is_dispensable_while_the_others_are_a_quorum() {
     let (mut ctx, mut replica) = with_laggard(1);
-    let mut proofs =
-        |to, at| Vec::from_iter((0..70).filter(|_| replica.laggards.is_proof_due(to, Index(at))));
-    assert_eq!([proofs(PEER, 50), proofs(PEER, 51)], [[0, 32, 64]; 2]);
-    assert_eq!(proofs(NodeId(2), 50).len(), 70);
     let margins =
         [2, 4, 9].map(|it| replica.laggards.margin(&ctx.peers, &replica.core, NodeId(it)));
     assert_eq!(margins, [Margin::new(2, 3), Margin::new(3, 3), Margin::LEARNER]);
