@@ -24,9 +24,9 @@ pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("catch-up", "a PBFT member fetches entries from a Byzantine one");
     let paper = |byzantine, overlaps| group(byzantine, overlaps, CatchUp::take::<Paper>);
     let bounds = "4 members, 2 commits, 6 logs";
-    model.search("catch-up-quick", Tier::Quick, bounds, paper(1, false)).golden(5_648, 13);
+    model.search("catch-up-quick", Tier::Quick, bounds, paper(1, false)).golden(17_336, 14);
     let bounds = "the same; votes arrive while a segment is fetched";
-    model.search("catch-up-overlap", Tier::Ci, bounds, paper(1, true)).golden(36_257, 14);
+    model.search("catch-up-overlap", Tier::Ci, bounds, paper(1, true)).golden(165_003, 18);
     let (bounds, plan) = ("7 members, two are Byzantine", Plan::steps(1, 1_000_000));
     model.walks("catch-up-walk-7", Tier::Ci, bounds, paper(2, true), plan);
 
@@ -60,6 +60,11 @@ pub fn register(catalog: &mut Catalog) {
     mutant!("B-CU.prepared", "I-B15", changed, "COMMITs prove any target up to their index", {
         fn proves(proved: Position, target: Position) -> bool {
             target.index <= proved.index
+        }
+    });
+    mutant!("B-CU.discard", "I-B17", changed, "COMMITs never prove a target", {
+        fn proves(_: Position, _: Position) -> bool {
+            false
         }
     });
     mutant!("B-CU.bundle", "I-B16", ours, "a claim may end inside a bundle", {

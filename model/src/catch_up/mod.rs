@@ -51,7 +51,7 @@ const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-B17",
         statement: "an authentic segment that f + 1 correct members have claimed is accepted, \
-                    whatever Byzantine members claim",
+                    whatever Byzantine members claim, and so are fetched entries that COMMITs prove",
         source: "ours",
     },
 ];
@@ -110,13 +110,16 @@ struct Fetch {
     proof: Proof,
     /// The same claims as in `proof`, for the invariants.
     claims: BTreeMap<u32, Content>,
+    /// COMMITs for the target have arrived during the fetch.
+    is_proved: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Action {
     GroupCommits(Content),
     Proposal(Content),
-    Prepares,
+    Prepares(Content),
+    LeavesView,
     Commits(Content),
     Fetch { is_segment: bool },
     Serve(Content),
@@ -131,6 +134,12 @@ impl State {
 
     fn known(&self) -> Content {
         Content::of(self.core.log.committed())
+    }
+
+    /// The log that a response leads to, if it follows the commit point and COMMITs prove it.
+    fn proved_response(&self) -> Option<Content> {
+        let fetch = self.fetch.as_ref().filter(|it| it.is_proved && it.after == self.known())?;
+        fetch.served.filter(|log| fetch.proof.target() == Some(log.position()))
     }
 }
 
@@ -154,14 +163,23 @@ impl CatchUp {
                     seen,
                 )?;
             }
-            (Action::Prepares, _) => {
+            (Action::LeavesView, _) => {
                 for from in (1..state.core.id.0).map(NodeId) {
-                    let message = Message::Prepare { view, at: PREPARED.position() };
+                    let message = Message::Complaint { view };
+                    self.step_core(state, Event::Receive { from, message }, None, seen)?;
+                }
+            }
+            (Action::Prepares(log), _) => {
+                for from in (1..state.core.id.0).map(NodeId) {
+                    let message = Message::Prepare { view, at: log.position() };
                     self.step_core(state, Event::Receive { from, message }, None, seen)?;
                 }
             }
             (Action::Commits(log), fetch) => {
-                fetch.iter_mut().for_each(|it| it.proof.on_commits::<R>(log.position()));
+                if let Some(it) = fetch {
+                    it.proof.on_commits::<R>(log.position());
+                    it.is_proved |= it.proof.target() == Some(log.position());
+                }
                 if state.target.on_commits(committed, log.position()) {
                     fetch.take_if(|it| it.proof.is_superseded_by(log.position()));
                 }
@@ -173,6 +191,7 @@ impl CatchUp {
                     served: None,
                     proof,
                     claims: BTreeMap::new(),
+                    is_proved: false,
                 });
             }
             (Action::Serve(log), Some(fetch)) => fetch.served = Some(log),
@@ -182,9 +201,13 @@ impl CatchUp {
             }
             (Action::Timeout | Action::Serve(_) | Action::Claim(..), fetch) => *fetch = None,
         }
+        let proved = state.proved_response();
         while let Some((event, entries)) = self.poll::<R>(state, seen) {
             check_event(state, &event)?;
             self.step_core(state, event, entries, seen)?;
+        }
+        if let Some(log) = proved {
+            holds("I-B17", state.log().extends(log), || format!("the member discards {log}"))?;
         }
         self.check_progress(state)
     }
@@ -304,7 +327,8 @@ impl Model for CatchUp {
             // A batch has whole bundles, and entries of the primary's view.
             let is_valid = |it: &Content| [COMMITS[0], PREPARED, RIVAL].contains(it);
             out.extend(longer(state.log()).filter(is_valid).map(Action::Proposal));
-            out.push(Action::Prepares);
+            out.extend([COMMITS[0], PREPARED].map(Action::Prepares));
+            out.push(Action::LeavesView);
             out.extend(committed().map(Action::Commits));
         }
         let Some(fetch) = &state.fetch else {
@@ -328,7 +352,8 @@ impl Model for CatchUp {
         match action {
             Action::GroupCommits(_)
             | Action::Proposal(_)
-            | Action::Prepares
+            | Action::Prepares(_)
+            | Action::LeavesView
             | Action::Commits(_) => 0,
             Action::Fetch { .. } | Action::Serve(_) => 1,
             Action::Claim(..) => 2,
@@ -360,7 +385,8 @@ impl Model for CatchUp {
         let mut step = match action {
             Action::GroupCommits(log) => Step::global(&format!("the group commits {log}")),
             Action::Proposal(log) => Step::message("R1", &name, &format!("PRE-PREPARE(d={log})")),
-            Action::Prepares => local(&format!("has PREPARE(d={PREPARED}) from a quorum")),
+            Action::Prepares(log) => local(&format!("has PREPARE(d={log}) from a quorum")),
+            Action::LeavesView => local("leaves view 1"),
             Action::Commits(log) => local(&format!("has COMMIT(d={log}) from a quorum")),
             Action::Fetch { is_segment: true } => local("requests a segment"),
             Action::Fetch { .. } => local("requests the entries through its target"),

@@ -220,7 +220,10 @@ impl Target {
         };
         let last =
             *received.entries.last().filter(|it| R::matches(it.at, target)).ok_or(Mismatch)?;
-        Ok(Some(if proof.is_committed && self.wanted != Some(target) {
+        // The core may have asked for committed entries too, but it would ignore `Fetched` if it has
+        // left its view since (I-B17).
+        Ok(Some(if proof.is_committed {
+            self.wanted.take_if(|wanted| *wanted == target);
             learned(last)
         } else {
             self.reached::<R>(target, last.view, received.fork)

@@ -144,6 +144,24 @@ fn a_certificate_replaces_what_contradicts_it() {
     assert_eq!(member.take(Event::Fetched { end: at(2, 8), fork: Index(1) }), [], "unasked");
 }
 
+#[test]
+fn committed_entries_that_arrive_after_a_view_change_are_kept() {
+    use catch_up::{Entry, Received, Target};
+    let (mut member, mut target, end) = (Member::of_four(), Target::default(), at(1, 7));
+    assert_eq!(member.committed(&[1, 2, 4], end), [Effect::Fetch { wanted: end }]);
+    target.want(end);
+    target.on_commits(Index(0), end);
+    let proof = target.fetch::<Paper>(Some(end));
+    for from in [2, 4] {
+        member.hear(from, Message::Complaint { view: Term(1) });
+    }
+    assert_eq!(member.state.hard.view, Term(2));
+    let received = Received::new(Index(0), [Entry::new(end, Term(1), false)]);
+    let event = target.verify::<Paper>(&member.params, &member.state, &proof, &received);
+    member.take(event.unwrap().unwrap());
+    assert_eq!((member.state.log.committed(), target.wanted()), (end, None));
+}
+
 /// Goal: an end within a piece that was fetched as a whole is found without going back: a member
 /// that shortens its log within a view could sign for another branch.
 #[test]
