@@ -121,6 +121,8 @@ pub struct Situation {
     pub rest: Option<Rest>,
     /// The other members, each with whether this node is connected to it.
     pub others: Vec<(NodeId, bool)>,
+    /// The members whose acknowledgement of the last entry this leader still lacks.
+    pub unacknowledged: Vec<NodeId>,
     /// Whether the members whose nodes [are up](Liveness::is_up) are a quorum.
     pub has_quorum: bool,
 }
@@ -232,8 +234,10 @@ impl Quiet {
                 *self = Self::Asleep { rest, since };
                 out.push((from, Message::Asleep(rest)));
             }
+            // If an acknowledgement was lost, the leader would see that follower as behind for as long
+            // as it sleeps (I-Q2). The next heartbeat gets another, and the leader then asks again.
             (Event::Receive(from, Message::Asleep(at)), Self::Asking { asleep, .. })
-                if at == rest =>
+                if at == rest && !group.unacknowledged.contains(&from) =>
             {
                 asleep.insert(from);
             }

@@ -58,6 +58,13 @@ const BUGS: &[Bug<Decisions>] = &[
         put_in: |it| it.without = Some(Rule::AnswerNamesRest),
     },
     Bug {
+        id: "B-Q-acknowledgement",
+        mechanism: "a leader sleeps although a follower's acknowledgement was lost",
+        source: "Roadstead, before its fix",
+        invariants: &["I-Q2"],
+        put_in: |it| it.without = Some(Rule::AcknowledgementCounts),
+    },
+    Bug {
         id: "B-Q-quorum",
         mechanism: "a leader stays asleep after losing its quorum",
         source: MADE_UP,
@@ -75,7 +82,7 @@ pub fn register(catalog: &mut Catalog) {
     let write = within(2, 1, 1);
     model
         .search("quiet-write", Tier::Ci, "3 members, 2 sleep requests, a write, a fault", write)
-        .golden(967_133, 23);
+        .golden(995_693, 23);
     let (wide, plan) = (within(6, 3, 5), Plan::steps(1, 1_000_000).length(80));
     model.walks(
         "quiet-swarm",

@@ -53,6 +53,7 @@ enum Rule {
     FollowerCompares,
     LeaderNoticesReturn,
     QuorumCounts,
+    AcknowledgementCounts,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +70,8 @@ impl Decisions {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     nodes: [Node; NODES],
+    /// Whether the leader lacks each member's acknowledgement of its last entry.
+    unacknowledged: [bool; NODES],
     /// Sorted, so that the order of sending makes no other state.
     frames: Vec<Frame>,
     budget: Budget,
@@ -101,8 +104,10 @@ enum Action {
     Deliver(usize),
     /// The leader commits an entry.
     Write,
-    /// A follower gets all that the leader has.
+    /// A follower gets all that the leader has, and acknowledges it.
     Replicate(usize),
+    /// The same, but the acknowledgement is lost.
+    LoseAcknowledgement(usize),
     /// The first node's heartbeat arrives at the second.
     Beat(usize, usize),
     /// The second node's timeout for the first ends, with a reason or without.
@@ -127,7 +132,7 @@ const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-Q2",
         statement: "a leader does not stay asleep while a member that it can reach lacks an entry, \
-                    or does not know that it is committed",
+                    does not know that it is committed, or has not acknowledged it",
         source: "tikv/tikv#18233",
     },
     Invariant {
@@ -160,7 +165,11 @@ impl Model for Sleep {
         if state.has_leader() {
             out.extend((questions > 0).then_some(Action::Ask));
             out.extend((writes > 0).then_some(Action::Write));
-            out.extend((1..NODES).filter(|to| state.reaches(LEADER, *to)).map(Action::Replicate));
+            for to in (1..NODES).filter(|to| state.reaches(LEADER, *to)) {
+                out.push(Action::Replicate(to));
+                let may_lose = faults > 0 && state.unacknowledged[to];
+                out.extend(may_lose.then_some(Action::LoseAcknowledgement(to)));
+            }
         }
         let arrives = |frame: &Frame| state.reaches(frame.from, frame.to);
         let frames = state.frames.iter().enumerate().filter(|(_, frame)| arrives(frame));
@@ -183,7 +192,10 @@ impl Model for Sleep {
         match action {
             Action::Ask | Action::Deliver(_) | Action::Write | Action::Replicate(_) => 0,
             Action::Beat(..) | Action::Lose(..) | Action::Check(_) => 1,
-            Action::Restart(_) | Action::Stop(_) | Action::Toggle(_) => 2,
+            Action::Restart(_)
+            | Action::Stop(_)
+            | Action::Toggle(_)
+            | Action::LoseAcknowledgement(_) => 2,
         }
     }
 
@@ -225,6 +237,7 @@ impl Model for Sleep {
             }
             Action::Write => local(LEADER, "commits an entry"),
             Action::Replicate(to) => message(LEADER, to, "AppendEntries"),
+            Action::LoseAcknowledgement(to) => message(LEADER, to, "AppendEntries (response lost)"),
             Action::Beat(from, to) => message(from, to, "node heartbeat"),
             Action::Lose(peer, at) => local(at, &format!("suspects {}", server(peer))),
             Action::Check(at) => local(at, "checks whether the group must wake"),

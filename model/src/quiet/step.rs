@@ -33,7 +33,7 @@ impl Node {
 impl State {
     pub(super) fn new(budget: Budget) -> Self {
         let nodes = std::array::from_fn(|at| Node::new(at, 0, Some(0)));
-        let mut state = Self { nodes, frames: Vec::new(), budget };
+        let mut state = Self { nodes, unacknowledged: [false; NODES], frames: Vec::new(), budget };
         pairs().for_each(|(from, to)| state.beat(from, to));
         state
     }
@@ -59,10 +59,14 @@ impl State {
             Action::Write => {
                 self.budget.writes -= 1;
                 self.nodes[LEADER].applied = self.nodes[LEADER].applied.map(|last| last + 1);
+                self.unacknowledged = std::array::from_fn(|at| at != LEADER);
                 self.step(decisions, LEADER, Event::Check);
             }
-            Action::Replicate(at) => {
+            Action::Replicate(at) | Action::LoseAcknowledgement(at) => {
+                let is_lost = action == Action::LoseAcknowledgement(at);
                 let is_due = !self.nodes[LEADER].quiet.is_asleep() && !self.nodes[at].has_stopped;
+                self.budget.faults -= u8::from(is_due && is_lost);
+                self.unacknowledged[at] &= !is_due || is_lost;
                 if is_due && self.nodes[at].applied != self.nodes[LEADER].applied {
                     self.nodes[at].applied = self.nodes[LEADER].applied;
                     self.step(decisions, at, Event::Check);
@@ -129,7 +133,10 @@ impl State {
         let node = &mut self.nodes[at];
         let up = (0..NODES).filter(|other| node.liveness.is_up(id(*other))).count();
         let has_quorum = up > NODES / 2 || (at == LEADER && !decisions.has(Rule::QuorumCounts));
-        let mut situation = Situation { rest: node.rest(), others, has_quorum };
+        let counts = at == LEADER && decisions.has(Rule::AcknowledgementCounts);
+        let unacknowledged =
+            (0..NODES).filter(|it| counts && self.unacknowledged[*it]).map(id).collect();
+        let mut situation = Situation { rest: node.rest(), others, unacknowledged, has_quorum };
         if at == LEADER && node.quiet.is_asleep() && !decisions.has(Rule::LeaderNoticesReturn) {
             situation.others.clear();
         }
@@ -154,7 +161,8 @@ impl State {
         let (leader, followers) = (&self.nodes[LEADER], 1..NODES);
         let is_led = |at| self.has_leader() && self.reaches(LEADER, at);
         let runs = |at: &usize| self.reaches(LEADER, *at) && !self.nodes[*at].has_stopped;
-        let is_behind = |at: usize| self.nodes[at].applied != leader.applied;
+        let is_behind =
+            |at: usize| self.nodes[at].applied != leader.applied || self.unacknowledged[at];
         [
             followers.clone().any(|at| self.nodes[at].quiet.is_asleep() && !is_led(at)),
             leader.quiet.is_asleep() && followers.filter(runs).any(is_behind),

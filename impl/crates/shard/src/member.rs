@@ -115,6 +115,8 @@ pub(crate) trait Member {
     fn is_busy(&self) -> bool;
     /// Where it stands, unless it has anything to do for which it needs ticks or timers.
     fn rest(&self, ctx: &Context) -> Option<Rest>;
+    /// The members whose acknowledgement of the last entry this leader still lacks.
+    fn unacknowledged(&self) -> Vec<NodeId>;
     /// The other members.
     fn others(&self) -> Vec<NodeId>;
     /// Whether these nodes make a quorum.

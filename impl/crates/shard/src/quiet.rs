@@ -124,13 +124,6 @@ impl Slot {
         let (group, key) = (self.record.group, self.key);
         let Some(running) = self.phase.running() else { return };
         let is_raft = running.raft().is_some();
-        // If an acknowledgement was lost, the leader would see that follower as behind for as long
-        // as it sleeps. The next heartbeat gets another, and the leader then asks again.
-        if let Event::Receive(from, Message::Asleep(_)) = event
-            && running.raft().is_some_and(|it| it.awaits_acknowledgement(from))
-        {
-            return;
-        }
         let member = running.member_mut();
         let is_woken_by_append =
             is_raft && self.sleep.quiet.is_woken_by_append(member.leader(), member.extent().last);
@@ -141,6 +134,7 @@ impl Slot {
                 .into_iter()
                 .map(|it| (it, ctx.peers.reaches(group, it)))
                 .collect(),
+            unacknowledged: member.unacknowledged(),
             has_quorum: member.is_quorum(&|node| ctx.peers.nodes.liveness.is_up(node)),
         };
         let slept = self.sleep.is_asleep();

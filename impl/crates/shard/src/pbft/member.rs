@@ -359,6 +359,11 @@ impl Member for Replica {
         super::quiet::rest(self, ctx)
     }
 
+    // A member has no rest while a connected one reports another position.
+    fn unacknowledged(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     fn others(&self) -> Vec<NodeId> {
         self.core.others().collect()
     }

@@ -311,6 +311,10 @@ impl Member for Replica {
         super::quiet::rest(self, ctx)
     }
 
+    fn unacknowledged(&self) -> Vec<NodeId> {
+        super::quiet::unacknowledged(self)
+    }
+
     fn others(&self) -> Vec<NodeId> {
         self.core.config().members().filter(|member| *member != self.core.state.id).collect()
     }

@@ -8,13 +8,11 @@ use roadstead_spec::{
     raft::{Event, Role},
 };
 
-impl Replica {
-    /// Whether this node leads, and `peer` has not acknowledged its whole log.
-    pub(crate) fn awaits_acknowledgement(&self, peer: NodeId) -> bool {
-        let state = &self.core.state;
-        let progress = state.as_leader().and_then(|leader| leader.peers.get(peer));
-        progress.is_some_and(|it| it.matched < state.log.last())
-    }
+/// See [`Member::unacknowledged`].
+pub(super) fn unacknowledged(replica: &Replica) -> Vec<NodeId> {
+    let state = &replica.core.state;
+    let peers = state.as_leader().into_iter().flat_map(|leader| leader.peers.iter());
+    peers.filter(|(_, it)| it.matched < state.log.last()).map(|(peer, _)| peer).collect()
 }
 
 /// See [`Member::rest`].
