@@ -98,22 +98,25 @@ impl Cluster {
         true
     }
 
-    /// How many voters a group may lose, if all of them report a leader and no trouble. Status
-    /// calls a group healthy on those reports.
+    /// How many voters a group may lose, if all of them report a leader and no trouble, and the
+    /// leader is connected to them. Status calls a group healthy on those reports.
     fn tolerated(&self, group: GroupId) -> Option<usize> {
         let report = |id| self.inspect(id, |node| node.shard.summary(group));
         let leads = |id: NodeId| report(id).filter(|it| it.leader == Some(id.0));
         let leader = self.plan.members().into_iter().filter_map(leads).max_by_key(|it| it.epoch)?;
+        let leader_id = NodeId(leader.leader?);
+        let is_linked = |id| self.inspect(leader_id, |node| Some(node.shard.is_connected_to(id)));
         let is_well = |id| {
             !self.is_unaware(id)
+                && (id == leader_id || is_linked(id) == Some(true))
                 && self.peek(id).kept_down == 0
                 && report(id).is_some_and(|it| it.leader.is_some() && it.trouble.is_none())
         };
         // A joint configuration also needs a quorum of the old voters, who may be fewer.
-        let is_joint = |id| self.status(id, group).is_some_and(|it| !it.is_settled());
-        leader
-            .leader
-            .filter(|id| self.plan.pbft_groups.contains(&group) || !is_joint(NodeId(*id)))?;
+        let is_joint = self.status(leader_id, group).is_some_and(|it| !it.is_settled());
+        if is_joint && !self.plan.pbft_groups.contains(&group) {
+            return None;
+        }
         let voters = leader.voters.len();
         (leader.voters.iter().copied().map(NodeId).all(is_well))
             .then(|| voters - self.plan.protocol_of(group).quorum(voters))

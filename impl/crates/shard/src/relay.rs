@@ -96,6 +96,11 @@ impl Shard {
         met.map(|peer| (peer, !self.ctx.peers.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
+    /// Whether frames can be sent to a peer.
+    pub fn is_connected_to(&self, peer: NodeId) -> bool {
+        self.ctx.peers.links.contains(&peer)
+    }
+
     /// Whether a request can be relayed to some peer. That comes later than its connection.
     pub fn can_relay(&self) -> bool {
         !self.ctx.peers.links.is_empty()
