@@ -40,6 +40,8 @@ impl ReadHandler<'_> {
         let Extent { first, last, commit } = extent;
         let from = from.max(first);
         let count = (to.min(last).0 + 1).saturating_sub(from.0).min(LOG_ENTRIES_MAX);
+        let cached = self.shard.cached_entries(group, from, from.plus(count).prev());
+        let stored = count as usize - cached.len();
         let record = self.registry.group(group);
         let machine =
             record.and_then(|record| self.options.services.make_for(group, &record.service));
@@ -52,11 +54,17 @@ impl ReadHandler<'_> {
         let reader = self.readers.reader.clone();
         // If it is refused its caller hears it from the reply, which is dropped with it.
         let _ = self.readers.background.run(move || {
-            let entries = if count == 0 {
+            let mut entries = if stored == 0 {
                 Ok(Vec::new())
             } else {
-                reader.read(key.local, from, count as usize, LOG_PAGE_BYTES_MAX)
+                reader.read(key.local, from, stored, LOG_PAGE_BYTES_MAX)
             };
+            // A short read ends the page, which must have no gap.
+            if let Ok(entries) = &mut entries
+                && entries.len() == stored
+            {
+                entries.extend(cached);
+            }
             let page = entries.map(|entries| LogPage {
                 id: group.get(),
                 first: first.0,

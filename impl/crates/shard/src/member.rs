@@ -6,6 +6,7 @@ use super::{
     intake::Intake,
     io::{LogRead, Request},
     summary::Summary,
+    tail::Tail,
     ticks::Activity,
 };
 use roadstead_applier::Outcome;
@@ -137,6 +138,8 @@ pub(crate) trait Member {
     fn summarize(&self, summary: &mut Summary, ctx: &Context);
     /// How far the log reaches.
     fn extent(&self) -> Extent;
+    /// The newest entries of its log.
+    fn tail(&self) -> &Tail;
     /// Why the group must stop, if it must.
     fn broken(&mut self) -> Option<crate::slot::Halt>;
 }

@@ -5,7 +5,8 @@ use super::{
     slot::{Phase, Slot},
 };
 use roadstead_base::api_types::{GroupCounts, GroupState, GroupStatus, Queues, Role};
-use roadstead_spec::{GroupId, cluster::CATALOG};
+use roadstead_spec::{GroupId, Index, cluster::CATALOG};
+use roadstead_store::entry::Entry;
 
 impl Slot {
     /// Whether it counts among the user's groups.
@@ -67,6 +68,15 @@ impl Shard {
         let slot = self.slot(group)?;
         let Phase::Running(running) = &slot.phase else { return None };
         Some((slot.key, running.member().extent()))
+    }
+
+    /// The end of `first..=last`, as far back as it is in memory. The disk may still lack these
+    /// entries, or have the ones that they replace.
+    pub fn cached_entries(&self, group: GroupId, first: Index, last: Index) -> Vec<Entry> {
+        match self.slot(group).map(|slot| &slot.phase) {
+            Some(Phase::Running(it)) => it.member().tail().suffix(first, last).cloned().collect(),
+            _ => Vec::new(),
+        }
     }
 
     /// The applier's name of a group, if its state machine has a database of its own.

@@ -83,6 +83,11 @@ impl Tail {
         Some(self.entries.range(from.min(to)..to))
     }
 
+    /// The end of `first ..= last`, as far back as it is held.
+    pub(crate) fn suffix(&self, first: Index, last: Index) -> impl Iterator<Item = &Entry> {
+        self.range(first.max(self.first), last).into_iter().flatten()
+    }
+
     /// Drops entries at or below `safe` (applied, and needed by no peer that keeps up), and, while
     /// more than `bytes_max` are held, at or below `forced` (applied).
     pub(crate) fn evict(&mut self, safe: Index, forced: Index, bytes_max: usize) {

@@ -1,6 +1,8 @@
 use super::*;
-use crate::tests::{assert_says, options, raft, run, stepped, try_open};
+use crate::tests::{DEADLINE, assert_says, id, options, raft, run, stepped, try_open, until};
 use roadstead_base::frame::{ConnId, Frame};
+use roadstead_shard::Operation;
+use roadstead_spec::Index;
 use roadstead_spec::wire::{Header, LegacyRequest, MessageType};
 
 fn event(bytes: usize) -> PortEvent {
@@ -54,6 +56,29 @@ fn a_failed_node_reports_the_first_cause_that_a_thread_names() {
             node.wait_until_open(&mut mpsc::unbounded_channel().1).await.unwrap_err(),
             "first",
         );
+    });
+}
+
+#[test]
+fn a_log_page_shows_entries_that_the_disk_does_not_have_yet() {
+    run(async {
+        let mut node = stepped(&[raft(1, "text", &[1])]).await;
+        until(async || {
+            node.turn();
+            node.shard.status(id(1)).unwrap().last == 1
+        })
+        .await;
+        let (group, operation) = (id(1), Operation::Write("a".into()));
+        let (reply, _outcome) = crate::reply::channel(&operation, None);
+        let (timeout, answer_bytes_max) = (DEADLINE, None);
+        node.command(Command::Request { group, operation, timeout, answer_bytes_max, reply });
+        // Nothing of this turn reaches the disk.
+        drop(node.shard.turn(node.now(), node.workers.durability.backlog(), &mut node.inbox));
+        let (reply, page) = oneshot::channel();
+        node.read_handler().log(group, Index(0), Index(9), reply);
+        let entries = page.await.unwrap().unwrap().entries;
+        let shown = Vec::from_iter(entries.iter().map(|it| (it.index, it.command.as_deref())));
+        assert_eq!(shown, [(1, None), (2, Some("append a"))]);
     });
 }
 

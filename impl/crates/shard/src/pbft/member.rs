@@ -7,6 +7,7 @@ use crate::{
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, Operation, ReadFor, ReplyTo, Request},
     member::{Extent, Member, Origin},
+    tail::Tail,
 };
 use roadstead_applier::Outcome;
 use roadstead_base::{
@@ -440,6 +441,10 @@ impl Member for Replica {
     fn extent(&self) -> Extent {
         let last = self.core.state.log.last().index;
         Extent { first: self.log.first, last, commit: self.core.committed() }
+    }
+
+    fn tail(&self) -> &Tail {
+        &self.log.tail
     }
 
     fn broken(&mut self) -> Option<crate::slot::Halt> {

@@ -11,6 +11,7 @@ use crate::{
     log_budget::Length,
     member::{Extent, Member, Origin},
     summary::Summary,
+    tail::Tail,
     ticks::Activity,
 };
 use bytes::Bytes;
@@ -370,6 +371,10 @@ impl Member for Replica {
             last: state.log.last(),
             commit: state.commit,
         }
+    }
+
+    fn tail(&self) -> &Tail {
+        &self.log.tail
     }
 
     fn broken(&mut self) -> Option<crate::slot::Halt> {
