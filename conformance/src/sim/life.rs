@@ -53,6 +53,11 @@ impl Cluster {
         self.peek(id).life.as_ref()?.inspector.as_ref()?.read(read)?
     }
 
+    /// Whether `from` can send frames to `to`, which may be the same node.
+    pub(super) fn is_connected(&self, from: NodeId, to: NodeId) -> bool {
+        from == to || self.inspect(from, |it| Some(it.shard.is_connected_to(to))) == Some(true)
+    }
+
     /// Has a node's program call the library. False if the node has not started.
     pub(super) fn call_library<F: Future + 'static>(
         &self,

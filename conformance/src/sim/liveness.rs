@@ -105,10 +105,9 @@ impl Cluster {
         let leads = |id: NodeId| report(id).filter(|it| it.leader == Some(id.0));
         let leader = self.plan.members().into_iter().filter_map(leads).max_by_key(|it| it.epoch)?;
         let leader_id = NodeId(leader.leader?);
-        let is_linked = |id| self.inspect(leader_id, |node| Some(node.shard.is_connected_to(id)));
         let is_well = |id| {
             !self.is_unaware(id)
-                && (id == leader_id || is_linked(id) == Some(true))
+                && self.is_connected(leader_id, id)
                 && self.peek(id).kept_down == 0
                 && report(id).is_some_and(|it| it.leader.is_some() && it.trouble.is_none())
         };

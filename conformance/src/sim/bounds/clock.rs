@@ -79,6 +79,13 @@ impl Plan {
 impl Cluster {
     /// Sets the clocks, and writes through every node.
     pub(super) fn keep_time(&mut self) {
+        // The clock of a disconnected peer does not count, which would be a second fault.
+        self.within(Check::LogTime, PROMPT, "has members that are not connected", |it| {
+            let all = it.plan.members();
+            all.iter()
+                .any(|from| !all.iter().all(|to| it.is_connected(*from, *to)))
+                .then_some(GROUP)
+        });
         let error_ms = self.rng.random_range(-1000..2000_i64) << self.rng.random_range(0..24);
         let jump_ms = if self.rng.random_ratio(1, 4) { DAY_MS } else { 0 };
         tracing::warn!(node = %self.plan.wrong_clock(), error_ms, jump_ms, "the clocks are set");
