@@ -79,7 +79,9 @@ impl Plan {
 impl Cluster {
     /// Sets the clocks, and writes through every node.
     pub(super) fn keep_time(&mut self) {
-        // The clock of a disconnected peer does not count, which would be a second fault.
+        // The clock of a disconnected peer does not count, which would be a second fault. The
+        // last outage may have ended with a reset that no node has noticed yet.
+        self.run(self.now + SECOND / 10);
         self.within(Check::LogTime, PROMPT, "has members that are not connected", |it| {
             let all = it.plan.members();
             all.iter()
