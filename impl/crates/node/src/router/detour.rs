@@ -7,7 +7,7 @@
 use super::{
     Retry, Target,
     directory::{Host, Link, Path, ROUTING},
-    is_about_the_replica, linearizable,
+    is_about_the_replica, is_stale, linearizable,
 };
 use crate::Handle;
 use roadstead_base::{outcome::Outcome, restore::Message};
@@ -56,9 +56,9 @@ impl Handle {
         operation: &Operation,
         retry: &Retry,
     ) -> Option<Outcome> {
-        let is_stale =
-            matches!(operation, Operation::Query { consistency: Consistency::Stale, .. });
-        if (target.as_node && is_stale) || !self.is_cut_off(target.group) || retry.left().is_zero()
+        if (target.as_node && is_stale(operation))
+            || !self.is_cut_off(target.group)
+            || retry.left().is_zero()
         {
             return None;
         }

@@ -27,7 +27,7 @@ use roadstead_base::{
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
 };
-use roadstead_shard::Operation;
+use roadstead_shard::{Condition, Operation, Trouble};
 use roadstead_spec::{
     GroupId,
     wire::body::{Consistency, RelayKind},
@@ -44,7 +44,8 @@ pub enum Scope {
     Members,
     /// Also any peer, if there is no local replica. The peer admits it as a client's request.
     Proxy,
-    /// The same, but the request passes the peer's gate, and a stale read stays stale.
+    /// The same, but the request passes the peer's gate, and a stale read stays stale. Other
+    /// requests also go to a peer while a new local replica cannot forward them yet.
     Relay,
 }
 
@@ -151,6 +152,11 @@ impl Handle {
                 self.search(RelayKind::Proxy, group, &linearizable(operation), retry).await
             }
             Scope::Relay if is_absent => self.search(RelayKind::Own, group, operation, retry).await,
+            // The group must not drop out of this node's reach when the node becomes a member.
+            Scope::Relay if !is_stale(operation) && self.is_starting(group, &local) => {
+                let (found, _) = self.search(RelayKind::Own, group, operation, retry).await;
+                (if is_about_the_replica(&found) { local } else { found }, false)
+            }
             _ if is_leaderless => {
                 (self.detour(target, operation, retry).await.unwrap_or(local), false)
             }
@@ -159,10 +165,23 @@ impl Handle {
         let retries = is_provisional || target.retries(operation, &outcome);
         if retries && retry.pause().await { None } else { Some(outcome) }
     }
+
+    /// Whether the local replica has rejected a request because it is loading, or because it is a
+    /// Raft replica without data that has not heard from the leader.
+    fn is_starting(&self, group: GroupId, local: &Outcome) -> bool {
+        let is_new = |it: Condition| it.forwards && it.trouble == Some(Trouble::Recovering);
+        local.reason() == Some(Reason::Opening)
+            || (local.rejection() == Some(&Rejection::NotLeader { leader: None })
+                && self.condition(group).is_some_and(is_new))
+    }
 }
 
 const fn is_query(operation: &Operation) -> bool {
     matches!(operation, Operation::Query { .. })
+}
+
+const fn is_stale(operation: &Operation) -> bool {
+    matches!(operation, Operation::Query { consistency: Consistency::Stale, .. })
 }
 
 /// A stale read on another node could miss what the client has written or seen.

@@ -4,7 +4,6 @@ use super::{links::linked, *};
 use crate::tests::{Clock, led_by, options, raft, responding, start, until};
 use roadstead_base::restore::{Message, Order};
 use roadstead_kv::NodeRequest;
-use roadstead_shard::Trouble;
 use roadstead_spec::wire::body::FEATURE_FORMAT_3;
 
 fn query(consistency: Consistency) -> Operation {
@@ -94,6 +93,31 @@ fn the_scope_decides_whether_a_peer_serves_a_stale_read() {
                 Target { scope, as_node, ..Target::new(id(1), DEADLINE).without_waiting() };
             let outcome = node.send(target, query(Consistency::Stale)).await;
             assert_eq!(&outcome, via.map(|_| done()).as_ref().unwrap_or(local), "{target:?}");
+        }
+    });
+}
+
+#[test]
+fn a_peer_serves_a_relayed_request_while_a_new_replica_cannot() {
+    run(async {
+        let (opening, leaderless) = (Outcome::from(Reason::Opening), not_leader(None));
+        let (absent, served) = (Outcome::from(Rejection::NoSuchGroup), done());
+        let new = led_by(None, Some(Trouble::Recovering));
+        for row @ (condition, local, remote, expected) in [
+            (new, &leaderless, &served, &served),
+            (new, &leaderless, &absent, &leaderless),
+            (Condition { forwards: false, ..new }, &opening, &served, &served),
+            (Condition { forwards: false, ..new }, &leaderless, &served, &leaderless),
+            (led_by(None, None), &leaderless, &served, &leaderless),
+        ] {
+            let (local, remote) = (local.clone(), remote.clone());
+            let respond = move |hop: Option<Hop>, _| hop.map_or(&local, |_| &remote).clone();
+            let node = linked(responding(respond), &[ROUTING]);
+            node.set_condition(1, Some(condition));
+            let target = Target::new(id(1), DEADLINE).without_waiting();
+            let target = Target { scope: Scope::Relay, as_node: true, ..target };
+            let outcome = node.send(target, query(Consistency::Linearizable)).await;
+            assert_eq!(&outcome, expected, "{row:?}");
         }
     });
 }
