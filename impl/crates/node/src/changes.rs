@@ -4,17 +4,20 @@ use super::{
     handle::{Command, Handle},
     members::Remembered,
     options::GroupError,
-    router::Retry,
+    router::{Retry, Target},
 };
 use roadstead_base::{
-    api_types::{Approval, Approvals},
+    api_types::{Approval, Approvals, Role},
+    response::Response,
+    restore::Message,
     settings::HostPort,
 };
-use roadstead_shard::{NotApproved, NotChanged};
+use roadstead_shard::{NotApproved, NotChanged, Operation};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     priority::Priorities,
     raft::{Goal, Unchanged},
+    wire::body::Consistency,
 };
 use std::time::Duration;
 
@@ -37,18 +40,32 @@ impl Handle {
     ) -> Result<(), GroupError> {
         let refused = |why| Err(GroupError::NotChanged { group, why });
         let mut retry = Retry::within(CHANGE_TIMEOUT);
-        let (mut is_asked, mut last) = (false, NotChanged::Unknown);
+        let (mut is_asked, mut last, mut read_index) = (false, NotChanged::Unknown, None);
+        let own = NodeId(self.status().await.ok_or(GroupError::ShuttingDown)?.node);
+        let leaves = !goal.voters.contains(own) && !goal.learners.contains(own);
         loop {
             let Some(status) = self.group(group).await else {
-                let own = NodeId(self.status().await.ok_or(GroupError::ShuttingDown)?.node);
-                let is_done =
-                    is_asked && !goal.voters.contains(own) && !goal.learners.contains(own);
-                return if is_done { Ok(()) } else { Err(GroupError::NoSuchGroup(group)) };
+                self.status().await.ok_or(GroupError::ShuttingDown)?;
+                return if is_asked && leaves {
+                    Ok(())
+                } else {
+                    Err(GroupError::NoSuchGroup(group))
+                };
             };
             match status.configuration.filter(|it| it.index >= on.0) {
                 Some(wanted) if wanted.goal() == *goal => {
+                    // An earlier request may have made this entry, and a replica that lags has not
+                    // seen what followed it. A node that leaves cannot read the group any more.
+                    let is_current = wanted.index == on.0
+                        || leaves
+                        || (is_asked && status.role == Role::Leader)
+                        || read_index.is_some_and(|it: Index| it.0 <= status.commit);
                     if wanted.index <= status.commit {
-                        return Ok(());
+                        if is_current {
+                            return Ok(());
+                        } else if read_index.is_none() {
+                            read_index = self.read_index(group, retry.left()).await;
+                        }
                     }
                     last = NotChanged::Unknown;
                 }
@@ -66,6 +83,18 @@ impl Handle {
             if !retry.pause().await {
                 return refused(if is_asked { NotChanged::Unknown } else { last });
             }
+        }
+    }
+
+    /// An index that covers all earlier commits, also in a group that is closed to clients.
+    async fn read_index(&self, group: GroupId, timeout: Duration) -> Option<Index> {
+        // The applier answers this query itself, for any service.
+        let bytes = Message::Ask { id: [0; 32] }.encode();
+        let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
+        let target = Target { as_node: true, ..Target::new(group, timeout) };
+        match self.send(target, query).await.into() {
+            Response::Answered { applied, .. } => Some(applied),
+            _ => None,
         }
     }
 

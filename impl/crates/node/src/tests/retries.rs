@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::{GroupError, NoReport};
-use roadstead_base::{api_types::GroupStatus, response::Rejection};
+use roadstead_base::{
+    api_types::{GroupStatus, Role},
+    response::Rejection,
+};
 use roadstead_shard::{NotChanged, NotPassedOn, Operation, Summary};
 use roadstead_spec::{
     EntryId,
@@ -143,7 +146,7 @@ fn a_transfer_waits_for_the_leader_and_then_for_the_target() {
     });
 }
 
-/// Node 1, whose group has these statuses, and responds so to changes.
+/// Node 1, whose group has these statuses, and responds so to changes. Its read index is 9.
 async fn changing(
     mut statuses: Vec<Option<GroupStatus>>,
     mut responses: Vec<Result<(), NotChanged>>,
@@ -152,6 +155,9 @@ async fn changing(
     scripted(move |command| match command {
         Command::Group { reply, .. } => reply.send(next(&mut statuses)).unwrap(),
         Command::Change { reply, .. } => reply.send(next(&mut responses)).unwrap(),
+        Command::Relay(RelayCommand::Request { reply, .. }) => {
+            reply.send(answered_with("")).unwrap()
+        }
         other => node.command(other),
     })
 }
@@ -195,6 +201,35 @@ fn a_change_of_members_is_decided_by_the_log() {
         let group = member(&node, 1);
         let members = group.members().await.unwrap().with_voter(NodeId(2)).without(NodeId(1));
         assert_eq!(group.change_members(members).await, refused(outdated(8)));
+    });
+}
+
+#[test]
+fn a_replica_that_lags_does_not_report_a_change_that_was_undone() {
+    run(async {
+        let status = stepped(&[raft(1, "text", &[1])]).await.shard.status(id(1)).unwrap();
+        let at = |index, commit, role, voters: &[u32]| {
+            let mut status = GroupStatus { commit, role, ..status.clone() };
+            let configuration = status.configuration.as_mut().unwrap();
+            (configuration.index, configuration.voters) = (index, voters.to_vec());
+            Some(status)
+        };
+        let (follower, leader) = (Role::Follower, Role::Leader);
+        let (reached, undone) = (at(6, 6, follower, &[1]), at(8, 9, follower, &[1, 2]));
+        let why = NotChanged::Core(Unchanged::Outdated(Index(8)));
+        let outdated = || Err(GroupError::NotChanged { group: id(1), why });
+        let cases = [
+            (vec![reached.clone(), reached.clone(), undone.clone()], outdated()),
+            (vec![reached.clone(), at(6, 9, follower, &[1]), undone.clone()], Ok(())),
+            (vec![at(6, 6, leader, &[1]), undone.clone()], outdated()),
+            (vec![at(5, 5, leader, &[1, 2]), at(6, 6, leader, &[1]), undone.clone()], Ok(())),
+            (vec![at(5, 5, follower, &[1]), undone], Ok(())),
+        ];
+        let goal = reached.unwrap().configuration.unwrap().goal();
+        for (case, (statuses, expected)) in cases.into_iter().enumerate() {
+            let node = changing(statuses, vec![Ok(())]).await;
+            assert_eq!(node.change_members(id(1), Index(5), &goal).await, expected, "case {case}");
+        }
     });
 }
 
