@@ -196,9 +196,12 @@ impl Member {
         std::mem::take(&mut self.lost_entries)
     }
 
-    /// The term that it leads.
+    /// The term that it leads. A sole voter elects itself at once, but sends and commits nothing
+    /// until its vote is durable. If it crashes before that, another member may lead the same term.
     pub(super) fn leads(&self) -> Option<Term> {
-        self.state.as_leader().map(|_| self.state.hard.term)
+        let Self { params, state, disk, .. } = self;
+        let is_alone = || params.config(&state.log).is_quorum(|it| it == state.id);
+        state.as_leader().map(|_| state.hard.term).filter(|it| disk.term() >= *it || !is_alone())
     }
 
     pub(super) fn hear(&mut self, fact: Fact) -> Result<(), Broken> {
@@ -465,5 +468,32 @@ impl Member {
                 | Action::Overflow { .. } => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roadstead_spec::raft::{Limits, LogShape};
+
+    #[test]
+    fn only_a_sole_voter_must_wait_for_its_disk_to_count_as_leader() {
+        let params = |voters: &[NodeId]| Params::new(voters, Limits::default()).unwrap();
+        let (alone, of_two) = (params(&[NodeId(1)]), params(&[NodeId(1), NodeId(2)]));
+        let log = LogShape::from_runs(EntryId::default(), Vec::new(), Index(0)).unwrap();
+        let before =
+            raft::recover(NodeId(1), HardState::new(Term(0), None), log, Index(0)).unwrap();
+        let mut elected = before.clone();
+        raft::step(&alone, &mut elected, Event::ElectionTimeout, &mut Vec::new());
+        let leads = |params, stored| {
+            Member {
+                disk: Disk::found(stored),
+                ..Member::begin(Build::default(), params, &elected)
+            }
+            .leads()
+        };
+        assert_eq!(leads(&alone, &before), None);
+        assert_eq!(leads(&alone, &elected), Some(Term(1)));
+        assert_eq!(leads(&of_two, &before), Some(Term(1)));
     }
 }

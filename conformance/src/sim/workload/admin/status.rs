@@ -59,7 +59,8 @@ impl Admin {
         while think(150).await {
             let (Some(node), group) = (handle(any_node()), self.any_group()) else { continue };
             let Some(status) = node.group(group).await else { continue };
-            if let Some(leader) = &status.leader {
+            // A sole voter reports its term before that is durable.
+            if let Some(leader) = status.leader.as_ref().filter(|it| status.members != [**it]) {
                 agree(&mut leaders, (group, status.epoch), leader);
             }
             match draw(0..10) {
