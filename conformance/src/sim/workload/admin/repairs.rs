@@ -98,7 +98,8 @@ impl Admin {
         }
     }
 
-    /// One stored value changes on one node. That replica alone must stop, and stay stopped.
+    /// One stored value changes on one node. That replica alone must stop, and stay stopped, unless
+    /// it falls behind and a snapshot replaces its state first.
     pub(super) async fn corrupt(&self, id: i32) {
         let (group, node) = (self.found(id, self.plan.nodes).await, any_node());
         let keys = self.keys.borrow()[&group].clone();
@@ -108,22 +109,36 @@ impl Admin {
             it.workloads.doomed.insert((node, group));
             it.peek(node).disk.damage_state(&value);
         });
+        let others = self.all_but(node);
+        let is_intact = async || {
+            let own = started(node).await.digest(group).await;
+            own.is_ok() && own == started(others[0]).await.digest(group).await
+        };
+        check(Check::Repair, !is_intact().await, || format!("node {node}'s digest hides damage"));
         if draw(0..2) == 0 {
             cut_power(&[node]).await;
         }
-        let others = self.all_but(node);
+        let mut is_replaced = false;
         within(Check::Repair, 25 * SECOND, "an alarm about corruption", async || {
             // A state that does not change is not compared again.
             let _ = self.put(others[0], group).await;
             think(1000).await;
             let alarms = started(node).await.named_alarms().await;
-            ensure(alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT && it.outvoted), alarms)
+            let has_alarm = alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT && it.outvoted);
+            is_replaced = !has_alarm && is_intact().await;
+            ensure(has_alarm || is_replaced, alarms)
         })
         .await;
-        cut_power(&[node]).await;
-        started(node).await;
-        let read = self.read(node, group, Consistency::Stale).await;
-        check(Check::Repair, read.is_err(), || format!("node {node} serves its corrupt replica"));
+        if is_replaced {
+            self.verify(group, &[node]).await;
+        } else {
+            cut_power(&[node]).await;
+            started(node).await;
+            let read = self.read(node, group, Consistency::Stale).await;
+            check(Check::Repair, read.is_err(), || {
+                format!("node {node} serves its corrupt replica")
+            });
+        }
         self.verify(group, &others).await;
         self.remove(group).await;
     }
