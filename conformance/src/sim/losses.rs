@@ -278,6 +278,11 @@ impl Cluster {
     pub(super) fn note_start(&mut self, id: NodeId, boots: &Boots) {
         let (life, first) = (self.running(id).number, self.running(id).boot);
         self.losses.lives.insert((id, boots.starts.back(0)), life);
+        // A copy that was made while a life opened its store may already have that life's start.
+        let earlier = (1..).map(|it| boots.starts.back(it)).take_while(|it| *it != 0);
+        let mut earlier = earlier.filter_map(|it| self.losses.lives.get(&(id, it)));
+        let origin = &mut self.nodes[id.0 as usize - 1].past.origin;
+        origin.lives.extend(origin.torn.filter(|torn| earlier.any(|it| it == torn)));
         if let Some(told) = &mut self.node(id).past.told
             && boots.boot != first
         {
