@@ -3,17 +3,22 @@
 use crate::{
     protocols::on_both_protocols,
     recorded,
-    support::{Alone, Cluster, ROUTED, connect, get, group, put, until, with},
+    support::{Alone, Cluster, NODES, ROUTED, connect, get, group, put, routes, until, with},
 };
-use roadstead::{NodeId, config::Protocol, shard::Operation};
+use roadstead::{
+    NodeId,
+    config::Protocol,
+    shard::{Operation, Trouble},
+};
 use roadstead_harness::embedded::DEADLINE;
-use roadstead_kv::{KvError, NodeRequest, UsersVersion, decode};
+use roadstead_kv::{HeldLease, KvError, NodeRequest, UsersVersion, decode};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
-use roadstead_spec::wire::body::Consistency;
+use roadstead_spec::{Index, wire::body::Consistency};
 use roadstead_tools::timing_target;
 use std::{
     fmt::Debug,
     net::SocketAddr,
+    num::NonZero,
     time::{Duration, Instant},
 };
 use tonic::{
@@ -180,6 +185,47 @@ async fn a_borrowed_lease_is_one_with_its_original(protocol: Protocol) {
             assert_eq!(refused.message(), "etcdserver: requested lease not found");
         }
     }
+    cluster.shutdown().await;
+}
+
+/// A routed group times a lease itself after a restore, or if a grant names that group.
+#[tokio::test]
+async fn a_renewal_reaches_a_group_that_its_node_is_still_copying() {
+    let (host, joiner) = (NODES[0], NODES[2]);
+    let groups = vec![(1, NODES.into()), (3, vec![host])];
+    let mut cluster =
+        Cluster::laid_out(Protocol::Raft, DEADLINE / 4, groups, routes(1, &[(ROUTED, 3)])).await;
+    cluster.copy_rate = Some(NonZero::<u64>::MIN);
+    cluster.roll_out(&[host], cluster.etcd.clone()).await;
+    let (mut kv, node) = (cluster.kv(host).await, cluster.node(host).handle());
+    for _ in 0..40 {
+        kv.put(put(ROUTED, &"x".repeat(512 << 10))).await.unwrap();
+    }
+    let mut leases = LeaseClient::new(cluster.channel(host).await);
+    leases.lease_grant(grant(7, 600)).await.unwrap();
+    leases.lease_grant(with("roadstead-group", "3", grant(7, 600))).await.unwrap();
+    let renewed = async || {
+        let bytes = NodeRequest::Leases(vec![7]).encode();
+        let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
+        let answer = node.request_as_node(None, group(3), query, DEADLINE).await;
+        let held: Result<Vec<HeldLease>, KvError> = decode(&answer.answer().unwrap()).unwrap();
+        held.unwrap()[0].renewed
+    };
+    let members = node.group(group(3)).await.unwrap().configuration.unwrap();
+    let goal = members.unchanged().with_learner(joiner.0).goal();
+    node.change_members(group(3), Index(members.index), &goal).await.unwrap();
+    let copying = || {
+        let condition = cluster.node(joiner).handle().condition(group(3));
+        condition.filter(|it| it.trouble == Some(Trouble::Recovering))
+    };
+    until("the replica to lag", || async { copying()?.leader }).await;
+    let (before, mut leases) = (renewed().await, LeaseClient::new(cluster.channel(joiner).await));
+    // Until the replica notices its lag, it holds reads for longer than a renewal waits.
+    while renewed().await == before {
+        assert!(copying().is_some(), "group 3 has missed all renewals during the copy");
+        assert_eq!(keep_alive(&mut leases, 7).await, "7 lives for 600");
+    }
+    assert!(copying().is_some(), "the renewal has waited for the copy");
     cluster.shutdown().await;
 }
 

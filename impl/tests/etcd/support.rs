@@ -12,6 +12,7 @@ use roadstead_harness::{
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::{
     net::SocketAddr,
+    num::NonZero,
     ops::{Deref, DerefMut},
     time::Duration,
 };
@@ -53,6 +54,8 @@ pub(crate) struct Cluster {
     pub(crate) etcd: EtcdConfig,
     /// Their `abandon_keys`.
     pub(crate) abandoned: Option<(i32, &'static str)>,
+    /// The rate of copies to new members, for the nodes that start from now on.
+    pub(crate) copy_rate: Option<NonZero<u64>>,
 }
 
 impl Cluster {
@@ -93,7 +96,8 @@ impl Cluster {
             ..Timers::fast()
         };
         let nodes = Nodes::new(protocols::nodes(protocol).len());
-        let mut cluster = Self { protocol, timers, nodes, groups, etcd, abandoned: None };
+        let mut cluster =
+            Self { protocol, timers, nodes, groups, etcd, abandoned: None, copy_rate: None };
         for id in cluster.ids() {
             cluster.start_node(id).await;
         }
@@ -115,10 +119,15 @@ impl Cluster {
             etcd: self.etcd.clone(),
             ..self.options(id)
         };
-        let abandoned = self.abandoned;
-        self.launch_with(options, |builder| match abandoned {
-            Some((id, prefix)) => builder.abandon_keys(group(id), prefix),
-            None => builder,
+        let (abandoned, copy_rate) = (self.abandoned, self.copy_rate);
+        self.launch_with(options, |mut builder| {
+            if let Some((id, prefix)) = abandoned {
+                builder = builder.abandon_keys(group(id), prefix);
+            }
+            if let Some(rate) = copy_rate {
+                builder = builder.copy_bytes_per_second(rate);
+            }
+            builder
         })
         .await;
     }

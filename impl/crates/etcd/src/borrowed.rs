@@ -13,6 +13,7 @@ use super::{
 use futures_util::future::join_all;
 use roadstead_base::{env::batch_size, tags::Tag};
 use roadstead_kv::{HeldLease, KvError, LeaseRequest, NodeRequest, Request, RequestOp, TxnRequest};
+use roadstead_shard::Trouble;
 use roadstead_spec::GroupId;
 use std::collections::BTreeSet;
 use tonic::{Code, Status};
@@ -123,6 +124,9 @@ impl Etcd {
         let mut others = self.0.groups_with(asked, &tags, serializable).await;
         others.retain(|group| *group != home);
         let held = async |group| {
+            // The node's stale reads stay at its own replica, which refuses them during a copy.
+            let trouble = self.0.handle.condition(group).and_then(|it| it.trouble);
+            let serializable = serializable && trouble != Some(Trouble::Recovering);
             // A replica that is cut off needs a moment to find a detour, and lacks the newest leases.
             let waits =
                 !serializable && asked.left() >= SHORT_WAIT && self.0.handle.is_cut_off(group);

@@ -7,7 +7,7 @@
 use super::{
     Retry, Target,
     directory::{Host, Link, Path, ROUTING},
-    is_about_the_replica, is_stale, linearizable,
+    is_about_the_replica, linearizable,
 };
 use crate::Handle;
 use roadstead_base::{outcome::Outcome, restore::Message};
@@ -56,7 +56,7 @@ impl Handle {
         operation: &Operation,
         retry: &Retry,
     ) -> Option<Outcome> {
-        if (target.as_node && is_stale(operation))
+        if target.is_about_itself(operation)
             || !self.is_cut_off(target.group)
             || retry.left().is_zero()
         {

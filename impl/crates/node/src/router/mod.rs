@@ -44,8 +44,8 @@ pub enum Scope {
     Members,
     /// Also any peer, if there is no local replica. The peer admits it as a client's request.
     Proxy,
-    /// The same, but the request passes the peer's gate, and a stale read stays stale. Other
-    /// requests also go to a peer while a new local replica cannot forward them yet.
+    /// The same, but the request passes the peer's gate, and a stale read stays stale. Peers also
+    /// stand in for a new local replica that cannot serve yet.
     Relay,
 }
 
@@ -76,6 +76,12 @@ impl Target {
     #[must_use]
     pub const fn without_waiting(self) -> Self {
         Self { waits_for_leader: false, ..self }
+    }
+
+    /// Whether the node asks for the state of its own replica, which no other one can tell.
+    const fn is_about_itself(&self, operation: &Operation) -> bool {
+        self.as_node
+            && matches!(operation, Operation::Query { consistency: Consistency::Stale, .. })
     }
 
     /// Whether another attempt is safe, and may end differently.
@@ -153,7 +159,9 @@ impl Handle {
             }
             Scope::Relay if is_absent => self.search(RelayKind::Own, group, operation, retry).await,
             // The group must not drop out of this node's reach when the node becomes a member.
-            Scope::Relay if !is_stale(operation) && self.is_starting(group, &local) => {
+            Scope::Relay
+                if !target.is_about_itself(operation) && self.is_starting(group, &local) =>
+            {
                 let (found, _) = self.search(RelayKind::Own, group, operation, retry).await;
                 (if is_about_the_replica(&found) { local } else { found }, false)
             }
@@ -167,21 +175,18 @@ impl Handle {
     }
 
     /// Whether the local replica has rejected a request because it is loading, or because it is a
-    /// Raft replica without data that has not heard from the leader.
+    /// Raft replica that does not have the group's data yet.
     fn is_starting(&self, group: GroupId, local: &Outcome) -> bool {
         let is_new = |it: Condition| it.forwards && it.trouble == Some(Trouble::Recovering);
+        let is_unready = matches!(local.reason(), Some(Reason::AwaitsUsers | Reason::CatchingUp))
+            || local.rejection() == Some(&Rejection::NotLeader { leader: None });
         local.reason() == Some(Reason::Opening)
-            || (local.rejection() == Some(&Rejection::NotLeader { leader: None })
-                && self.condition(group).is_some_and(is_new))
+            || (is_unready && self.condition(group).is_some_and(is_new))
     }
 }
 
 const fn is_query(operation: &Operation) -> bool {
     matches!(operation, Operation::Query { .. })
-}
-
-const fn is_stale(operation: &Operation) -> bool {
-    matches!(operation, Operation::Query { consistency: Consistency::Stale, .. })
 }
 
 /// A stale read on another node could miss what the client has written or seen.

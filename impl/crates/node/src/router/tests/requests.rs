@@ -102,9 +102,13 @@ fn a_peer_serves_a_relayed_request_while_a_new_replica_cannot() {
     run(async {
         let (opening, leaderless) = (Outcome::from(Reason::Opening), not_leader(None));
         let (absent, served) = (Outcome::from(Rejection::NoSuchGroup), done());
+        let (gated, copying) = (Reason::AwaitsUsers.into(), Reason::CatchingUp.into());
         let new = led_by(None, Some(Trouble::Recovering));
         for row @ (condition, local, remote, expected) in [
             (new, &leaderless, &served, &served),
+            (new, &gated, &served, &served),
+            (new, &copying, &served, &served),
+            (led_by(Some(2), None), &gated, &served, &gated),
             (new, &leaderless, &absent, &leaderless),
             (Condition { forwards: false, ..new }, &opening, &served, &served),
             (Condition { forwards: false, ..new }, &leaderless, &served, &leaderless),
