@@ -82,7 +82,7 @@ pub fn register(catalog: &mut Catalog) {
     let write = within(2, 1, 1);
     model
         .search("quiet-write", Tier::Ci, "3 members, 2 sleep requests, a write, a fault", write)
-        .golden(995_693, 23);
+        .golden(1_741_870, 23);
     let (wide, plan) = (within(6, 3, 5), Plan::steps(1, 1_000_000).length(80));
     model.walks(
         "quiet-swarm",

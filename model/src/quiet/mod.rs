@@ -108,6 +108,8 @@ enum Action {
     Replicate(usize),
     /// The same, but the acknowledgement is lost.
     LoseAcknowledgement(usize),
+    /// A follower acknowledges the last entry, but does not know yet that it is committed.
+    Acknowledge(usize),
     /// The first node's heartbeat arrives at the second.
     Beat(usize, usize),
     /// The second node's timeout for the first ends, with a reason or without.
@@ -167,8 +169,10 @@ impl Model for Sleep {
             out.extend((writes > 0).then_some(Action::Write));
             for to in (1..NODES).filter(|to| state.reaches(LEADER, *to)) {
                 out.push(Action::Replicate(to));
-                let may_lose = faults > 0 && state.unacknowledged[to];
-                out.extend(may_lose.then_some(Action::LoseAcknowledgement(to)));
+                if state.unacknowledged[to] {
+                    out.extend((!state.nodes[to].has_stopped).then_some(Action::Acknowledge(to)));
+                    out.extend((faults > 0).then_some(Action::LoseAcknowledgement(to)));
+                }
             }
         }
         let arrives = |frame: &Frame| state.reaches(frame.from, frame.to);
@@ -190,7 +194,11 @@ impl Model for Sleep {
 
     fn kind(&self, action: Action) -> usize {
         match action {
-            Action::Ask | Action::Deliver(_) | Action::Write | Action::Replicate(_) => 0,
+            Action::Ask
+            | Action::Deliver(_)
+            | Action::Write
+            | Action::Replicate(_)
+            | Action::Acknowledge(_) => 0,
             Action::Beat(..) | Action::Lose(..) | Action::Check(_) => 1,
             Action::Restart(_)
             | Action::Stop(_)
@@ -238,6 +246,7 @@ impl Model for Sleep {
             Action::Write => local(LEADER, "commits an entry"),
             Action::Replicate(to) => message(LEADER, to, "AppendEntries"),
             Action::LoseAcknowledgement(to) => message(LEADER, to, "AppendEntries (response lost)"),
+            Action::Acknowledge(from) => message(from, LEADER, "AppendEntries reply"),
             Action::Beat(from, to) => message(from, to, "node heartbeat"),
             Action::Lose(peer, at) => local(at, &format!("suspects {}", server(peer))),
             Action::Check(at) => local(at, "checks whether the group must wake"),

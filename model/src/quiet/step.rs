@@ -72,6 +72,7 @@ impl State {
                     self.step(decisions, at, Event::Check);
                 }
             }
+            Action::Acknowledge(at) => self.unacknowledged[at] = false,
             Action::Beat(from, to) => self.beat(from, to),
             Action::Lose(from, to) => {
                 self.budget.faults -= u8::from(self.reaches(from, to));
