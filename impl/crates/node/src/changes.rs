@@ -4,15 +4,14 @@ use super::{
     handle::{Command, Handle},
     members::Remembered,
     options::GroupError,
-    router::{Retry, Target},
+    router::{Retry, Target, neutral_query},
 };
 use roadstead_base::{
     api_types::{Approval, Approvals, Role},
     response::Response,
-    restore::Message,
     settings::HostPort,
 };
-use roadstead_shard::{NotApproved, NotChanged, Operation};
+use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     priority::Priorities,
@@ -88,11 +87,8 @@ impl Handle {
 
     /// An index that covers all earlier commits, also in a group that is closed to clients.
     async fn read_index(&self, group: GroupId, timeout: Duration) -> Option<Index> {
-        // The applier answers this query itself, for any service.
-        let bytes = Message::Ask { id: [0; 32] }.encode();
-        let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
         let target = Target { as_node: true, ..Target::new(group, timeout) };
-        match self.send(target, query).await.into() {
+        match self.send(target, neutral_query(Consistency::Linearizable)).await.into() {
             Response::Answered { applied, .. } => Some(applied),
             _ => None,
         }

@@ -21,10 +21,9 @@ use roadstead_base::{
         worker,
     },
     response::Response,
-    restore::{self, Message, Origin, Progress},
+    restore::{self, Origin, Progress},
 };
 use roadstead_rt::time::{Instant, sleep};
-use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::Consistency};
 use roadstead_store::{GroupRecord, prefix};
 use std::{
@@ -93,9 +92,8 @@ impl Handle {
         }
         let turns = Arc::clone(&self.backups.savings[requester as usize]);
         let turn = turns.try_acquire_owned().map_err(|_| busy())?;
-        let (begun, bytes) = (Instant::now(), Message::Ask { id: [0; 32] }.encode());
-        let (query, is_stale) =
-            (Operation::Query { bytes, consistency }, consistency == Consistency::Stale);
+        let (begun, query) = (Instant::now(), crate::router::neutral_query(consistency));
+        let is_stale = consistency == Consistency::Stale;
         let response = if is_stale {
             // A client's query could wait at the gate for users, and so for another group's quorum.
             self.request_as_node(None, group, query, CATCH_UP_TIME).await

@@ -1,13 +1,14 @@
 //! What a program needs to work beside its group: a watch, a read barrier, and leadership.
 
 use super::Group;
-use crate::{GroupError, MemberState, Role, Watch, handle::Command, router::Retry};
-use roadstead_base::{
-    response::{NoAnswer, Rejection, Response},
-    restore::Message,
+use crate::{
+    GroupError, MemberState, Role, Watch,
+    handle::Command,
+    router::{Retry, neutral_query},
 };
+use roadstead_base::response::{NoAnswer, Rejection, Response};
 use roadstead_rt::time::{Instant, timeout_at};
-use roadstead_spec::{Index, NodeId, Term};
+use roadstead_spec::{Index, NodeId, Term, wire::body::Consistency};
 
 /// Proof that a quorum confirmed this member as the leader of one term. The member may have lost
 /// leadership since.
@@ -72,8 +73,7 @@ impl Group {
 
     /// A committed index that covers every write which was acknowledged before.
     pub(super) async fn read_index(&self) -> Result<Index, NoAnswer> {
-        // The applier answers this query itself.
-        match self.query(Message::Ask { id: [0; 32] }.encode()).await {
+        match self.request(neutral_query(Consistency::Linearizable)).await {
             Response::Answered { applied, .. } => Ok(applied),
             other => Err(other.answer().err().unwrap_or(Rejection::DeadlineExceeded.into())),
         }

@@ -7,10 +7,10 @@
 use super::{
     Retry, Target,
     directory::{Host, Link, Path, ROUTING},
-    is_about_the_replica, linearizable,
+    is_about_the_replica, linearizable, neutral_query,
 };
 use crate::Handle;
-use roadstead_base::{outcome::Outcome, restore::Message};
+use roadstead_base::outcome::Outcome;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Operation, Trouble};
 use roadstead_spec::{
@@ -87,9 +87,7 @@ impl Handle {
             if self.directory.lock().link(peer) != ROUTING {
                 continue;
             }
-            // The applier answers this query itself, for any service.
-            let bytes = Message::Ask { id: [0; 32] }.encode();
-            let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
+            let query = neutral_query(Consistency::Linearizable);
             let (host, retry) = (Host { peer, path: Path::Detour }, Retry::within(PROBE_TIMEOUT));
             let outcome = self.ask_host(host, RelayKind::Own, group, query, &retry).await;
             if !self.is_cut_off(group) {

@@ -26,6 +26,7 @@ use roadstead_base::{
     flow::Account,
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
+    restore::Message,
 };
 use roadstead_shard::{Condition, Operation, Trouble};
 use roadstead_spec::{
@@ -187,6 +188,11 @@ impl Handle {
 
 const fn is_query(operation: &Operation) -> bool {
     matches!(operation, Operation::Query { .. })
+}
+
+/// A query that the applier answers itself, for any service, with its progress in a restore.
+pub(crate) fn neutral_query(consistency: Consistency) -> Operation {
+    Operation::Query { bytes: Message::Ask { id: [0; 32] }.encode(), consistency }
 }
 
 /// A stale read on another node could miss what the client has written or seen.
