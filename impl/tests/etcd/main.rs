@@ -27,6 +27,7 @@ mod proxy;
 mod random;
 mod range_stream;
 mod recorded;
+mod removed;
 mod round_trip;
 mod route_changes;
 mod routed;

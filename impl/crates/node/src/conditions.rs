@@ -14,6 +14,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
+use tokio::sync::watch;
 
 /// The health of each replica on a node.
 #[derive(Clone, Debug, Default)]
@@ -24,8 +25,6 @@ pub struct Conditions {
     /// The groups that keys are routed to, the default group first.
     routed: Vec<GroupId>,
     leader_changes: u64,
-    /// Known once the node has had a replica.
-    node: Option<NodeId>,
 }
 
 impl Conditions {
@@ -107,11 +106,14 @@ pub fn explain(group: GroupId, trouble: Trouble) -> String {
 
 /// Written by the event loop, and read through each [`Handle`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Published(Arc<Mutex<Conditions>>);
+pub(crate) struct Published {
+    current: Arc<Mutex<Conditions>>,
+    changed: watch::Sender<()>,
+}
 
 impl Published {
     fn lock(&self) -> MutexGuard<'_, Conditions> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn route(&self, groups: Vec<GroupId>) {
@@ -142,20 +144,39 @@ impl Handle {
     /// It serves through its peers.
     #[doc(hidden)]
     pub fn is_spare(&self) -> bool {
-        let (is_empty, node) = {
-            let conditions = self.conditions.lock();
-            (conditions.has_no_member(), conditions.node)
-        };
-        let is_leaving = |node| self.with_catalog(|it| it.intent.is_leaving(node));
-        is_empty && self.has_catalog() && node.and_then(is_leaving) != Some(true)
+        let is_empty = self.conditions.lock().has_no_member();
+        is_empty && self.has_catalog() && !self.is_leaving()
     }
 
-    /// Whether the node was taken out of all its groups, and is no spare.
+    /// Whether the node has no replica, because it was taken out of its groups or of the cluster.
     #[doc(hidden)]
     pub fn has_left(&self) -> bool {
-        let was_removed = |it: &Conditions| !it.groups.is_empty() && it.has_no_member();
-        let was_removed = was_removed(&self.conditions.lock());
-        was_removed && !self.is_spare()
+        let (is_empty, had_member) = {
+            let conditions = self.conditions.lock();
+            (conditions.has_no_member(), !conditions.groups.is_empty())
+        };
+        is_empty && if self.has_catalog() { self.is_leaving() } else { had_member }
+    }
+
+    /// Follows [`Self::has_left`] in a task, until all receivers are dropped.
+    #[doc(hidden)]
+    pub fn watch_has_left(&self) -> watch::Receiver<bool> {
+        let (mut conditions, mut catalog) =
+            (self.conditions.changed.subscribe(), self.watch_catalog());
+        let ((sender, receiver), node) = (watch::channel(self.has_left()), self.clone());
+        roadstead_rt::spawn(async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    () = sender.closed() => return,
+                    _ = conditions.changed() => {}
+                    _ = catalog.changed() => {}
+                }
+                let has_left = node.has_left();
+                sender.send_if_modified(|it| std::mem::replace(it, has_left) != has_left);
+            }
+        });
+        receiver
     }
 
     /// The groups that keys are routed to, the default group first.
@@ -230,7 +251,6 @@ impl ConditionHandler<'_> {
             return;
         }
         let mut published = self.conditions.lock();
-        published.node = Some(self.options.node);
         for (group, condition) in changed {
             self.router.condition_changed(group, condition);
             self.router.handle().cluster.journal.note(Some(group));
@@ -255,6 +275,7 @@ impl ConditionHandler<'_> {
             };
         }
         drop(published);
+        self.conditions.changed.send_replace(());
         self.not_applying.log(self.options.node);
     }
 
@@ -281,12 +302,14 @@ impl ConditionHandler<'_> {
 mod tests {
     use super::*;
     use crate::tests::{detached, head, id, led_by, node_record, raft, run, stepped};
+    use std::time::Duration;
 
     const LEADERLESS: i32 = 9;
 
     impl Handle {
         pub(crate) fn set_condition(&self, group: i32, condition: Option<Condition>) {
             self.conditions.lock().set(id(group), condition);
+            self.conditions.changed.send_replace(());
         }
     }
 
@@ -398,20 +421,40 @@ mod tests {
     #[test]
     fn an_empty_node_is_a_spare_unless_the_catalog_has_it_leave() {
         let removed = Some(Trouble::Removed);
-        for (trouble, state, is_spare, has_left) in [
-            (removed, "active", true, false),
-            (removed, "draining", false, true),
-            (Some(Trouble::Lag), "active", false, false),
+        for (members, state, is_spare, has_left) in [
+            (&[(1, removed)][..], "active", true, false),
+            (&[(1, removed)], "draining", false, true),
+            (&[], "active", true, false),
+            (&[], "removed", false, true),
+            (&[(1, Some(Trouble::Lag))], "active", false, false),
+            (&[(1, Some(Trouble::Lag))], "draining", false, false),
         ] {
             let handle = detached();
-            *handle.conditions.lock() =
-                Conditions { node: Some(NodeId(1)), ..node(&[(1, trouble)]) };
-            handle.set_catalog(head(1, 1), [node_record(1, state)]);
+            *handle.conditions.lock() = node(members);
+            handle.set_catalog(head(1, 1), [node_record(0, state)]);
             assert_eq!(
                 (handle.is_spare(), handle.is_ready(), handle.has_left()),
                 (is_spare, is_spare, has_left)
             );
         }
+    }
+
+    #[test]
+    fn a_watch_follows_a_departure_through_conditions_and_the_catalog() {
+        run(async {
+            let handle = detached();
+            let mut has_left = handle.watch_has_left();
+            let mut next = async || {
+                let changed =
+                    roadstead_rt::time::timeout(Duration::from_secs(60), has_left.changed());
+                changed.await.unwrap().unwrap();
+                *has_left.borrow()
+            };
+            handle.set_condition(1, Some(led_by(None, Some(Trouble::Removed))));
+            assert!(next().await);
+            handle.set_catalog(head(1, 1), [node_record(0, "active")]);
+            assert!(!next().await);
+        });
     }
 
     #[test]

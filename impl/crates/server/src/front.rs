@@ -3,6 +3,7 @@
 
 mod audit;
 mod cork;
+mod departure;
 mod glue;
 mod pool;
 mod preface;
@@ -18,10 +19,10 @@ use axum::{
     response::IntoResponse,
 };
 use cork::Corked;
+use departure::Departure;
 use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
-use preface::WholePreface;
 use roadstead_base::{env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
@@ -41,13 +42,14 @@ use roadstead_net::{
 };
 use roadstead_node::{Handle, NodeOptions};
 use std::{
-    cell::Cell,
     convert::Infallible,
+    io,
     pin::{Pin, pin},
     rc::Rc,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
+use tokio::sync::watch;
 
 /// Bytes of a request's head at most; a longer one is answered 431.
 const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -109,7 +111,7 @@ fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
     builder.http2().auto_date_header(false);
     let builder = Arc::new(builder);
     pool::handler(threads, front.node.clone(), move |connection| {
-        serve_connection(Arc::clone(&builder), front.clone(), connection)
+        serve_connection(Arc::clone(&builder), front.clone(), connection, read_timeout)
     })
 }
 
@@ -117,8 +119,10 @@ async fn serve_connection(
     builder: Arc<auto::Builder<LocalExecutor>>,
     front: Front,
     connection: HttpConnection,
+    read_timeout: Duration,
 ) {
-    let HttpConnection { stream, remote, proof, selectors, slot, mut leaving } = connection;
+    let HttpConnection { mut stream, remote, proof, selectors, slot, mut leaving } = connection;
+    let mut departure = front.departure.clone();
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
     let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
@@ -128,7 +132,6 @@ async fn serve_connection(
         front,
         remote: Remote { address: remote, proof, selectors, terms },
         auditor,
-        is_http2: Cell::new(false),
         #[cfg(feature = "etcd")]
         share,
         #[cfg(feature = "etcd")]
@@ -146,15 +149,25 @@ async fn serve_connection(
         let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
-    let (stream, is_http2) = (Corked::new(stream), || visited.is_http2.get());
-    let io = TokioIo::new(tokio::io::join(WholePreface::new(stream.clone()), stream.clone()));
+    let opening = roadstead_rt::time::timeout(read_timeout, departure.admit(&mut stream));
+    let opening = tokio::select! {
+        biased;
+        opening = opening => opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+        () = shutdown(&mut leaving) => return,
+    };
+    let opening = match opening {
+        Ok(opening) => opening,
+        Err(error) => return tracing::debug!(%remote, %error, "an HTTP connection ended early"),
+    };
+    let (stream, is_http2) = (Corked::new(stream), opening.is_http2());
+    let io = TokioIo::new(tokio::io::join(opening.chain(stream.clone()), stream.clone()));
     let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
     let ended = tokio::select! {
         biased;
         ended = stream.drive(serving.as_mut(), is_http2) => Some(ended),
         // The client finds another node before this one refuses its requests.
-        // The result holds the channel's lock, so it must not live while the connection drains.
-        true = async { leaving.wait_for(|leaving| *leaving).await.is_ok() } => None,
+        () = shutdown(&mut leaving) => None,
+        () = departure.next(), if is_http2 => None,
         () = visited.dismissal.notified() => None,
     };
     let ended = match ended {
@@ -169,10 +182,17 @@ async fn serve_connection(
     }
 }
 
+async fn shutdown(leaving: &mut watch::Receiver<bool>) {
+    if leaving.wait_for(|leaving| *leaving).await.is_err() {
+        std::future::pending().await
+    }
+}
+
 /// What HTTP requests are given to.
 #[derive(Clone)]
 struct Front {
     node: Handle,
+    departure: Departure,
     access: Arc<Access>,
     audit: Arc<AuditLog>,
     routes: TowerToHyperService<Router>,
@@ -186,8 +206,6 @@ struct Front {
 struct Visited {
     front: Front,
     remote: Remote,
-    /// Known from its first request on.
-    is_http2: Cell<bool>,
     auditor: Arc<Auditor>,
     visitor: Visitor,
     /// Its accounts with the quotas of etcd's API.
@@ -241,6 +259,7 @@ impl Front {
         let browsers = extras.browsers;
         Self {
             node: handle.clone(),
+            departure: Departure(handle.watch_has_left()),
             audit: AuditLog::new(handle.clone()),
             access: Arc::new(Access {
                 node: options.node,
@@ -332,7 +351,6 @@ impl Service<Request<Incoming>> for Connection {
         let request = etcd::resolve_alias(request);
         let interface = Interface::of(&request);
         let is_http2 = request.version() == Version::HTTP_2;
-        self.0.is_http2.set(is_http2);
         let answering = self.0.serve(interface, request);
         if is_http2 && !interface.is_grpc() { with_date(answering) } else { answering }
     }

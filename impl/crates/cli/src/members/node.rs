@@ -334,12 +334,11 @@ async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<
     Ok(())
 }
 
-/// etcd's clients keep sending a share of their requests to an endpoint that accepts connections.
+/// Unlike an etcd member, a removed node does not exit.
 fn warn_if_running(nodes: &Nodes, node: u32, output: Output) {
     if nodes.addresses.contains_key(&node) {
         output.warn(&format!(
-            "node {node} is still running; stop it, because it no longer serves requests, and \
-             clients switch to their other endpoints only when it is stopped"
+            "node {node} is still running; stop it, because it no longer serves requests"
         ));
     }
 }

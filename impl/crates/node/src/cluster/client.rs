@@ -38,6 +38,11 @@ impl Handle {
             || self.with_catalog(|_| ()).is_some()
     }
 
+    /// Whether this node's copy of the catalog says that the node is being removed, or was.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.with_catalog(|it| it.intent.is_leaving(self.cluster.node)) == Some(true)
+    }
+
     /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
     #[doc(hidden)]
     pub fn with_catalog<T>(&self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {

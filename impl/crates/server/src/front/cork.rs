@@ -49,16 +49,16 @@ impl<S: AsyncWrite + Unpin> Corked<S> {
         Self(Arc::new(Mutex::new(State { socket, is_corked: false, buffer: Vec::new() })))
     }
 
-    /// Runs a connection, and corks the socket from the moment that it `is_http2`. HTTP/1 may pass
-    /// its socket on to a WebSocket's task, which nobody would flush for.
+    /// Runs a connection, and corks the socket if it `is_http2`. HTTP/1 may pass its socket on to a
+    /// WebSocket's task, which nobody would flush for.
     pub(super) async fn drive<F: Future>(
         &self,
         mut connection: Pin<&mut F>,
-        is_http2: impl Fn() -> bool,
+        is_http2: bool,
     ) -> io::Result<F::Output> {
         poll_fn(|cx| {
             let poll = connection.as_mut().poll(cx);
-            if is_http2() {
+            if is_http2 {
                 let mut state = self.lock();
                 state.is_corked = true;
                 // A connection that ends in order has shut its socket down, which drains it.
@@ -155,7 +155,7 @@ mod tests {
             roadstead_rt::task::yield_now().await;
             assert_eq!(socket.lock().socket, b"data");
         });
-        corked.drive(connection, || true).await.unwrap();
+        corked.drive(connection, true).await.unwrap();
     }
 
     #[tokio::test]
@@ -178,7 +178,7 @@ mod tests {
             tokio::select! {
                 biased;
                 () = roadstead_rt::time::sleep(Duration::from_secs(60)) => panic!("bytes are lost"),
-                Err(error) = corked.drive(connection, || true) => panic!("{error}"),
+                Err(error) = corked.drive(connection, true) => panic!("{error}"),
                 count = far.read_exact(&mut read) => count.unwrap(),
             };
             assert!(read == expected);
