@@ -3,13 +3,16 @@
 use crate::support::{Cluster, NODES, group, until};
 use roadstead::NodeId;
 use roadstead_harness::embedded::DEADLINE;
-use roadstead_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use roadstead_proto::etcdserverpb::{
+    self as pb, cluster_client::ClusterClient, watch_client::WatchClient,
+};
 use std::process::Command;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     time::timeout,
 };
+use tonic::codegen::tokio_stream;
 
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
@@ -60,6 +63,31 @@ async fn a_removed_node_is_no_ready_endpoint_until_it_is_added_again() {
     stayed.change_members(group(1), roadstead::Index(change.on), &change.goal()).await.unwrap();
     let is_ready = async || next_frame(&mut dial(&cluster, gone).await).await == Some(SETTINGS);
     until("a ready endpoint", || async { is_ready().await.then_some(()) }).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_node_that_has_missed_its_removal_ends_its_watches() {
+    let mut cluster = Cluster::start().await;
+    let gone = cluster.follower(1).await;
+    cluster.stop_node(gone).await;
+    let others = NODES.into_iter().filter(|it| *it != gone);
+    for other in others.clone() {
+        assert!(cluster.node(other).handle().set_address(gone, None).await);
+    }
+    // The node can learn nothing until its watch is open.
+    for other in others.clone() {
+        cluster.stop_node(other).await;
+    }
+    cluster.start_node(gone).await;
+    assert_eq!(next_frame(&mut dial(&cluster, gone).await).await, Some(SETTINGS));
+    let mut watches = WatchClient::new(cluster.channel(gone).await);
+    let mut events = watches.watch(tokio_stream::pending()).await.unwrap().into_inner();
+    for other in others {
+        cluster.start_node(other).await;
+    }
+    timeout(DEADLINE, events.message()).await.unwrap().unwrap_err();
+    assert_eq!(next_frame(&mut dial(&cluster, gone).await).await, None);
     cluster.shutdown().await;
 }
 

@@ -144,6 +144,8 @@ async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option
     let conditions = handle.conditions();
     let unready = if !is_liveness && handle.is_spare() {
         rollout::can_forward(handle, &status).await
+    } else if handle.has_left() && conditions.troubles().next().is_none() {
+        Some("this node was removed from the cluster; stop it".to_owned())
     } else {
         conditions.unready()
     };

@@ -12,6 +12,7 @@ use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
 use roadstead_store::Registry;
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::replace,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use tokio::sync::watch;
@@ -109,6 +110,8 @@ pub fn explain(group: GroupId, trouble: Trouble) -> String {
 pub(crate) struct Published {
     current: Arc<Mutex<Conditions>>,
     changed: watch::Sender<()>,
+    /// Whether the peers reject this node as unknown. The port writes it.
+    pub(crate) is_rejected: watch::Sender<bool>,
 }
 
 impl Published {
@@ -158,22 +161,44 @@ impl Handle {
         is_empty && if self.has_catalog() { self.is_leaving() } else { had_member }
     }
 
-    /// Follows [`Self::has_left`] in a task, until all receivers are dropped.
+    /// Whether the node can serve nothing until an operator adds it: it has left, or its peers
+    /// reject it and it leads no group on its own.
     #[doc(hidden)]
-    pub fn watch_has_left(&self) -> watch::Receiver<bool> {
-        let (mut conditions, mut catalog) =
-            (self.conditions.changed.subscribe(), self.watch_catalog());
-        let ((sender, receiver), node) = (watch::channel(self.has_left()), self.clone());
+    pub fn is_excluded(&self) -> bool {
+        let is_rejected = *self.conditions.is_rejected.borrow();
+        let is_leaderless = || self.conditions.lock().groups.values().all(|it| it.leader.is_none());
+        self.has_left() || (is_rejected && is_leaderless())
+    }
+
+    /// Follows [`Self::is_excluded`] in a task, until all receivers are dropped.
+    #[doc(hidden)]
+    pub fn watch_exclusion(&self) -> watch::Receiver<bool> {
+        let Published { changed, is_rejected, .. } = &self.conditions;
+        let (mut conditions, mut rejection) = (changed.subscribe(), is_rejected.subscribe());
+        let (mut catalog, node) = (self.watch_catalog(), self.clone());
+        let (sender, receiver) = watch::channel(false);
+        // The node may have been removed before it started.
+        catalog.mark_changed();
         roadstead_rt::spawn(async move {
             loop {
                 tokio::select! {
                     biased;
                     () = sender.closed() => return,
                     _ = conditions.changed() => {}
+                    _ = rejection.changed() => {}
                     _ = catalog.changed() => {}
                 }
-                let has_left = node.has_left();
-                sender.send_if_modified(|it| std::mem::replace(it, has_left) != has_left);
+                let is_excluded = node.is_excluded();
+                if sender.send_if_modified(|it| replace(it, is_excluded) != is_excluded) {
+                    if is_excluded {
+                        tracing::warn!(
+                            "refusing gRPC connections, because this node was removed from the \
+                             cluster or has not been added yet; stop it, or add it"
+                        );
+                    } else {
+                        tracing::info!("accepting gRPC connections again");
+                    }
+                }
             }
         });
         receiver
@@ -440,19 +465,22 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_follows_a_departure_through_conditions_and_the_catalog() {
+    fn an_exclusion_follows_conditions_the_catalog_and_the_peers() {
         run(async {
             let handle = detached();
-            let mut has_left = handle.watch_has_left();
+            let mut exclusion = handle.watch_exclusion();
             let mut next = async || {
-                let changed =
-                    roadstead_rt::time::timeout(Duration::from_secs(60), has_left.changed());
-                changed.await.unwrap().unwrap();
-                *has_left.borrow()
+                let limit = Duration::from_secs(60);
+                roadstead_rt::time::timeout(limit, exclusion.changed()).await.unwrap().unwrap();
+                *exclusion.borrow()
             };
             handle.set_condition(1, Some(led_by(None, Some(Trouble::Removed))));
             assert!(next().await);
             handle.set_catalog(head(1, 1), [node_record(0, "active")]);
+            assert!(!next().await);
+            handle.conditions.is_rejected.send_replace(true);
+            assert!(next().await);
+            handle.set_condition(2, Some(led_by(Some(1), None)));
             assert!(!next().await);
         });
     }

@@ -3,7 +3,7 @@
 
 mod audit;
 mod cork;
-mod departure;
+mod exclusion;
 mod glue;
 mod pool;
 mod preface;
@@ -19,7 +19,7 @@ use axum::{
     response::IntoResponse,
 };
 use cork::Corked;
-use departure::Departure;
+use exclusion::Exclusion;
 use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
@@ -122,7 +122,7 @@ async fn serve_connection(
     read_timeout: Duration,
 ) {
     let HttpConnection { mut stream, remote, proof, selectors, slot, mut leaving } = connection;
-    let mut departure = front.departure.clone();
+    let mut exclusion = front.exclusion.clone();
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
     let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
@@ -149,10 +149,9 @@ async fn serve_connection(
         let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
-    let opening = roadstead_rt::time::timeout(read_timeout, departure.admit(&mut stream));
     let opening = tokio::select! {
         biased;
-        opening = opening => opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+        opening = within(read_timeout, exclusion.admit(&mut stream)) => opening,
         () = shutdown(&mut leaving) => return,
     };
     let opening = match opening {
@@ -162,24 +161,30 @@ async fn serve_connection(
     let (stream, is_http2) = (Corked::new(stream), opening.is_http2());
     let io = TokioIo::new(tokio::io::join(opening.chain(stream.clone()), stream.clone()));
     let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
-    let ended = tokio::select! {
+    let (ended, is_excluded) = tokio::select! {
         biased;
-        ended = stream.drive(serving.as_mut(), is_http2) => Some(ended),
+        ended = stream.drive(serving.as_mut(), is_http2) => (Some(ended), false),
         // The client finds another node before this one refuses its requests.
-        () = shutdown(&mut leaving) => None,
-        () = departure.next(), if is_http2 => None,
-        () = visited.dismissal.notified() => None,
+        () = shutdown(&mut leaving) => (None, false),
+        () = exclusion.next(), if is_http2 => (None, true),
+        () = visited.dismissal.notified() => (None, false),
     };
     let ended = match ended {
         Some(ended) => ended,
         None => {
             serving.as_mut().graceful_shutdown();
-            stream.drive(serving, is_http2).await
+            let drained = stream.drive(serving, is_http2);
+            // A watch on an excluded node would stay open, and never receive another event.
+            if is_excluded { within(read_timeout, drained).await } else { drained.await }
         }
     };
     if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }
+}
+
+async fn within<T>(limit: Duration, task: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    roadstead_rt::time::timeout(limit, task).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
 async fn shutdown(leaving: &mut watch::Receiver<bool>) {
@@ -192,7 +197,7 @@ async fn shutdown(leaving: &mut watch::Receiver<bool>) {
 #[derive(Clone)]
 struct Front {
     node: Handle,
-    departure: Departure,
+    exclusion: Exclusion,
     access: Arc<Access>,
     audit: Arc<AuditLog>,
     routes: TowerToHyperService<Router>,
@@ -259,7 +264,7 @@ impl Front {
         let browsers = extras.browsers;
         Self {
             node: handle.clone(),
-            departure: Departure(handle.watch_has_left()),
+            exclusion: Exclusion(handle.watch_exclusion()),
             audit: AuditLog::new(handle.clone()),
             access: Arc::new(Access {
                 node: options.node,

@@ -56,6 +56,7 @@ pub(crate) async fn dial(inner: Rc<Inner>, peer: Rc<Peer>, lane: Lane) {
             backoff.reset();
         }
         note(&peer, lane, &reason);
+        inner.update_rejection();
         let wait = backoff.next(&mut *inner.rng.borrow_mut());
         tokio::select! {
             biased;

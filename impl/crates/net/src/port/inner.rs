@@ -6,7 +6,7 @@ use super::{
     dialer,
     event::Outlets,
     options::{PortLimits, PortTimers},
-    peer::Peer,
+    peer::{Links, Peer},
     session::SessionLimits,
     silence::Inbound,
     slots::Slots,
@@ -66,6 +66,8 @@ pub(crate) struct Inner {
     pub(crate) stopping: watch::Sender<bool>,
     /// Nobody is let in any more.
     pub(crate) leaving: watch::Sender<bool>,
+    /// See [`super::Port::report_rejection`].
+    pub(crate) is_rejected: OnceCell<watch::Sender<bool>>,
     pub(crate) rng: RefCell<StdRng>,
     pub(crate) throttle: RefCell<Throttle>,
     pub(crate) closed: RefCell<BTreeMap<&'static str, u64>>,
@@ -107,12 +109,23 @@ impl Inner {
             inbound: RefCell::default(),
             stopping: watch::Sender::new(false),
             leaving: watch::Sender::new(false),
+            is_rejected: OnceCell::new(),
             rng: RefCell::new(rng),
             throttle: RefCell::default(),
             closed: RefCell::default(),
             client_traffic: Cell::default(),
             conns: Cell::new(0),
             tasks: RefCell::default(),
+        }
+    }
+
+    /// Call this when a peer's outgoing link has changed, or the peer is gone.
+    pub(crate) fn update_rejection(&self) {
+        let peers = self.peers.borrow();
+        let links = || peers.values().map(|peer| peer.on(Lane::Control));
+        let is_rejected = !links().any(Links::is_connected) && links().any(Links::is_disowned);
+        if let Some(flag) = self.is_rejected.get() {
+            flag.send_if_modified(|it| std::mem::replace(it, is_rejected) != is_rejected);
         }
     }
 

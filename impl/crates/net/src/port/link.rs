@@ -327,6 +327,7 @@ impl Task {
             Origin::Dialled(peer) => {
                 peer.on(lane).state.set(LinkState::Connected { version });
                 peer.on(lane).dialled.replace(Some(Rc::clone(&self.connection)));
+                self.inner.update_rejection();
                 Ok((peer, Via::Dialled, None))
             }
             Origin::Accepted { conn, slot, .. } => {

@@ -298,6 +298,13 @@ impl Port {
         if let Some(peer) = self.inner.peers.borrow_mut().remove(&peer) {
             self.inner.retire(&peer);
         }
+        self.inner.update_rejection();
+    }
+
+    /// Keeps a flag up to date: whether no peer is connected, and at least one says that this node
+    /// is not among its peers. This is all that a node learns of a removal that it has missed.
+    pub fn report_rejection(&self, flag: watch::Sender<bool>) {
+        self.inner.is_rejected.get_or_init(|| flag);
     }
 
     /// From now on a peer with another data folder is refused; its links are closed and negotiated

@@ -10,7 +10,10 @@ use super::{
 use roadstead_base::close::CloseReason;
 use roadstead_spec::{
     NodeId,
-    wire::{FEATURE_LANES, Lane, Start, StoreId, Version, negotiation::Known},
+    wire::{
+        FEATURE_LANES, Lane, Start, StoreId, Version,
+        negotiation::{Known, Refusal, RefusalCode},
+    },
 };
 use std::{
     cell::{Cell, RefCell},
@@ -50,6 +53,16 @@ impl Links {
     /// not worth a log line.
     pub(crate) fn note_error(&self, reason: &CloseReason) -> bool {
         self.last_error.replace(Some(reason.clone())).as_ref() != Some(reason)
+    }
+
+    pub(crate) const fn is_connected(&self) -> bool {
+        matches!(self.state.get(), LinkState::Connected { .. })
+    }
+
+    /// Whether the peer has refused the last attempt because this node is not among its peers.
+    pub(crate) fn is_disowned(&self) -> bool {
+        let unknown = CloseReason::Refused(Refusal::ByPeer(RefusalCode::UnknownNode));
+        self.state.get() == LinkState::Refused && *self.last_error.borrow() == Some(unknown)
     }
 
     fn open(&self) -> Vec<Rc<Connection>> {
@@ -118,8 +131,7 @@ impl Peer {
     /// Waits until this lane is to be dialled: the one for bulk data only while the other one
     /// stands, and the peer has one.
     pub(crate) async fn wants(&self, lane: Lane) {
-        let stands =
-            || matches!(self.control.state.get(), LinkState::Connected { .. }) && self.takes_bulk();
+        let stands = || self.control.is_connected() && self.takes_bulk();
         while lane == Lane::Bulk && !stands() && !self.removed.get() {
             self.bulk.nudge.notified().await;
         }

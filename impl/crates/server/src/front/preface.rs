@@ -28,7 +28,7 @@ impl Opening {
         self.0.starts_with(PREFACE)
     }
 
-    /// Reads until an HTTP/2 client begins a request. Cancel safe.
+    /// Reads until an HTTP/2 client begins a request.
     pub(super) async fn read_until_request(
         &mut self,
         reader: &mut (impl AsyncRead + Unpin),
