@@ -4,7 +4,7 @@
 use crate::{
     EntryId, NodeId,
     history::committed,
-    raft::{HardState, Paper, Params, Role, Rules, State},
+    raft::{HardState, Message, Paper, Params, Role, Rules, State},
 };
 
 /// A node that sends a message.
@@ -49,6 +49,15 @@ impl Referral {
             || params.config(&state.log).part(from.id).is_some()
             || (self.is_vouched && self.leader == Some(from.id))
     }
+}
+
+/// Whether a member exchanges this message only with nodes that it [trusts](Referral::trusts).
+///
+/// A recovering voter waits for every member, also for one that has missed its addition. Without a
+/// leader, nobody can refer it. Its question changes nothing in the member that answers, and only a
+/// recovering member, which trusts everybody, acts on an answer.
+pub const fn needs_trust(message: &Message) -> bool {
+    !matches!(message, Message::Recovery { .. } | Message::RecoveryResponse { .. })
 }
 
 /// The leader to name to a peer that hears none, and may have missed that it was added.

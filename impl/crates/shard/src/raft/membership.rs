@@ -163,8 +163,19 @@ impl Membership {
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
     pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        (core.has_founders() || !ctx.peers.is_too_old(peer))
-            && (self.trusts(ctx, core, peer) || self.is_removed())
+        is_compatible(ctx, core, peer) && (self.trusts(ctx, core, peer) || self.is_removed())
+    }
+
+    /// The same for one message of the core, in either direction.
+    pub(super) fn passes(
+        &self,
+        ctx: &Context,
+        core: &Core,
+        peer: NodeId,
+        message: &Message,
+    ) -> bool {
+        self.talks_to(ctx, core, peer)
+            || (!invitation::needs_trust(message) && is_compatible(ctx, core, peer))
     }
 
     fn trusts(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
@@ -290,7 +301,7 @@ impl Membership {
         if matches!(message, Message::PreVote { .. } | Message::Recovery { .. }) {
             answer_leaderless(ctx, core, from);
         }
-        if !self.talks_to(ctx, core, from) {
+        if !self.passes(ctx, core, from, message) {
             return false;
         }
         self.mark_present(from);
@@ -409,6 +420,11 @@ pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
     {
         ctx.send_members(&core.route(peer), &Members::Leader(leader));
     }
+}
+
+/// Whether a peer's release can read the group's log.
+fn is_compatible(ctx: &Context, core: &Core, peer: NodeId) -> bool {
+    core.has_founders() || !ctx.peers.is_too_old(peer)
 }
 
 /// Tells a peer if its removal is committed and it was not added again.

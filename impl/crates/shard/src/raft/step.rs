@@ -180,7 +180,7 @@ impl Replica {
             core.note_whole(ctx, || Fact::Sent { to, message, after, content, translated });
         } else if self.last_response.is_repeated(ctx, core, &message) {
             core.note_whole(ctx, || Fact::Dropped { to, message, after });
-        } else if self.membership.talks_to(ctx, core, to) {
+        } else if self.membership.passes(ctx, core, to, &message) {
             self.sender().send(ctx, to, message, after);
         } else {
             core.note(ctx, &Fact::Dropped { to, message, after });

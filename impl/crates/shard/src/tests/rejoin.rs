@@ -1,8 +1,8 @@
 //! Raft members that lost their disks recover beside a quorum, whatever the others do.
 
-use super::group::{Group, Kind};
+use super::group::{GROUP, Group, Kind};
 use roadstead_base::{api_types::GroupState, settings::Limits};
-use roadstead_spec::NodeId;
+use roadstead_spec::{Index, NodeId, raft::Goal};
 
 /// A group with three writes. Returns the followers that have new disks; `dead` others are down.
 fn with_losses(members: u32, replaced: usize, dead: usize) -> (Group, Vec<NodeId>) {
@@ -65,4 +65,33 @@ fn nobody_recovers_without_an_intact_quorum() {
         group.pass(15_000);
         assert!(replaced.iter().all(|it| group.status(*it).state == GroupState::Recovering));
     }
+}
+
+#[test]
+fn a_member_answers_the_recovery_of_a_voter_that_it_does_not_trust() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, voter, learner) = (group.leader, group.follower, group.third);
+    let set_voters = |group: &mut Group, voters: Vec<NodeId>| {
+        let on = Index(group.status(leader).configuration.unwrap().index);
+        let (now, goal) =
+            (group.now, Goal { voters: voters.into(), learners: vec![learner].into() });
+        group.host(leader).shard.change(now, GROUP, on, goal).unwrap();
+        group.pass(1_000);
+    };
+    set_voters(&mut group, vec![leader]);
+    group.host(leader).shard.set_address(voter, Some("voter:1".to_owned()));
+    // The learner misses that the voter is added again.
+    group.disconnect(learner);
+    set_voters(&mut group, vec![leader, voter]);
+    assert_eq!(group.status(leader).members.len(), 2);
+    group.disconnect(voter);
+    group.within(10_000, |it| it.leads().is_none());
+    group.host(learner).shard.ctx.peers.may_lie.insert(voter);
+    group.connect(learner);
+    group.host(voter).replace_disk();
+    group.restart(voter);
+    // Meanwhile the voter believes the learner that it was removed, and so has no status.
+    group.within(10_000, |it| it.status(leader).leader.is_some());
+    let write = group.write(leader, "a");
+    assert_eq!(group.count(write, 1_000), 1);
 }
