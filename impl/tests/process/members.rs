@@ -174,6 +174,23 @@ fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
     }
 }
 
+#[test]
+fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
+    let mut cluster = Cluster::start(&[1], "");
+    cluster.wait_until_level();
+    cluster.node(3).kill();
+    cluster.leader(1);
+    for line in
+        ["group members 1 remove 3 --wait", "node forget 3", "group members 1 remove 2 --wait"]
+    {
+        cluster.does(line);
+    }
+    cluster.node(3).start();
+    cluster.node(3).wait_until_up();
+    cluster.does("node forget 2");
+    assert_eq!(cluster.node(1).peer(2), None);
+}
+
 /// It never founded the group, and the member that it replaced is dead.
 #[test]
 fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {

@@ -16,7 +16,9 @@ use crate::{
 };
 use clap::Subcommand;
 use roadstead_base::{
-    api_types::{AlarmsCleared, GroupList, NodeAddress, NodePriority, NodeStatus, PeerState},
+    api_types::{
+        AlarmsCleared, GroupList, GroupStatus, NodeAddress, NodePriority, NodeStatus, PeerState,
+    },
     settings::HostPort,
 };
 use roadstead_command::ids::Ids;
@@ -24,7 +26,7 @@ use roadstead_spec::{
     NodeId,
     cluster::{NodeState, Request},
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
 
 const REMOVE_HELP: &str = "\
@@ -278,7 +280,15 @@ async fn set_address(
         ));
     }
     let body = NodeAddress { node, addr: addr.map(HostPort::to_string) };
-    for (_, address) in nodes.addresses.iter().filter(|(other, _)| **other != node) {
+    let outdated = if addr.is_none() { unaware_of_removal(&nodes, node) } else { Vec::new() };
+    for (other, address) in nodes.addresses.iter().filter(|(other, _)| **other != node) {
+        if outdated.contains(other) {
+            output.warn(&format!(
+                "skipped node {other}, which has missed its own removal from a group; stop it if \
+                 it is no longer needed"
+            ));
+            continue;
+        }
         nodes.admin.post::<NodeAddress>(address, "/v1/nodes", &body).await?;
     }
     if addr.is_none() {
@@ -300,6 +310,21 @@ async fn set_address(
         Some(addr) => format!("node {node} is at {addr}"),
         None => format!("node {node} is no longer a peer"),
     })
+}
+
+/// The nodes that list `node` in a group from which they were removed themselves. They would refuse
+/// to forget it, and may never learn better.
+fn unaware_of_removal(nodes: &Nodes, node: u32) -> Vec<u32> {
+    let members = BTreeMap::from_iter(nodes.all().map(|it| (it.status.id, it.status.everybody())));
+    let is_unaware = |other: u32, view: &GroupStatus| {
+        view.everybody().contains(&node)
+            && members.get(&view.id).is_some_and(|it| !it.contains(&other))
+    };
+    let unaware = nodes
+        .groups
+        .iter()
+        .filter(|(other, it)| it.groups.iter().any(|view| is_unaware(**other, view)));
+    unaware.map(|(other, _)| *other).collect()
 }
 
 fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
