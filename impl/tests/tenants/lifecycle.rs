@@ -41,6 +41,23 @@ fn hosts(fixture: &Fixture, node: u32, tenant: &Value) -> bool {
 }
 
 #[test]
+fn a_node_without_a_copy_of_the_catalog_denies_no_tenant() {
+    let mut f = Fixture::start(3);
+    let client = f.anonymous().named("acme");
+    call(&f, 1, "PUT acme", PUBLIC);
+    let copy = f.cluster.node(1).data().join("catalog");
+    until("the saved copy", || copy.exists().then_some(()));
+    f.cluster.kill_all();
+    std::fs::remove_file(copy).unwrap();
+    f.cluster.node(1).start();
+    until("the node", || f.operator().try_http(1, "GET", "/livez", "", "").ok());
+    let (status, text) = client.http(1, "POST", "/v3/kv/put", r#"{"key": "YQ=="}"#);
+    assert!(status == 503 && text.contains("has not received the list of tenants"), "{text}");
+    [2, 3].into_iter().for_each(|node| f.cluster.node(node).start());
+    until("a write", || write(&client, 1).parse::<u64>().ok());
+}
+
+#[test]
 fn each_call_is_idempotent_and_in_effect_on_all_nodes_when_it_returns() {
     let f = Fixture::start(3);
     let client = f.anonymous().named("acme");

@@ -10,7 +10,9 @@
 
 mod tenant;
 
-pub(super) use self::tenant::{denied, is_denial, not_for_tenants, of_tenant, redact, reserved};
+pub(super) use self::tenant::{
+    denied, is_denial, no_catalog, not_for_tenants, of_tenant, redact, reserved,
+};
 
 use super::keyspace::NoGroup;
 use roadstead_base::{

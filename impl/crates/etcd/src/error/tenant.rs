@@ -29,6 +29,13 @@ pub(crate) fn is_denial(status: &Status) -> bool {
     matches!(Cause::of(status), Some(Cause::Tenant(Refusal::Denied(_))))
 }
 
+/// A node without a copy of the catalog cannot tell whether a tenant exists.
+pub(crate) fn no_catalog() -> Status {
+    Status::unavailable(
+        "roadstead: this node has not received the list of tenants; try again, or use another endpoint",
+    )
+}
+
 pub(crate) fn not_for_tenants() -> Status {
     Status::permission_denied(
         "roadstead: this operation is not permitted for tenants; ask your operator",

@@ -67,6 +67,9 @@ impl Services {
     ) -> Result<Share, Status> {
         let (certificate, client) = certificate.unzip();
         let (node, dialled) = (self.etcd(), dialled.map(|(host, port)| Dialled { host, port }));
+        if !node.0.handle.await_catalog().await {
+            return Err(error::no_catalog());
+        }
         let find = || node.find_tenant(&name, certificate, dialled.clone());
         let (etcd, policy) = match find().await {
             Err(why) if error::is_denial(&why) => {

@@ -9,6 +9,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// Covers an election in the catalog's group, and the new controller's first poll.
+const FIRST_COPY_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause between two reads.
 const INTERVAL: Duration = Duration::from_millis(20);
 
@@ -21,6 +23,13 @@ pub(super) struct Refresh {
 }
 
 impl Handle {
+    /// Returns whether this node has a copy of the catalog, or gets one soon. After it has lost its
+    /// disk, a node does not even know that there is a catalog until the controller calls.
+    #[doc(hidden)]
+    pub async fn await_catalog(&self) -> bool {
+        timeout(FIRST_COPY_TIMEOUT, first_copy(self)).await.is_ok()
+    }
+
     /// Fetches the changes that the catalog had committed before this call. Returns false if that
     /// has not succeeded within a second.
     #[doc(hidden)]
@@ -52,10 +61,14 @@ async fn run(handle: Handle) {
     }
 }
 
-async fn read(handle: &Handle) -> bool {
-    // Only a controller can tell a node without a copy where the catalog is.
+/// Only a controller can tell a node without a copy where the catalog is.
+async fn first_copy(handle: &Handle) {
     let mut copy = handle.watch_catalog();
     let _ = copy.wait_for(|it| it.as_ref().is_some_and(|it| it.head != Head::default())).await;
+}
+
+async fn read(handle: &Handle) -> bool {
+    first_copy(handle).await;
     let mut latest = handle.cluster.copy.head();
     latest.revision = u64::MAX;
     agent::catch_up(handle, latest).await.is_ok()
