@@ -12,7 +12,7 @@ use tokio::{
     net::TcpStream,
     time::timeout,
 };
-use tonic::codegen::tokio_stream;
+use tonic::{Code, codegen::tokio_stream};
 
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
@@ -86,7 +86,8 @@ async fn a_node_that_has_missed_its_removal_ends_its_watches() {
     for other in others {
         cluster.start_node(other).await;
     }
-    timeout(DEADLINE, events.message()).await.unwrap().unwrap_err();
+    let ended = timeout(DEADLINE, events.message()).await.unwrap().unwrap_err();
+    assert!(ended.code() == Code::Unavailable && ended.message().contains("removed"), "{ended}");
     assert_eq!(next_frame(&mut dial(&cluster, gone).await).await, None);
     cluster.shutdown().await;
 }

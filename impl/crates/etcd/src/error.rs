@@ -190,6 +190,13 @@ pub(super) fn nowhere(group: GroupId) -> Status {
     )
 }
 
+pub(super) fn rejected_by_peers() -> Status {
+    Status::unavailable(
+        "roadstead: this node was removed from the cluster, or has not been added yet; use another \
+         endpoint",
+    )
+}
+
 /// Whether a request has failed because its group is not there.
 pub(super) fn is_absent(status: &Status) -> bool {
     Cause::of(status) == Some(Cause::Absent)

@@ -72,7 +72,8 @@ impl Monitor {
         Self { bears_trouble, ..Self::new(shared, asked) }
     }
 
-    /// One look at the groups that the stream depends on. One that is not here tells nothing.
+    /// One look at the groups that the stream depends on. One that is not here tells nothing,
+    /// unless the peers reject this node.
     pub(super) fn look(
         &mut self,
         shared: &Shared,
@@ -83,6 +84,7 @@ impl Monitor {
         }
         let mut are_led = true;
         for group in groups {
+            shared.reject_if_disowned(group)?;
             let counts = |it: &Condition| {
                 it.trouble != Some(Trouble::Removed) || self.member_of == Some(group)
             };
@@ -131,6 +133,9 @@ impl Shared {
     /// Refuses a client's request at once that would only wait here.
     pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
         let Some(condition) = self.member(group) else { return Ok(()) };
+        if asked.require_leader {
+            self.reject_if_disowned(group)?;
+        }
         match condition.trouble {
             Some(trouble) if trouble.is_lag() && !condition.forwards => {
                 Err(self.trouble(group, trouble))
@@ -138,6 +143,16 @@ impl Shared {
             None if asked.require_leader && condition.leader.is_none() => Err(error::no_leader()),
             _ => Ok(()),
         }
+    }
+
+    /// A node that has missed its removal will never find a leader. It must not say "no leader",
+    /// after which etcd's clients give up a watch instead of resuming it elsewhere.
+    fn reject_if_disowned(&self, group: GroupId) -> Result<(), Status> {
+        let leads = |it: Condition| it.leader.is_some_and(|it| u64::from(it.0) == self.member_id);
+        if self.handle.is_rejected() && !self.member(group).is_some_and(leads) {
+            return Err(error::rejected_by_peers());
+        }
+        Ok(())
     }
 
     /// Refuses a new stream that this member would end at its next look because it lags.

@@ -110,7 +110,7 @@ pub fn explain(group: GroupId, trouble: Trouble) -> String {
 pub(crate) struct Published {
     current: Arc<Mutex<Conditions>>,
     changed: watch::Sender<()>,
-    /// Whether the peers reject this node as unknown. The port writes it.
+    /// See [`Handle::is_rejected`]. The port writes it.
     pub(crate) is_rejected: watch::Sender<bool>,
 }
 
@@ -161,16 +161,21 @@ impl Handle {
         is_empty && if self.has_catalog() { self.is_leaving() } else { had_member }
     }
 
-    /// Whether the node can serve nothing until an operator adds it: it has left, or its peers
-    /// reject it and it leads no group on its own.
+    /// Whether no peer is connected, and some say that this node is not among their peers.
     #[doc(hidden)]
-    pub fn is_excluded(&self) -> bool {
-        let is_rejected = *self.conditions.is_rejected.borrow();
-        let is_leaderless = || self.conditions.lock().groups.values().all(|it| it.leader.is_none());
-        self.has_left() || (is_rejected && is_leaderless())
+    pub fn is_rejected(&self) -> bool {
+        *self.conditions.is_rejected.borrow()
     }
 
-    /// Follows [`Self::is_excluded`] in a task, until all receivers are dropped.
+    /// Whether the node can serve nothing until an operator adds it: it has left, or its peers
+    /// reject it and it leads no group on its own.
+    fn is_excluded(&self) -> bool {
+        let leads = |it: &Condition| it.leader == Some(self.cluster.node);
+        self.has_left()
+            || (self.is_rejected() && !self.conditions.lock().groups.values().any(leads))
+    }
+
+    /// Follows whether the node is excluded from its cluster, until all receivers are dropped.
     #[doc(hidden)]
     pub fn watch_exclusion(&self) -> watch::Receiver<bool> {
         let Published { changed, is_rejected, .. } = &self.conditions;
@@ -480,7 +485,7 @@ mod tests {
             assert!(!next().await);
             handle.conditions.is_rejected.send_replace(true);
             assert!(next().await);
-            handle.set_condition(2, Some(led_by(Some(1), None)));
+            handle.set_condition(2, Some(led_by(Some(handle.cluster.node.0), None)));
             assert!(!next().await);
         });
     }

@@ -149,9 +149,10 @@ async fn serve_connection(
         let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
+    let admission = roadstead_rt::time::timeout(read_timeout, exclusion.admit(&mut stream));
     let opening = tokio::select! {
         biased;
-        opening = within(read_timeout, exclusion.admit(&mut stream)) => opening,
+        opening = admission => opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
         () = shutdown(&mut leaving) => return,
     };
     let opening = match opening {
@@ -161,30 +162,24 @@ async fn serve_connection(
     let (stream, is_http2) = (Corked::new(stream), opening.is_http2());
     let io = TokioIo::new(tokio::io::join(opening.chain(stream.clone()), stream.clone()));
     let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
-    let (ended, is_excluded) = tokio::select! {
+    let ended = tokio::select! {
         biased;
-        ended = stream.drive(serving.as_mut(), is_http2) => (Some(ended), false),
+        ended = stream.drive(serving.as_mut(), is_http2) => Some(ended),
         // The client finds another node before this one refuses its requests.
-        () = shutdown(&mut leaving) => (None, false),
-        () = exclusion.next(), if is_http2 => (None, true),
-        () = visited.dismissal.notified() => (None, false),
+        () = shutdown(&mut leaving) => None,
+        () = exclusion.next(), if is_http2 => None,
+        () = visited.dismissal.notified() => None,
     };
     let ended = match ended {
         Some(ended) => ended,
         None => {
             serving.as_mut().graceful_shutdown();
-            let drained = stream.drive(serving, is_http2);
-            // A watch on an excluded node would stay open, and never receive another event.
-            if is_excluded { within(read_timeout, drained).await } else { drained.await }
+            stream.drive(serving, is_http2).await
         }
     };
     if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }
-}
-
-async fn within<T>(limit: Duration, task: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    roadstead_rt::time::timeout(limit, task).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
 async fn shutdown(leaving: &mut watch::Receiver<bool>) {

@@ -50,7 +50,7 @@ const FIRST_ID: GroupId = GroupId::new(i32::MAX - 1).unwrap();
 /// What all handles of a node share.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    node: NodeId,
+    pub(crate) node: NodeId,
     cluster: u128,
     options: CatalogOptions,
     entry_bytes_max: usize,
