@@ -84,7 +84,7 @@ impl Monitor {
         }
         let mut are_led = true;
         for group in groups {
-            shared.reject_if_disowned(group)?;
+            shared.check_rejection(group)?;
             let counts = |it: &Condition| {
                 it.trouble != Some(Trouble::Removed) || self.member_of == Some(group)
             };
@@ -134,7 +134,7 @@ impl Shared {
     pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
         let Some(condition) = self.member(group) else { return Ok(()) };
         if asked.require_leader {
-            self.reject_if_disowned(group)?;
+            self.check_rejection(group)?;
         }
         match condition.trouble {
             Some(trouble) if trouble.is_lag() && !condition.forwards => {
@@ -147,12 +147,8 @@ impl Shared {
 
     /// A node that has missed its removal will never find a leader. It must not say "no leader",
     /// after which etcd's clients give up a watch instead of resuming it elsewhere.
-    fn reject_if_disowned(&self, group: GroupId) -> Result<(), Status> {
-        let leads = |it: Condition| it.leader.is_some_and(|it| u64::from(it.0) == self.member_id);
-        if self.handle.is_rejected() && !self.member(group).is_some_and(leads) {
-            return Err(error::rejected_by_peers());
-        }
-        Ok(())
+    fn check_rejection(&self, group: GroupId) -> Result<(), Status> {
+        if self.handle.is_rejected(Some(group)) { Err(error::rejected_by_peers()) } else { Ok(()) }
     }
 
     /// Refuses a new stream that this member would end at its next look because it lags.

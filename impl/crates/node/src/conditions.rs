@@ -12,7 +12,6 @@ use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
 use roadstead_store::Registry;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    mem::replace,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use tokio::sync::watch;
@@ -110,8 +109,6 @@ pub fn explain(group: GroupId, trouble: Trouble) -> String {
 pub(crate) struct Published {
     current: Arc<Mutex<Conditions>>,
     changed: watch::Sender<()>,
-    /// See [`Handle::is_rejected`]. The port writes it.
-    pub(crate) is_rejected: watch::Sender<bool>,
 }
 
 impl Published {
@@ -121,6 +118,22 @@ impl Published {
 
     pub(crate) fn route(&self, groups: Vec<GroupId>) {
         self.lock().routed = groups;
+    }
+
+    /// Returns a receiver that is notified whenever a condition changes.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
+    /// Whether the replica of `group` knows `node` as its leader; with `None`, whether any does.
+    pub(crate) fn is_led_by(&self, node: NodeId, group: Option<GroupId>) -> bool {
+        let is_led =
+            |it: &Condition| it.leader == Some(node) && it.trouble != Some(Trouble::Removed);
+        let groups = &self.lock().groups;
+        match group {
+            Some(group) => groups.get(&group).is_some_and(is_led),
+            None => groups.values().any(is_led),
+        }
     }
 }
 
@@ -159,54 +172,6 @@ impl Handle {
             (conditions.has_no_member(), !conditions.groups.is_empty())
         };
         is_empty && if self.has_catalog() { self.is_leaving() } else { had_member }
-    }
-
-    /// Whether no peer is connected, and some say that this node is not among their peers.
-    #[doc(hidden)]
-    pub fn is_rejected(&self) -> bool {
-        *self.conditions.is_rejected.borrow()
-    }
-
-    /// Whether the node can serve nothing until an operator adds it: it has left, or its peers
-    /// reject it and it leads no group on its own.
-    fn is_excluded(&self) -> bool {
-        let leads = |it: &Condition| it.leader == Some(self.cluster.node);
-        self.has_left()
-            || (self.is_rejected() && !self.conditions.lock().groups.values().any(leads))
-    }
-
-    /// Follows whether the node is excluded from its cluster, until all receivers are dropped.
-    #[doc(hidden)]
-    pub fn watch_exclusion(&self) -> watch::Receiver<bool> {
-        let Published { changed, is_rejected, .. } = &self.conditions;
-        let (mut conditions, mut rejection) = (changed.subscribe(), is_rejected.subscribe());
-        let (mut catalog, node) = (self.watch_catalog(), self.clone());
-        let (sender, receiver) = watch::channel(false);
-        // The node may have been removed before it started.
-        catalog.mark_changed();
-        roadstead_rt::spawn(async move {
-            loop {
-                tokio::select! {
-                    biased;
-                    () = sender.closed() => return,
-                    _ = conditions.changed() => {}
-                    _ = rejection.changed() => {}
-                    _ = catalog.changed() => {}
-                }
-                let is_excluded = node.is_excluded();
-                if sender.send_if_modified(|it| replace(it, is_excluded) != is_excluded) {
-                    if is_excluded {
-                        tracing::warn!(
-                            "refusing gRPC connections, because this node was removed from the \
-                             cluster or has not been added yet; stop it, or add it"
-                        );
-                    } else {
-                        tracing::info!("accepting gRPC connections again");
-                    }
-                }
-            }
-        });
-        receiver
     }
 
     /// The groups that keys are routed to, the default group first.
@@ -332,7 +297,6 @@ impl ConditionHandler<'_> {
 mod tests {
     use super::*;
     use crate::tests::{detached, head, id, led_by, node_record, raft, run, stepped};
-    use std::time::Duration;
 
     const LEADERLESS: i32 = 9;
 
@@ -467,27 +431,6 @@ mod tests {
                 (is_spare, is_spare, has_left)
             );
         }
-    }
-
-    #[test]
-    fn an_exclusion_follows_conditions_the_catalog_and_the_peers() {
-        run(async {
-            let handle = detached();
-            let mut exclusion = handle.watch_exclusion();
-            let mut next = async || {
-                let limit = Duration::from_secs(60);
-                roadstead_rt::time::timeout(limit, exclusion.changed()).await.unwrap().unwrap();
-                *exclusion.borrow()
-            };
-            handle.set_condition(1, Some(led_by(None, Some(Trouble::Removed))));
-            assert!(next().await);
-            handle.set_catalog(head(1, 1), [node_record(0, "active")]);
-            assert!(!next().await);
-            handle.conditions.is_rejected.send_replace(true);
-            assert!(next().await);
-            handle.set_condition(2, Some(led_by(Some(handle.cluster.node.0), None)));
-            assert!(!next().await);
-        });
     }
 
     #[test]

@@ -209,6 +209,8 @@ pub struct Observation {
 pub struct Handle {
     pub(super) commands: mpsc::Sender<Command>,
     pub(super) conditions: Published,
+    /// Whether the peers reject this node. The port writes it.
+    pub(super) rejection: watch::Sender<bool>,
     pub(super) calls: Calls,
     pub(super) backups: Arc<Backups>,
     pub(super) routes: Arc<super::RouteBoard>,
@@ -225,6 +227,7 @@ impl Handle {
         Self {
             commands,
             conditions: Published::default(),
+            rejection: watch::Sender::default(),
             calls: Calls::default(),
             backups: Arc::default(),
             routes: Arc::default(),

@@ -29,6 +29,7 @@ mod dumps;
 mod duplicates;
 mod event_loop;
 mod events;
+mod exclusion;
 mod export;
 mod fatal;
 mod fence;

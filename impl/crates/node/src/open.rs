@@ -190,7 +190,7 @@ pub async fn open_probed(
     let handlers = serve(&handle, &mut options);
     let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
-    port.report_rejection(handle.conditions.is_rejected.clone());
+    port.report_rejection(handle.rejection.clone());
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
         port.detect_rollbacks(watermarks.clone());
     }

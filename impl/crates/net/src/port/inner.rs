@@ -123,7 +123,7 @@ impl Inner {
     pub(crate) fn update_rejection(&self) {
         let peers = self.peers.borrow();
         let links = || peers.values().map(|peer| peer.on(Lane::Control));
-        let is_rejected = !links().any(Links::is_connected) && links().any(Links::is_disowned);
+        let is_rejected = !links().any(Links::is_connected) && links().any(Links::is_rejected);
         if let Some(flag) = self.is_rejected.get() {
             flag.send_if_modified(|it| std::mem::replace(it, is_rejected) != is_rejected);
         }

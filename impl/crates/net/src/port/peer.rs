@@ -60,7 +60,7 @@ impl Links {
     }
 
     /// Whether the peer has refused the last attempt because this node is not among its peers.
-    pub(crate) fn is_disowned(&self) -> bool {
+    pub(crate) fn is_rejected(&self) -> bool {
         let unknown = CloseReason::Refused(Refusal::ByPeer(RefusalCode::UnknownNode));
         self.state.get() == LinkState::Refused && *self.last_error.borrow() == Some(unknown)
     }
