@@ -111,12 +111,15 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     })
 }
 
+fn is_majority(voters: &[u32], counts: impl Fn(&u32) -> bool) -> bool {
+    2 * voters.iter().filter(|it| counts(it)).count() > voters.len()
+}
+
 fn has_quorum(views: &[Seen]) -> bool {
     let votes =
-        |node: &&u32| views.iter().any(|it| it.node == **node && it.status.role != Role::None);
+        |node: &u32| views.iter().any(|it| it.node == *node && it.status.role != Role::None);
     Seen::newest(views.iter().cloned()).is_some_and(|Seen { status, .. }| {
-        status.configuration.is_some_and(|it| !it.changing)
-            && 2 * status.members.iter().filter(votes).count() > status.members.len()
+        status.configuration.is_some_and(|it| !it.changing) && is_majority(&status.members, votes)
     })
 }
 
@@ -159,8 +162,7 @@ pub(super) fn warn_of_lost_quorums(nodes: &Nodes, node: u32, output: Output) {
     let is_reachable = |node: &u32| nodes.addresses.contains_key(node);
     let has_lost_quorum = |it: &Seen| {
         let voters = &it.status.members;
-        let reachable = voters.iter().filter(|it| is_reachable(it)).count();
-        it.is_raft() && voters.contains(&node) && reachable <= voters.len() / 2
+        it.is_raft() && voters.contains(&node) && !is_majority(voters, is_reachable)
     };
     let groups = Vec::from_iter(nodes.all().filter(has_lost_quorum).map(|it| it.status));
     let named = match &groups[..] {
