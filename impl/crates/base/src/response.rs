@@ -62,7 +62,9 @@ pub enum NoAnswer {
     #[error("request rejected: {0}")]
     Rejected(#[from] Rejection),
     /// The write may have been applied, or may still be applied.
-    #[error("outcome unknown: {0}; check whether the write was applied before you retry")]
+    #[error(
+        "no result: {0}; do not assume that a write failed: read the data to check before you retry"
+    )]
     Unknown(String),
 }
 
@@ -105,7 +107,8 @@ pub enum Rejection {
     Malformed(String),
     /// The request timed out before it was executed.
     #[error(
-        "the request timed out; the group may have no leader, or its quorum may be unreachable"
+        "the request timed out and was not applied; the group may have no leader, or its quorum \
+         may be unreachable"
     )]
     DeadlineExceeded,
     /// A disk has too little free space to accept writes. Reads still work.

@@ -57,7 +57,7 @@ pub enum Rejected {
     #[error(
         "group {group} was not found on any contacted node; check the group id and the endpoints, \
          search the other nodes with `roadstead group members {group}`, or create the group with \
-         `roadstead group add` (`Launcher::add_group` in the library)"
+         `roadstead group add {group} --replicas COUNT` (`Launcher::add_group` in the library)"
     )]
     NoSuchGroup {
         /// The target group.
@@ -171,14 +171,14 @@ impl Rejected {
 pub enum Unknown {
     /// The node reported that the outcome is unknown.
     #[error(
-        "the node does not know whether the write was applied: {0}; read the data to check before \
-         you retry"
+        "the node returned no result: {0}; do not assume that a write failed: read the data to \
+         check before you retry"
     )]
     Node(String),
     /// The connection was lost while the request was in flight.
     #[error(
-        "the connection was lost during the write ({0}), which may have been applied; read the \
-         data to check before you retry"
+        "the connection was lost during a request ({0}); if that was a write, it may have been \
+         applied, so read the data to check before you retry"
     )]
     ConnectionLost(String),
     /// No response arrived before the timeout.

@@ -103,7 +103,8 @@ impl From<AdminError> for Failure {
         match error {
             AdminError::Unreachable { .. } => Self::unavailable(
                 text,
-                "check --endpoints and the TLS options, or increase --timeout",
+                "check --endpoints and the TLS options, or increase --timeout; if a change was \
+                 sent, it may have been applied",
             ),
             AdminError::Refused { body, .. } => Self::Failed(ErrorBody { error: text, ..body }),
         }

@@ -54,7 +54,10 @@ pub(super) enum Unserved {
          request may have been applied)"
     )]
     Busy,
-    #[error("unexpected response: the group now runs a different service")]
+    #[error(
+        "unexpected response: the group now runs a different service (any writes in the request \
+         may have been applied)"
+    )]
     OtherService,
 }
 

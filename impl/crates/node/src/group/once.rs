@@ -69,7 +69,9 @@ impl Group {
                     ticket.may_have_happened = false;
                     return Response::Rejected(why);
                 }
-                Response::Rejected(why) => why.to_string(),
+                Response::Rejected(why) => {
+                    format!("an earlier attempt got no result, and its retry was rejected ({why})")
+                }
                 Response::Unknown { why } => why,
                 Response::Answered { .. } => {
                     "protocol error: got a query response to a write".to_owned()
@@ -91,7 +93,8 @@ impl Group {
             }
             Ok(Receipt::Expired) if is_first => {
                 return Response::Rejected(Rejection::Busy(
-                    "the ticket has expired; call `Group::ticket` for a new one",
+                    "the write was not applied, because its ticket (exactly-once sequence number) \
+                     has expired; `Group::write_once` and `Group::ticket` each get a new one",
                 ));
             }
             Ok(Receipt::Expired) => "the group no longer stores this write's result".to_owned(),

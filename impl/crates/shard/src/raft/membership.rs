@@ -79,8 +79,8 @@ pub enum NotChanged {
     HasQuorum,
     /// The change may still be committed.
     #[error(
-        "the membership change is not committed yet; `roadstead group members` shows whether it \
-         has started (library: `Group::members`)"
+        "the membership change is not committed yet, but may still take effect; `roadstead group \
+         members GROUP` shows whether it has started (library: `Group::members`)"
     )]
     Unknown,
 }
