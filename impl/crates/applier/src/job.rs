@@ -359,7 +359,10 @@ pub enum Gone {
     #[error("too many concurrent snapshot transfers; retry when one has finished")]
     TooMany,
     /// Not read for [`super::VIEW_IDLE_MAX`].
-    #[error("the snapshot transfer expired after {0:?}; start a new transfer")]
+    #[error(
+        "the snapshot transfer expired because the receiver stopped reading (the transfer began \
+         {0:?} ago); start a new transfer"
+    )]
     TooOld(Duration),
     /// The disk gave an error, which the log tells. The group goes on with what it can read.
     #[error("the state database cannot be read; check the disk of the sender")]

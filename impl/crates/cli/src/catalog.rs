@@ -85,8 +85,10 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
     let (groups, mut catalog) = (Vec::from_iter(ids), before.map(|it| it.group));
     let verb = if rebuild { "rebuild" } else { catalog.map_or("create", |_| "keep") };
     let count = groups.len();
-    let mut text =
-        format!("would {verb} the catalog, and pin {count} new groups; add --yes to apply");
+    let mut text = format!(
+        "would {verb} the catalog, and pin {count} existing groups to their current nodes; add \
+         --yes to apply"
+    );
     output.warn_of_silent(
         &nodes.silent,
         "groups that exist only on unreachable nodes cannot be added to the catalog",

@@ -8,7 +8,7 @@ use super::{
     expiry::Expiry,
     options::{Policy, Role, TlsOptions},
     pinned::ClientVerifier,
-    session::{KEYS, cause, names},
+    session::{cause, names},
     tenant::Tenancy,
     verifier::{ServerTrust, Verifier, readable},
 };
@@ -165,7 +165,14 @@ fn certified((chain, key): &Shown, key_file: &Path) -> Result<Arc<SingleCertAndK
         Some(key) => Arc::new(key),
         None => provider().key_provider.load_private_key(key.clone_key()).map_err(|_| {
             let why = "the private key is corrupt or of an unsupported type";
-            malformed("key", key_file, format!("{why}; use {KEYS}, and RSA of at most 4,096 bits"))
+            malformed(
+                "key",
+                key_file,
+                format!(
+                    "{why}; use RSA of 2,048 to 4,096 bits, Ed25519, or ECDSA on P-256, P-384 or \
+                     P-521"
+                ),
+            )
         })?,
     };
     let first = chain.iter().take(1).map(readable).collect();

@@ -75,8 +75,7 @@ pub(super) fn reason_of(error: &Error) -> CloseReason {
 }
 
 /// The keys that certificates may have.
-pub(super) const KEYS: &str =
-    "RSA of at least 2,048 bits, Ed25519, or ECDSA on P-256, P-384 or P-521";
+const KEYS: &str = "RSA of at least 2,048 bits, Ed25519, or ECDSA on P-256, P-384 or P-521";
 
 /// What is wrong with a certificate, and what to do.
 pub(super) fn cause(error: &CertificateError) -> String {
