@@ -91,8 +91,8 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
     let (verb, rest) = if done {
         (
             "discarded",
-            "start the node to rebuild the replica from the other members, which need a leader; \
-             a pbft group also needs `roadstead node rekey`",
+            "start the node to rebuild the replica from the other members, which need a leader; a \
+             pbft group also needs `roadstead node rekey NODE`",
         )
     } else {
         ("would discard", "this was a dry run; add --yes to apply it")

@@ -140,8 +140,9 @@ pub(super) async fn create(
     if !open.is_empty() {
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
         response.warnings.push(format!(
-            "a tenant that omits its certificate can use the groups that are open to anonymous \
-             clients (group {}{}); enable authentication, or require client certificates",
+            "a tenant that omits its certificate can bypass isolation and use the groups that are \
+             open to anonymous clients (group {}{}); enable authentication, or require client \
+             certificates",
             ids.join(", "),
             if open.len() > GROUPS_SHOWN { ", and more" } else { "" },
         ));

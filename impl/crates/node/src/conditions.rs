@@ -68,7 +68,10 @@ impl Conditions {
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
                 let group = self.routed.first().filter(|_| self.groups.is_empty())?;
-                Some(format!("this node is not a member of group {group} yet; add it as one"))
+                Some(format!(
+                    "this node is not a member of group {group} yet; add it as one with `roadstead \
+                     group members {group} add NODE`"
+                ))
             })
     }
 

@@ -48,8 +48,8 @@ impl Settings {
         if let Err(error) = opened {
             tracing::warn!(
                 %error,
-                "failed to load the file {FILE}; run `roadstead contract duplicates` again for \
-                 each contract group"
+                "failed to load the file {FILE}; for each contract group, run `roadstead contract \
+                 duplicates RESPONSE --group GROUP` again, where RESPONSE is `error` or `hash`"
             );
         }
         settings

@@ -304,7 +304,7 @@ pub enum RegistryError {
     #[error(
         "the inviting member knows node {node} by store id {told:032x}, but this node knows it by \
          {known:032x}, so node {node} may have lost its disk and forgotten votes; remove node \
-         {node} from the group first, with `roadstead group members ID cancel` and `remove \
+         {node} from the group first, with `roadstead group members GROUP cancel` and `remove \
          {node}` (library: `Handle::change_members`)"
     )]
     Disputed {

@@ -225,7 +225,7 @@ impl<'a> Explainer<'a> {
                 "check `roadstead node list` and `group list`, then run `roadstead cluster resume`",
             ),
             Cause::Paused => say!(
-                "moves are paused, so nothing is repaired",
+                "replica moves are paused, so nothing is repaired",
                 "`roadstead cluster resume` starts them again",
             ),
             _ => return None,
@@ -270,7 +270,7 @@ impl<'a> Explainer<'a> {
                 say!("full disks stop the writes of {groups}", "free space on the members' disks")
             }
             Cause::Closed(Fault::Restoring) => say!(
-                "a restore has closed {groups}",
+                "an unfinished restore blocks the clients of {groups}",
                 "wait for it, or retry `roadstead {restores} restore` if it was interrupted",
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
@@ -306,7 +306,8 @@ impl<'a> Explainer<'a> {
             Cause::Absent(node) => {
                 let advice = match self.survey.catalog {
                     Some(_) => {
-                        "if it is not restored soon, replace it with `roadstead group members`"
+                        "if it is not restored soon, replace it with `roadstead group members \
+                         GROUP replace OLD_NODE NEW_NODE`"
                     }
                     None => {
                         "retry the `roadstead group add` or `group remove` that was interrupted"
@@ -340,8 +341,8 @@ impl<'a> Explainer<'a> {
         Some(match cause {
             Cause::RouteWithoutGroup => say!(
                 "keys are routed to {groups}, which no node has",
-                "requests for them fail; run `roadstead group add {first}`, or correct [etcd] in \
-                 the configuration",
+                "requests for them fail; run `roadstead group add {first} --replicas COUNT`, or \
+                 correct [etcd] in the configuration",
             ),
             Cause::UnderReplicated => say!(
                 "replicas are missing in {groups}",
@@ -373,7 +374,7 @@ impl<'a> Explainer<'a> {
                 "the controller rebuilds these replicas on other nodes",
             ),
             Cause::OpenToTenants => say!(
-                "a tenant that omits its certificate can use {groups}",
+                "a tenant that omits its certificate can bypass isolation and use {groups}",
                 "set `clients = \"certificate\"` in [tls], or enable authentication and run \
                  `roadstead group set ID --private` for public groups; see docs/operate/users.md",
             ),

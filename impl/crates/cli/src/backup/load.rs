@@ -342,7 +342,8 @@ impl<'a> Loader<'a> {
         let spec = match (self.inventory.groups.get(&id), spec) {
             (None, None) => {
                 return Err(Failure::refused(format!(
-                    "group {id} does not exist; create it with `roadstead group add`"
+                    "group {id} does not exist; create it with `roadstead group add {id} \
+                     --replicas COUNT`"
                 )));
             }
             (None, Some(spec)) => {

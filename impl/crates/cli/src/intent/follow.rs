@@ -15,8 +15,8 @@ use roadstead_spec::{
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(super) const RECORDED: &str = "the request is recorded in the catalog, and the cluster will complete it when possible; \
-     check its progress with `roadstead group show`";
+pub(super) const RECORDED: &str = "the request is recorded in the catalog, and the cluster will \
+    complete it when possible; check its progress with `roadstead group show GROUP`";
 
 impl Job<'_> {
     /// Waits until the request is done or blocked in a group. Returns the group as it is then.
@@ -165,8 +165,9 @@ impl Job<'_> {
         let follows = is_expected && approval::follows(&self.request, id, now, &change.voters);
         if !is_trusted && !follows {
             return Err(Failure::refused(format!(
-                "refusing to approve the membership change to {}, which does not follow from \
-                 this command; change the members directly with `roadstead group members {id}`",
+                "refusing to approve the membership change to {}, which does not follow from this \
+                 command; change the members directly with `roadstead group members {id} add NODE` \
+                 or `remove NODE`",
                 crate::output::list(&change.voters)
             )));
         }

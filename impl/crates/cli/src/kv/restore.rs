@@ -50,7 +50,8 @@ pub(super) fn run(
     if target.group.is_some() && source.parts.len() > 1 {
         return Err(Failure::Usage(
             "--group: the file holds several groups, so nothing was restored; omit --group, or \
-             use `roadstead backup restore --group ID --to ID`"
+             restore one group with `roadstead backup restore FILE --group SOURCE_ID --to \
+             TARGET_ID`"
                 .to_owned(),
         ));
     }

@@ -294,7 +294,7 @@ async fn set_address(
     if addr.is_none() {
         let consequence = format!(
             "if node {node} is a member of a group on an unreachable node, undo this with \
-                 `roadstead node address`"
+             `roadstead node address {node} HOST:PORT`"
         );
         output.warn_of_silent(&silent, &consequence);
     }
@@ -401,8 +401,8 @@ async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure
 
 /// A node learns from its peers that it has lost data, and takes its new key then.
 async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
-    let hint = "start the node; with an empty data directory it needs `--replaces ID`, and `roadstead \
-         status` shows the ID";
+    let hint = "start the node; with an empty data directory it needs `--replaces ID`, where ID is \
+        the store id of the lost directory, which `roadstead status` shows";
     let Some(address) = nodes.addresses.get(&node) else {
         return Err(Failure::unavailable(format!("node {node} does not respond"), hint));
     };

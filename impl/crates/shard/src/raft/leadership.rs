@@ -101,8 +101,8 @@ pub enum NotPassedOn {
     },
     /// The group uses PBFT, which has no leader priorities.
     #[error(
-        "a pbft group has no priorities; move its primary with `roadstead group lead` \
-         (library: `Handle::lead`)"
+        "a pbft group has no priorities; move its primary (leader) with `roadstead group lead \
+         GROUP --to NODE` (library: `Handle::lead`)"
     )]
     TakeTurns,
     /// The target is not a voter in the group, or has priority 0.

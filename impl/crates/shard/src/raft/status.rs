@@ -66,8 +66,8 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         if silent.is_empty() {
             return Some(
                 "this node has lost data of a group in which it was the only member; start any \
-                 members that were added later, or if there are none, run `roadstead group \
-                 recover`"
+                 members that were added later, or if there are none, run `roadstead group recover \
+                 GROUP --yes` to continue without the lost writes"
                     .into(),
             );
         }

@@ -20,10 +20,12 @@ use roadstead_store::{
 };
 use sha2::{Digest, Sha256};
 
-const FORGED: &str =
-    "the invitation to join the group lacks a valid quorum of signatures for this node";
-const UNKNOWN: &str = "this node knows fewer than three of the keys that signed the invitation; give each member a \
-     [[peer]] with the `key` that `roadstead group members` shows, and restart";
+const FORGED: &str = "it is for another group or cluster, or lacks a valid quorum of signatures \
+    from the members; check with `roadstead group members GROUP` that they approved adding this \
+    node";
+const UNKNOWN: &str = "this node knows fewer than three of the keys that signed the invitation; \
+    give each member a [[peer]] with the `key` that `roadstead group members GROUP` shows, and \
+    restart";
 
 struct Verifier<'a> {
     keys: &'a Keyring,

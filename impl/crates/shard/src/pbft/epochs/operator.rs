@@ -39,9 +39,8 @@ pub enum NotApproved {
     Outdated(u64),
     /// This node has approved another change.
     #[error(
-        "this node has already approved another change of membership ({0}); wait for it to \
-         finish, or `cancel` it with `roadstead group members` (library: approve the current \
-         members)"
+        "this node has already approved another change of membership ({0}); wait for it to finish, \
+         or run `roadstead group members GROUP cancel` (library: approve the current members)"
     )]
     AnotherChange(String),
     /// A change can no longer be cancelled.
@@ -258,8 +257,8 @@ impl Replica {
                     .to_owned()
             }
             None => {
-                "this node is not a member of the group; `roadstead group members` shows whether \
-                 it is joining"
+                "this node is not a member of the group; `roadstead group members GROUP` shows \
+                 whether it is joining"
                     .to_owned()
             }
         })
@@ -269,10 +268,10 @@ impl Replica {
 /// What to do for a member whose current key the group has not approved.
 pub(crate) fn rekey_advice(node: NodeId) -> String {
     format!(
-        "this node has lost data or has a new key, and has no vote until the other members \
+        "this node has lost data or has a new signing key, and has no vote until the other members \
          approve its key; run `roadstead node rekey {node}`, or, if the nodes have different \
-         operators, have each run `roadstead group members ID rekey {node} --own` (library: call \
-         `Handle::approve_members` on the other members, with the `key` from this node's \
-         `Handle::approvals`)"
+         operators, have each run `roadstead group members GROUP rekey {node} --own` with their \
+         own nodes in --endpoints (library: call `Handle::approve_members` on the other members, \
+         with the `key` from this node's `Handle::approvals`)"
     )
 }
