@@ -67,7 +67,7 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
             return Some(
                 "this node has lost data of a group in which it was the only member; start any \
                  members that were added later, or if there are none, run `roadstead group recover \
-                 GROUP --yes` to continue without the lost writes"
+                 GROUP` to continue without the lost writes"
                     .into(),
             );
         }
