@@ -9,7 +9,7 @@ use roadstead_base::engine::{Engine, EngineError};
 
 /// A sync that should be done. Everything committed before the ticket was made will be durable.
 #[derive(Debug)]
-#[must_use = "checkpoints and incoming snapshots wait for this sync"]
+#[must_use = "checkpoints and incoming snapshots wait until `sync` is called on this ticket"]
 pub struct SyncTicket {
     engine: Arc<dyn Engine>,
     number: u64,

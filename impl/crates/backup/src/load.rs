@@ -69,7 +69,8 @@ pub(super) async fn close(
     while matches!(progress, Progress::NotBegun | Progress::Clearing) {
         let begin = async || match target.begin(begin).await? {
             Progress::NotBegun => Err(Fault::Transient(format!(
-                "group {group}: too few members have started the restore"
+                "group {group}: too few members have approved the restore; in a PBFT group, the \
+                 operators of three members must run this command"
             ))),
             further => Ok(further),
         };

@@ -189,8 +189,8 @@ async fn inspect(
              options; run that command again, or add --start-over"
         }
         Progress::InUse if status.has_database => {
-            "is not empty, and a service with its own database cannot be restored in place; \
-             restore into another group with --to"
+            "is not empty, and cannot be restored in place because its state machine keeps its \
+             data in its own database; restore into another group with --to"
         }
         Progress::InUse if !options.in_place => {
             "is not empty, so nothing was written; `roadstead backup restore` replaces its data with \

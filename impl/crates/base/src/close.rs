@@ -220,7 +220,7 @@ pub enum CloseReason {
     #[error("the peer opened a newer connection")]
     Replaced,
     /// The peer was removed from the configuration.
-    #[error("the peer was removed from this node")]
+    #[error("the peer's entry in this node's peer list was removed or replaced")]
     Removed,
     /// This node stops.
     #[error("this node is shutting down")]

@@ -40,8 +40,9 @@ use self::{
 };
 use roadstead_command::{block_on, endpoints::Writer, failure::Failure, output::Output};
 
-const ENDPOINTS_HELP: &str = "Nodes to connect to. A native target needs one reachable node; an \
-etcd target needs the leader, unless --endpoint-mode is all or first. An https:// prefix requires TLS";
+const ENDPOINTS_HELP: &str = "Nodes to connect to. A native target (Roadstead's own protocol) \
+needs one reachable node; an etcd target needs the leader, unless --endpoint-mode is all or first. \
+An https:// prefix requires TLS";
 
 const AFTER_HELP: &str = "A write counts when it is acknowledged: committed on a quorum of disks \
 and applied. Each run reports whether the machine was quiet (otherwise \

@@ -39,7 +39,7 @@ impl Object {
             ));
         }
         let key = Path::parse(key).map_err(|_| {
-            invalid("a key must not contain `//`, `/./`, `/../` or control characters")
+            invalid("an S3 object key must not contain `//`, `/./`, `/../` or control characters")
         })?;
         let variable = |name: &str| {
             Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty())

@@ -275,7 +275,8 @@ impl<'a> Explainer<'a> {
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
                 "NuRaft still handles the writes of {groups}",
-                "see `roadstead nuraft status`, and take over once NuRaft has stopped",
+                "see `roadstead nuraft status`; once NuRaft has stopped, run `roadstead nuraft \
+                 take-over --last-index INDEX`",
             ),
             Cause::Closed(it) => (format!("writes are rejected in {groups}"), reason(it, None)),
             Cause::Diverged => {
@@ -306,8 +307,8 @@ impl<'a> Explainer<'a> {
             Cause::Absent(node) => {
                 let advice = match self.survey.catalog {
                     Some(_) => {
-                        "if it is not restored soon, replace it with `roadstead group members \
-                         GROUP replace OLD_NODE NEW_NODE`"
+                        "if the node does not recover the replica soon, replace that member with \
+                         `roadstead group members GROUP replace OLD_NODE NEW_NODE`"
                     }
                     None => {
                         "retry the `roadstead group add` or `group remove` that was interrupted"
@@ -315,7 +316,7 @@ impl<'a> Explainer<'a> {
                 };
                 let mut replicas = self.survey.replicas.get(&first).into_iter().flatten();
                 let rekey = if replicas.any(|it| it.is_pbft) {
-                    format!("after a lost disk, run `roadstead node rekey {node}`; otherwise, ")
+                    format!("if its disk was lost, run `roadstead node rekey {node}`; otherwise, ")
                 } else {
                     String::new()
                 };
@@ -335,7 +336,10 @@ impl<'a> Explainer<'a> {
 
     fn of_placement(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
         let unless_automatic = match self.survey.catalog {
-            Some(_) => "the controller corrects that in unpinned Raft groups; otherwise ",
+            Some(_) => {
+                "Raft groups that are not pinned to their nodes are repaired automatically; for \
+                 other groups, "
+            }
             None => "",
         };
         Some(match cause {
@@ -366,8 +370,8 @@ impl<'a> Explainer<'a> {
             Cause::Blocked(wait) => say!("a repair or move is blocked in {groups}", "{wait}"),
             Cause::Pinned(node) => say!(
                 "dead node {node} is a pinned member of {groups}",
-                "pinned replicas are not rebuilt; start the node, or run `roadstead node remove \
-                 {node}`",
+                "replicas that are pinned to a node are not rebuilt automatically; start the node, \
+                 or run `roadstead node remove {node}`",
             ),
             Cause::Evacuating(node) => say!(
                 "{groups} left to move off node {node}",

@@ -229,7 +229,7 @@ impl Timers {
     /// Keys of `[timers]` that are not numbers.
     pub(super) const PROFILE: &'static str = "profile";
     const PROFILES: &'static str =
-        "\"default\" (election timeout 1 s) or \"fast\" (failover within about 1 s)";
+        "\"default\" (election timeout 1 s) or \"fast\" (election timeout 300 ms)";
 
     /// Timers for networks and disks with latencies up to tens of milliseconds. Failover takes at
     /// most about one second.
@@ -349,7 +349,7 @@ impl Limits {
             "snapshot_chunk_bytes",
             &mut self.snapshot_chunk_bytes,
             CHUNK_BYTES_MAX.min(self.snapshot_window_bytes),
-            "a chunk has at most 256 KiB, and must fit into snapshot_window_bytes",
+            "a snapshot chunk can be at most 256 KiB, and must fit into snapshot_window_bytes",
         );
         self
     }
