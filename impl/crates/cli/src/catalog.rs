@@ -86,8 +86,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
     let verb = if rebuild { "rebuild" } else { catalog.map_or("create", |_| "keep") };
     let count = groups.len();
     let mut text = format!(
-        "would {verb} the catalog, and pin {count} existing groups to their current nodes; add \
-         --yes to apply"
+        "would {verb} the catalog, and pin {count} existing groups to their current nodes, so \
+         that they are not moved or repaired automatically; add --yes to apply"
     );
     output.warn_of_silent(
         &nodes.silent,
@@ -105,7 +105,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
             applied => *catalog.insert(applied?.head.lineage.group),
         };
         text = format!(
-            "the catalog is group {id}; it adopted {count} existing groups, and pinned them to their current nodes\n"
+            "the catalog is group {id}; it adopted {count} existing groups, and pinned them to \
+             their current nodes, so they are not moved or repaired automatically\n"
         );
         text += if rebuild {
             "replica moves are paused; check `roadstead status`, and run `roadstead cluster \

@@ -44,8 +44,9 @@ const PORT: u16 = 7400;
 /// The most voters of a group.
 const NODES_MAX: usize = 7;
 const CONFIG: &str = "node.toml";
-const STORE_COMMENT: &str =
-    "# `cluster init` created the data directory. An empty or missing one is a lost disk.";
+const STORE_COMMENT: &str = "\
+# `cluster init` created the data directory. If the node finds it empty or missing, the node
+# assumes a lost disk, and recovers from its peers.";
 const TOKEN: &str = "admin.token";
 
 #[derive(Debug, clap::Subcommand)]
@@ -285,7 +286,8 @@ fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
     let _ = writeln!(text, "Consensus protocol of group 1: {}", init.protocol);
     if init.created_data().is_none() {
         text += "These nodes treat an empty data directory as a first start, even after a lost \
-                 disk; --create-data prevents that\n";
+                 disk; to prevent that, run `cluster init` again with --create-data and a new \
+                 --dir\n";
     } else if !init.is_data_inside() {
         let _ = writeln!(text, "Before a node's first start, move its nID/data to {}", init.data);
     }

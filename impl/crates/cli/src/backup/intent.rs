@@ -69,8 +69,8 @@ pub(super) async fn restore(
                 return Err(Failure::unavailable(
                     format!("failed to restore the catalog: {error}"),
                     "run the command again, or add --catalog never to restore only the data; \
-                     without a catalog, groups without a key route are not protected by the \
-                     cluster's users",
+                     without a catalog, the cluster's users and roles protect only the default \
+                     group and the groups that key prefixes are routed to",
                 ));
             }
             sleep(RETRY).await;

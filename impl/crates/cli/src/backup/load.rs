@@ -408,8 +408,9 @@ fn check_existing<'a>(
         });
     match part.service() {
         _ if is_other => Err(Failure::Usage(format!(
-            "group {id} already exists with a different protocol or different members; change \
-             the nodes' configuration files, or choose another id with --to"
+            "group {id} already exists with a different protocol or different members than \
+             --consensus-protocol or --members specify; omit these options, choose another id \
+             with --to, or change the configuration files that declare the group"
         ))),
         // Earlier releases set aside the state of other services than `kv` without naming them.
         "" if status.service == roadstead_services::DEFAULT => Err(Failure::refused(format!(

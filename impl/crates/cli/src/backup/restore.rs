@@ -133,8 +133,8 @@ fn run_online(args: &Args, output: Output) -> Result<(), Failure> {
         let catalogs = source.parts.iter().filter(|it| it.service() == CATALOG);
         let ids = Vec::from_iter(catalogs.map(|it| args.to.unwrap_or(it.group)));
         if args.in_place && !ids.is_empty() {
-            let why = "the catalog's group cannot be restored in place; restore a backup of the \
-                       whole cluster with --catalog always";
+            let why = "the catalog's group cannot be restored in place; to restore the catalog, \
+                       use a backup of the whole cluster and add --catalog always";
             return Err(Failure::Usage(why.to_owned()));
         }
         let loader = Loader::with_catalogs(&args.writer, &ids).await?;

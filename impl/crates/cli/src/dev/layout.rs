@@ -127,8 +127,8 @@ impl Layout {
         let trace = trace.map_err(|error| Failure::failed(format!("--trace: {error}")))?;
         if let Some(trace) = trace.as_deref().filter(|it| kept.is_empty() && has_traces(it)) {
             return Err(Failure::Usage(format!(
-                "{} holds traces of another cluster; delete them, or choose a new directory with \
-                 --trace",
+                "{} contains trace files from another cluster; delete them, or choose a new \
+                 directory with --trace",
                 trace.display()
             )));
         }
@@ -491,7 +491,7 @@ mod tests {
         fs::write(&log, "").unwrap();
         fs::write(traces.path().join("node-001-boot-000002.trace"), "").unwrap();
         prepare(&traced);
-        assert!(refusal(&Args { fresh: true, ..traced }).contains("traces of another cluster"));
+        assert!(refusal(&Args { fresh: true, ..traced }).contains("from another cluster"));
         assert!(log.exists());
     }
 

@@ -108,7 +108,8 @@ fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, Str
     let listed = Vec::from_iter(founders.iter().map(String::as_str)).join(", ");
     let refuse = |flag, why: &str| {
         let why = format!(
-            "the import is for the members at {listed}; {why}. If those are wrong, {REPEAT}"
+            "the import is for the members at {listed}; {why}. If the imported addresses are \
+             wrong, {REPEAT}"
         );
         flags.refuse(flag, &why)
     };
@@ -127,7 +128,7 @@ fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, Str
     }
     match Vec::from_iter(own.intersection(founders))[..] {
         [own] => Ok(own.clone()),
-        _ => Err(refuse(flag, "set this flag to the peer URL of one of them")),
+        _ => Err(refuse(flag, "set this flag to the peer URL of one of these members")),
     }
 }
 

@@ -106,7 +106,7 @@ pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), Stri
     let refuse = |why: &str| flags.refuse("initial-cluster", why);
     let members = initial_cluster(text).map_err(|why| refuse(&why))?;
     let own = members.get(name).ok_or_else(|| {
-        refuse(&format!("the list has no member {name:?}; add it, or correct --name"))
+        refuse(&format!("no member is named {name:?}; add it to this list, or correct --name"))
     })?;
     let all = BTreeSet::from_iter(members.values().map(ToString::to_string));
     let named = flags.list("initial-advertise-peer-urls");

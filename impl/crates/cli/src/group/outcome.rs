@@ -64,6 +64,7 @@ pub(super) fn finish(output: Output, what: &str, outcomes: Vec<Outcome>) -> Resu
     if missing.is_empty() {
         return Ok(());
     }
-    let hint = "fix the reported errors and run the command again; nodes where it succeeded are not changed";
+    let hint = "fix the reported errors and run the command again; nodes where it succeeded keep \
+                the change";
     Err(Failure::unavailable(format!("{what}: the change failed on node {}", list(&missing)), hint))
 }

@@ -99,7 +99,11 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if let Some(id) = args.id.single() {
         return finish(output, &args.id.to_string(), one(id).await?);
     }
-    output.warn_of_silent(&nodes.silent, "replicas on unreachable nodes are not deleted now");
+    output.warn_of_silent(
+        &nodes.silent,
+        "replicas on unreachable nodes are not deleted; run this command again when the nodes \
+         return (with a catalog, members of Raft groups then delete theirs automatically)",
+    );
     let work = async |id| {
         let outcomes = one(id).await?;
         Outcome::all_done(&outcomes)?;

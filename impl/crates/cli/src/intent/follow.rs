@@ -165,9 +165,9 @@ impl Job<'_> {
         let follows = is_expected && approval::follows(&self.request, id, now, &change.voters);
         if !is_trusted && !follows {
             return Err(Failure::refused(format!(
-                "refusing to approve the membership change to {}, which does not follow from this \
-                 command; change the members directly with `roadstead group members {id} add NODE` \
-                 or `remove NODE`",
+                "refusing to approve the proposed membership change to voters {}, because it does \
+                 not match what this command requested; change the members directly with \
+                 `roadstead group members {id} add NODE` or `remove NODE`",
                 crate::output::list(&change.voters)
             )));
         }

@@ -100,7 +100,8 @@ async fn import(
     let (reached, saved) = (batch.send().await?, saved.max(opening.revision));
     if reached < saved {
         output.warn(&format!(
-            "group {} has revision {reached}; only an operator can raise it to the saved {saved}",
+            "group {} has revision {reached}, lower than the saved {saved}; only a restore with \
+             operator rights keeps the saved revision",
             kv.group()
         ));
     }

@@ -60,7 +60,8 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if args.target.verify.is_some() {
         return Err(Failure::Usage(
-            "`kv save` does not support --verify; connect to a node that you trust instead"
+            "`kv save` cannot verify PBFT signatures; omit --verify, and connect to a node that \
+             you trust"
                 .to_owned(),
         ));
     }

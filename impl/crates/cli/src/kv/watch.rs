@@ -61,7 +61,8 @@ type Ranges = Vec<(Bytes, Bytes)>;
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if args.target.verify.is_some() {
-        let why = "`kv watch` does not support --verify; connect to a node that you trust instead";
+        let why = "`kv watch` cannot verify PBFT signatures; omit --verify, and connect to a node \
+                   that you trust";
         return Err(Failure::Usage(why.to_owned()));
     }
     let RangeRequest { key, range_end, .. } =
