@@ -18,7 +18,7 @@ const NUMBERS_MAX: usize = 3;
 /// A command with a sequence number. It is applied at most once, however often it is
 /// [sent](GroupClient::send).
 #[derive(Debug)]
-#[must_use = "the command is not written until the ticket is sent"]
+#[must_use = "the command is not written until the ticket is passed to `GroupClient::send`"]
 pub struct Ticket {
     /// `None` once it was executed.
     slot: Option<Slot>,

@@ -7,7 +7,7 @@ use thiserror::Error;
 
 /// The outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "the write may have been rejected; check the outcome"]
+#[must_use = "this `Outcome` may be `Rejected` or `Unknown`, which should be handled"]
 pub enum Outcome {
     /// The write was committed on a quorum of disks and applied.
     Committed {

@@ -90,7 +90,11 @@ impl From<End> for Outcome {
             End::Rejected(reason) => Self::Rejected { reason },
             End::Unknown(why) => Self::Unknown { why },
             End::Unnumbered => Self::Unknown {
-                why: Unknown::Node("the group does not support exactly-once writes".to_owned()),
+                why: Unknown::Node(
+                    "the group does not support exactly-once writes (for example, it is group 0, \
+                     or a member runs an earlier release)"
+                        .to_owned(),
+                ),
             },
             End::Answered(_) => Self::Unknown {
                 why: Unknown::Malformed("received a query response to a write".to_owned()),

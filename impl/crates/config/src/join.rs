@@ -150,7 +150,7 @@ pub(super) fn read_advertise(top: &Section<'_>) -> Result<Option<HostPort>, Conf
 }
 
 pub(super) fn read(top: &Section<'_>, has_tls: bool) -> Result<Option<JoinOptions>, ConfigError> {
-    let allowed = "HOST:PORT of a running node, or a list of them; https:// needs a certificate";
+    let allowed = "HOST:PORT of a running node, or a list of them; https:// needs a [tls] section";
     let seeds = top.strings("join", allowed)?.into_iter().map(|text| {
         let bare = if has_tls { input::url(text).0 } else { text };
         bare.parse().map_err(|_| {

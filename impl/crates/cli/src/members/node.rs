@@ -401,8 +401,9 @@ async fn rekey(writer: &Writer, node: u32, output: Output) -> Result<(), Failure
 
 /// A node learns from its peers that it has lost data, and takes its new key then.
 async fn wait_until_admitted(nodes: &Nodes, node: u32) -> Result<(), Failure> {
-    let hint = "start the node; with an empty data directory it needs `--replaces ID`, where ID is \
-        the store id of the lost directory, which `roadstead status` shows";
+    let hint = "make sure that the node is running and can reach its peers; with an empty data \
+        directory it must be started with `--replaces ID`, where ID is the store id of the lost \
+        directory, which `roadstead status` shows";
     let Some(address) = nodes.addresses.get(&node) else {
         return Err(Failure::unavailable(format!("node {node} does not respond"), hint));
     };
@@ -430,7 +431,11 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         format!("node {node} remains a member of any groups that exist only on unreachable nodes");
     output.warn_of_silent(&nodes.silent_besides(node), &consequence);
     if nodes.silent.contains(&node) {
-        output.warn_of_silent(&[node], "a group that has no other member is not moved");
+        output.warn_of_silent(
+            &[node],
+            "a group that has no other member is not moved, because its only replica is \
+             unreachable",
+        );
     }
     warn_of_lost_quorums(&nodes, node, output);
     let request = Request::RemoveNode { node: NodeId(node), successor: None };
@@ -461,7 +466,8 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
         let hint = if catalog.is_some_and(|it| it.intent.settings().is_paused) {
             "moves are paused; run `roadstead cluster resume`, and then this command again"
         } else {
-            "the cluster keeps moving replicas off the node; run the command again to keep waiting"
+            "the remaining moves continue in the background; run the command again to wait for \
+             them and finish the removal"
         };
         return Err(Failure::unavailable(format!("node {node} is still draining"), hint));
     }

@@ -69,7 +69,10 @@ pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
 fn usage_table(tenants: &[TenantInfo]) -> String {
     let mut text = tenant_table::text(&Vec::from_iter(tenants.iter().map(TenantRow::from)));
     for tenant in tenants.iter().filter(|it| !it.is_effective) {
-        text += &format!("! {}: its last change is not in effect yet\n", tenant.name);
+        text += &format!(
+            "! {}: its last change is not in effect yet; see `roadstead status`\n",
+            tenant.name
+        );
     }
     text
 }
