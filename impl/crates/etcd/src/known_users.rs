@@ -30,8 +30,12 @@ pub(super) fn start(etcd: &Etcd, data: &Data) {
             Ok(version) => handle.known_users().send_modify(|it| it.version = Some(version)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
-                tracing::warn!(%error, "failed to read {FILE}; groups without a key route will wait for the default \
-                     group to report its current users");
+                tracing::warn!(
+                    %error,
+                    "failed to read {FILE}; this node will fetch the current version of the users \
+                     automatically, and requests to groups that no keys are routed to may wait \
+                     until then"
+                );
                 is_damaged = true;
             }
         }

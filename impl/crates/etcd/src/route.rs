@@ -27,7 +27,8 @@ pub(super) async fn route(
                  ({second})"
             );
             Err(ApiError::new(ErrorCode::BadRequest, error).with_hint(
-                "send a separate request to each group, or name the group for the whole request",
+                "send a separate request to each group, or name the group for the whole request \
+                 (`roadstead kv`: --group)",
             ))
         }
         Err(NoGroup::Unrouted(_) | NoGroup::NoDefault) => {

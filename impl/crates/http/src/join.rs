@@ -149,9 +149,10 @@ impl Nodes {
 
     fn check_unused(&self, node: NodeId, address: &str) -> Result<(), ApiError> {
         let (error, hint) = match (self.addresses.get(&node), self.at(address)) {
-            _ if node == self.own => {
-                (format!("node id {node} is in use by this node"), "choose another id".to_owned())
-            }
+            _ if node == self.own => (
+                format!("node id {node} is in use by the node that received the join request"),
+                "choose another id".to_owned(),
+            ),
             (Some(known), _) if !known.eq_ignore_ascii_case(address) => (
                 format!("node id {node} is in use, at {known}"),
                 format!(

@@ -146,7 +146,10 @@ async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
 async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
     let groups = admin.handle.clear_alarms().await.map_err(|error| {
         ApiError::new(ErrorCode::Unavailable, format!("failed to clear the alarm: {error}"))
-            .with_hint("check set-aside/ in the node's data directory, and try again")
+            .with_hint(
+                "check that the node can move files from set-aside/ to set-aside/cleared/ in its \
+                 data directory, and try again",
+            )
     })?;
     Ok(Json(AlarmsCleared::new(groups.iter().map(|group| group.get()).collect())))
 }

@@ -72,8 +72,8 @@ impl Joiner<'_> {
             let named = tls.certified_node().map_err(|it| Failure::Usage(it.to_string()))?;
             request.node = Some(named.ok_or_else(|| {
                 Failure::Usage(format!(
-                    "{} does not identify exactly one node; create one with `roadstead certs add \
-                     DIR --node ID`, or pass --id",
+                    "{} does not identify exactly one node; create a node certificate with \
+                     `roadstead certs add DIR --node ID`, or pass --id",
                     tls.cert.display()
                 ))
             })?);

@@ -46,7 +46,7 @@ pub(crate) fn not_for_tenants() -> Status {
 pub(crate) fn reserved(group: GroupId) -> Status {
     Status::permission_denied(format!(
         "roadstead: group {group} cannot be selected with the roadstead-group header; to access a \
-         tenant, connect with its certificate or server name"
+         tenant, connect with its client certificate or its TLS server name (SNI)"
     ))
 }
 

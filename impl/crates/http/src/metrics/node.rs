@@ -264,7 +264,7 @@ pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
         ),
         (
             "storage_submissions",
-            "Per-group write operations persisted to the write-ahead log",
+            "Per-group writes committed to the write-ahead log; one batch can hold many",
             read(&stats.submissions),
         ),
         ("storage_entries", "Log entries made durable", read(&stats.entries)),

@@ -99,7 +99,10 @@ impl Pool {
 }
 
 fn full() -> Error {
-    Error::refused("txpool is full; send each account's transactions in the order of their nonces")
+    Error::refused(
+        "txpool is full: it cannot hold more transactions that wait for earlier nonces; send each \
+         account's transactions in nonce order",
+    )
 }
 
 /// The missing transaction may come through any member, so this watches the group.
