@@ -29,9 +29,9 @@ pub(crate) fn admit(account: Option<&Account>, outcome: Outcome) -> (Outcome, Op
             why: "the write was committed, but its response was dropped because of a memory limit"
                 .to_owned(),
         },
-        (Err(_), _) => {
-            Response::Rejected(Rejection::Busy("not enough memory is available for the response"))
-        }
+        (Err(_), _) => Response::Rejected(Rejection::Busy(
+            "the response would exceed the node's memory limit for clients",
+        )),
     };
     (refusal.into(), None)
 }

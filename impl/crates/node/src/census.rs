@@ -104,8 +104,8 @@ impl FenceHandler<'_> {
                 {
                     tracing::info!(
                         "identified all groups that this node hosted before it lost its data; \
-                         new [[group]] sections in its configuration now start normally, but creating \
-                         a group at run time still requires all peers to be connected"
+                         you can now add [[group]] sections to its configuration, but creating a \
+                         group at run time still requires all peers to be connected"
                     );
                     let changes = self.registry.plan_census(left);
                     self.workers.submit_changes(changes);

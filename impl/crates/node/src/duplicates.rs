@@ -48,8 +48,9 @@ impl Settings {
         if let Err(error) = opened {
             tracing::warn!(
                 %error,
-                "failed to load the file {FILE}; for each contract group, run `roadstead contract \
-                 duplicates RESPONSE --group GROUP` again, where RESPONSE is `error` or `hash`"
+                "failed to load or create the file {FILE}, so this node's response to duplicate \
+                 transactions may have changed; set it for each contract group with `roadstead \
+                 contract duplicates RESPONSE --group GROUP`, where RESPONSE is `error` or `hash`"
             );
         }
         settings

@@ -275,7 +275,11 @@ fn forget_nuraft(node: &mut EventLoop, OpenedGroup { record, log, .. }: &mut Ope
         && log.has_met_nuraft(record.protocol)
         && node.options.header == HeaderPolicy::Extended
     {
-        tracing::warn!(group = %record.group, "resuming the group without its NuRaft members");
+        tracing::warn!(
+            group = %record.group,
+            "resuming the group, which had stopped because a NuRaft leader contacted it; \
+             `header = \"extended\"` now rejects NuRaft servers"
+        );
         log.kept.record = None;
         let write = store::Write::Keep { record: bytes::Bytes::new(), since: Index(0) };
         node.workers.submit(record.local, record.incarnation, write);

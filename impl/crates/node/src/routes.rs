@@ -65,7 +65,8 @@ impl RouteBoard {
         match &reason {
             Some(reason) => tracing::error!("alarm {}: {reason}", NamedAlarm::ROUTES),
             None => tracing::info!(
-                "all key routes are confirmed; requests for their keys are served again"
+                "alarm routes cleared: this node no longer rejects keys because of changed or \
+                 conflicting routes"
             ),
         }
         let since = alarm.as_ref().map_or_else(Instant::now, |(since, _)| *since);

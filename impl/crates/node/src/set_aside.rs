@@ -67,7 +67,10 @@ impl SetAsideHandler<'_> {
             write_file(&path, reserve, |out| {
                 let mut writer = Writer::new(out)?;
                 if has_database {
-                    let gap = format!("the data of group {group} remains in its own database");
+                    let gap = format!(
+                        "the data of group {group} is not in this file, but remains in the state \
+                         machine's own database"
+                    );
                     writer.record(&Record::Gap(gap))?;
                 } else {
                     writer.group(export.with_provenance(Some(provenance)))??;

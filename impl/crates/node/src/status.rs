@@ -103,8 +103,11 @@ fn peer_status(
     let mut reason = peer.last_error.clone().filter(|_| !is_connected);
     let (state, header_version) = match peer.state {
         LinkState::Connected { version: Version::Extended } if !introductions.is_up(peer.node) => {
-            reason =
-                Some("waiting for this node's disk to record that the peer has started".to_owned());
+            reason = Some(
+                "waiting for this node's disk to record that the peer has started; if this \
+                 persists, check the disk"
+                    .to_owned(),
+            );
             (PeerState::Connecting, None)
         }
         LinkState::Connected { version: Version::Extended } => (PeerState::Connected, Some(1)),

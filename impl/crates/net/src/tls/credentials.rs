@@ -208,8 +208,8 @@ fn server(
     let mut config = ServerConfig::builder_with_provider(provider.into())
         .with_protocol_versions(&Vec::from_iter(versions.into_iter().flatten()))
         .map_err(|_| {
-            let why =
-                "--tls-max-version needs an ECDHE suite with GCM or ChaCha20 in --cipher-suites";
+            let why = "--tls-max-version disables TLS 1.3, and --cipher-suites lists no supported \
+                       TLS 1.2 suite; add an ECDHE suite with GCM or ChaCha20";
             malformed("key", &options.key, why)
         })?
         .with_client_cert_verifier(Arc::new(clients))

@@ -153,7 +153,12 @@ impl Handle {
         let (caller, change) = (format!("node {}", self.cluster.node), describe(&request));
         let call = Call::Change { caller, change, request: Some(request) };
         if let Err(why) | Ok(Reply::Failed(why)) = self.call_controller(call, DISCOVERY / 3).await {
-            tracing::warn!(%node, "failed to record a peer change in the cluster catalog: {}", why.error);
+            tracing::warn!(
+                %node,
+                "failed to record a peer change in the cluster catalog, so the controller may undo \
+                 the change: {}",
+                why.error
+            );
         }
     }
 

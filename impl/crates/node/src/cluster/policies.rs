@@ -182,7 +182,7 @@ async fn exchange(
     let answer = Response::from(handle.send(target, operation).await).answer();
     match roadstead_kv::decode::<Result<Policy, KvError>>(&answer.map_err(|it| it.to_string())?) {
         Ok(policy) => policy.map_err(|it| it.to_string()),
-        Err(_) => Err("the group's response is not a valid tenant policy".to_owned()),
+        Err(_) => Err("failed to decode the policy returned by the tenant's group".to_owned()),
     }
 }
 

@@ -96,7 +96,7 @@ impl Group {
                             group = %self.id, members = %now.text, service = %status.service,
                             reason = status.unavailable.as_deref(),
                             "still waiting for the membership change; each new member must be \
-                             running, have this service, and catch up, so check its log"
+                             running, have this service, and catch up; check the new members' logs"
                         );
                     }
                     retry.pause().await;

@@ -93,8 +93,9 @@ impl Group {
             }
             Ok(Receipt::Expired) if is_first => {
                 return Response::Rejected(Rejection::Busy(
-                    "the write was not applied, because its ticket (exactly-once sequence number) \
-                     has expired; `Group::write_once` and `Group::ticket` each get a new one",
+                    "the write was never applied, because its ticket (exactly-once sequence \
+                     number) has expired; get a new ticket with `Group::ticket`, or call \
+                     `Group::write_once`",
                 ));
             }
             Ok(Receipt::Expired) => "the group no longer stores this write's result".to_owned(),
