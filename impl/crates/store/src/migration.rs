@@ -125,7 +125,9 @@ fn copy(source: &dyn Read, log: &Path) -> Result<(), OpenError> {
 fn verify_copy(log: &Path, original: Contents) -> Result<(), OpenError> {
     let source = match SegmentEngine::open(log) {
         Ok(copy) if Contents::of(&copy)? == original => return Ok(()),
-        Ok(_) => "the migrated log differs from the original".into(),
+        Ok(_) => "the migrated log differs from the original, which is kept; check the disk, then \
+             start again to retry the migration"
+            .into(),
         Err(error) => error.into(),
     };
     Err(EngineError { what: "migration", place: log.display().to_string(), source }.into())

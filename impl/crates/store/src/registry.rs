@@ -317,8 +317,8 @@ pub enum RegistryError {
     },
     /// An invitation lists more unknown nodes than this node can track.
     #[error(
-        "too many unknown nodes: this node tracks at most {TOLD_MAX} nodes that have never \
-         connected to it"
+        "joining the group would exceed this node's limit of {TOLD_MAX} known nodes that have \
+         never connected to it"
     )]
     TooManyNodes,
     /// Storage key prefixes overlap.

@@ -133,7 +133,8 @@ pub fn reset_group(dir: &Path, group: GroupId, yes: bool) -> Result<GroupReport,
     };
     if found.members.len() < 2 {
         return Err(RepairError::Refused(format!(
-            "group {group} has no other member to recover its data from"
+            "group {group} has no other member to recover its data from; if its data is damaged, \
+             restore the group from a backup"
         )));
     }
     if yes {

@@ -70,7 +70,11 @@ impl Alarms {
                  on the others, one at a time, stop the node, {}",
                 repair(group)
             ),
-            Protocol::Pbft => "choose a member, and copy its data into a new group".to_owned(),
+            Protocol::Pbft => format!(
+                "choose the member whose data to keep, save its data (`roadstead backup save FILE \
+                 --group {group} --consistency stale --endpoints ADDRESS`), and restore it into a \
+                 new group (`roadstead backup restore FILE --group {group} --to NEW_ID`)"
+            ),
         };
         let reason = format!(
             "the state of this member of group {group} differs from that of node {others} after \

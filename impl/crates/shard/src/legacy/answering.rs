@@ -223,7 +223,9 @@ impl Asked<'_> {
         if members.len() != core.config().voters().count()
             || !members.iter().all(|id| is_voter(core, *id))
         {
-            return contradiction("received a snapshot whose members differ from those of group 0");
+            return contradiction(
+                "received a snapshot of group 0 that lists different voters than this node has",
+            );
         }
         ctx.peers.legacy.settle_clients(self.seat.conn, standing(replica));
         let SnapshotChunk { transfer, sequence, .. } = *chunk;
@@ -248,7 +250,10 @@ fn check_member(core: &Core, peer: NodeId) -> Result<(), CloseReason> {
     if core.has_founders() && core.config().is_voter(peer) {
         return Ok(());
     }
-    contradiction("received a request from a node that is not a member of group 0")
+    contradiction(
+        "received a request with the legacy header, but the sender is not a voter of group 0, or \
+         the group's membership has changed since it was created",
+    )
 }
 
 fn contradiction(why: &'static str) -> Result<(), CloseReason> {

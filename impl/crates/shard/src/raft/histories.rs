@@ -106,8 +106,8 @@ impl Histories {
         let verdict = self.trust.verdict(&core.params, &core.state, (peer, theirs), now, timeout);
         if is_news && verdict == Verdict::Stands {
             roadstead_base::group_warn!(%group, %peer,
-                "the member's history has diverged from the group's; the member must set its data \
-                 aside and resynchronize");
+                "the member's history has diverged from the group's; when the member detects this, \
+                 it sets its data aside and resynchronizes automatically");
         } else if is_news && verdict == Verdict::Undecided {
             tracing::error!(%group, "{}", explain_dispute(core, peer));
         }

@@ -94,7 +94,8 @@ impl FjallLog {
             Space::State => Err(error(
                 "read",
                 &self.path,
-                "the log database does not contain state machine data",
+                "state machine data was requested from the log database; this is a bug in \
+                 Roadstead, please report it",
             )),
         }
     }

@@ -65,7 +65,10 @@ pub enum NotApproved {
     #[error("invalid key for node {0}: {1}")]
     BadKey(NodeId, NotPublicKey),
     /// A key was given for a node that is not in the new membership.
-    #[error("a key was given for node {0}, which is not in the new membership; omit that key")]
+    #[error(
+        "a public key was given for node {0}, which is not in the new membership; omit \
+         `--member-key {0}=…` (library: `Approval::keys`)"
+    )]
     StrayKey(NodeId),
     /// The node's release does not support PBFT membership changes.
     #[error("node {0} runs a release that is too old for this change; upgrade it")]
@@ -196,7 +199,10 @@ impl Replica {
             let has_ended = ballots.says(Stage::End(change.at), next);
             let silent =
                 [members, next].into_iter().flat_map(|it| nodes(it, |seat| !has_ended(seat)));
-            format!("is in the log, and not yet signed by {}", list(BTreeSet::from_iter(silent)))
+            format!(
+                "is in the log, but node {} has not yet confirmed committing it",
+                list(BTreeSet::from_iter(silent))
+            )
         } else if missing > 0 {
             match nodes(members, |it| !approves(it) && !is_rekeyed(it)) {
                 all if all.len() == missing => {
