@@ -127,8 +127,9 @@ fn text(repair: Option<&Repair>, done: bool) -> String {
         ("would truncate", "keeping them", "this was a dry run; add --yes to apply it")
     };
     format!(
-        "{verb} {} bytes from {} at offset {}, {keeping} in {}; batches through {} remain, and \
-         the last batch recorded as durable is {}\n{rest}\n",
+        "{verb} {} bytes from {} at offset {}, {keeping} in {}; only an unfinished write is \
+         affected: batches through {} remain, and the last batch recorded as durable is \
+         {}\n{rest}\n",
         repair.bytes,
         repair.file.display(),
         repair.offset,
@@ -155,8 +156,8 @@ mod tests {
         assert_eq!(
             text(Some(&repair), false),
             "would truncate 77 bytes from d/log/0.jnl at offset 4096, keeping them in \
-             d/cut-from-0.jnl-at-4096; batches through 12 remain, and the last batch recorded as \
-             durable is 11\n\
+             d/cut-from-0.jnl-at-4096; only an unfinished write is affected: batches through 12 \
+             remain, and the last batch recorded as durable is 11\n\
              this was a dry run; add --yes to apply it\n"
         );
         assert!(

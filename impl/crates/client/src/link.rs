@@ -501,7 +501,7 @@ async fn negotiate(
                 }
                 Negotiated::Legacy => Ok((answerer, Version::Legacy, 0)),
                 Negotiated::Client { .. } => Err(refused(Refusal::Contradiction(
-                    "the remote end identified itself as a client, not a node",
+                    "the server identified itself as a client; check that the endpoint is a node",
                 ))),
             };
         }
