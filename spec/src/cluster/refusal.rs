@@ -9,7 +9,7 @@ use alloc::string::String;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Refusal {
-    #[error("a range has 1 to {GROUPS_MAX} ids, with the lower one first")]
+    #[error("a range must have 1 to {GROUPS_MAX} ids, with the lower one first")]
     Range,
     #[error("the genesis files of these groups would exceed 64 MiB together; add fewer at a time")]
     TooLarge,
@@ -30,7 +30,7 @@ pub enum Refusal {
              use `Handle::with_catalog`)"
     )]
     NoSuchNode(NodeId),
-    #[error("node {0} does not answer; start it, or name another node")]
+    #[error("node {0} does not respond; start it, or specify another node")]
     NodeDown(NodeId),
     #[error("group {id} can have {least} to {most} replicas with its protocol")]
     Replicas { id: GroupId, least: usize, most: usize },

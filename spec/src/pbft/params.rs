@@ -95,7 +95,7 @@ impl fmt::Display for BadParams {
             Self::Members { count } => write!(
                 f,
                 "a pbft group has {MEMBERS_MIN} to {VOTERS_MAX} members, not {count}; change its \
-                 members, or use raft, which tolerates members that stop and none that lie"
+                 members, or use raft, which tolerates crashes but not malicious members"
             ),
             Self::InvalidId { id } => {
                 write!(f, "node id {id} is outside of 1 to {}; change the member's id", i32::MAX)
@@ -104,8 +104,8 @@ impl fmt::Display for BadParams {
                 write!(f, "node {id} is named twice among the members; name it once")
             }
             Self::NoBatches => f.write_str(
-                "limit open_batches_max is 0, under which nothing could be proposed; set it to 1 \
-                 or more",
+                "limit open_batches_max is 0, which would prevent all proposals; set it to 1 or \
+                 more",
             ),
         }
     }

@@ -215,7 +215,7 @@ impl fmt::Display for BadParams {
             }
             Self::ZeroLimit { name } => write!(
                 f,
-                "limit {name} is 0, under which nothing could be sent; set it to 1 or more"
+                "limit {name} is 0, which would prevent all replication; set it to 1 or more"
             ),
             Self::KeepsLessInTransfer { keep, transfer } => {
                 write!(

@@ -93,7 +93,7 @@ impl fmt::Display for Unrecoverable {
                 write!(
                     f,
                     "the state machine applied entries through {applied}, but the log begins \
-                     behind {base}: applied data was lost"
+                     after {base}: applied data was lost"
                 )
             }
         }?;

@@ -579,19 +579,19 @@ fn a_contradictory_answer_is_refused() {
     let cases = [
         (
             pong(MessageType::PingResponse, 0x80, &[]),
-            contradiction("the answer has flag 0x80 and no hello"),
+            contradiction("the response has flag 0x80, but no hello"),
         ),
         (
             pong(MessageType::PingResponse, 0, &hello),
-            contradiction("the answer has a body and not flag 0x80"),
+            contradiction("the response has a body, but not flag 0x80"),
         ),
         (
             pong(MessageType::PingResponse, 0x80, &hello),
-            contradiction("the answer's header and hello differ"),
+            contradiction("the response's header and hello differ"),
         ),
         (
             pong(MessageType::PingResponse, 0x80, &offered[OFFER_HELLO_AT..]),
-            contradiction("the answer is itself an offer"),
+            contradiction("the response is itself an offer"),
         ),
         (pong(MessageType::PingResponse, 0x80, &foreign), Refusal::Hello(HelloError::Magic)),
         (
@@ -600,7 +600,7 @@ fn a_contradictory_answer_is_refused() {
         ),
         (
             pong(MessageType::PingResponse, 0x81, &hello),
-            contradiction("the answer's flags and body do not fit together"),
+            contradiction("the response's flags do not match its body"),
         ),
         (
             pong(MessageType::AppendEntriesResponse, 0, &[]),

@@ -52,10 +52,10 @@ pub enum LegacyError {
     #[error("{0} bytes follow the end of the object; the peer's release has another layout")]
     Trailing(usize),
     /// A negative or impossible length or count.
-    #[error("a length or count of {0} is impossible; the peer's bytes are damaged")]
+    #[error("invalid length or count {0}; the peer's message is corrupt")]
     Length(i64),
     /// A text without its NUL.
-    #[error("a text is not ended by a NUL; the peer's bytes are damaged")]
+    #[error("a string lacks its terminating NUL; the peer's message is corrupt")]
     NoNul,
     /// A payload that does not fit its CRC.
     #[error(
@@ -70,8 +70,8 @@ pub enum LegacyError {
     },
     /// A byte or number without meaning.
     #[error(
-        "{field} is {value}, which has no meaning in version 0; the peer's release is newer than \
-         this node knows"
+        "{field} is {value}, which is not defined in header version 0; the peer may run a newer \
+         release"
     )]
     Meaningless {
         /// Which field.
@@ -80,7 +80,7 @@ pub enum LegacyError {
         value: i64,
     },
     /// What is to be written does not fit the header's flags.
-    #[error("{0} is there and its flag is not set in the header, or the other way round: set both")]
+    #[error("{0} and its flag in the header must be both present or both absent")]
     FlagDisagrees(&'static str),
     /// The frame around it could not be written.
     #[error(transparent)]

@@ -159,13 +159,13 @@ fn on_frame(
         return Err(Refusal::NotAPong(header.message_type));
     }
     let response = ResponseBody::decode(header.flags, body)
-        .map_err(|_| Refusal::Contradiction("the answer's flags and body do not fit together"))?;
+        .map_err(|_| Refusal::Contradiction("the response's flags do not match its body"))?;
     let says_extended = header.flags & FLAG_EXTENDED_HEADER != 0;
     match (says_extended, response.context.is_empty()) {
         (false, true) => on_legacy_answer(caller, target, &header),
         (true, false) => on_hello(caller, target, nonce, &header, response.context, watermarks),
-        (true, true) => Err(Refusal::Contradiction("the answer has flag 0x80 and no hello")),
-        (false, false) => Err(Refusal::Contradiction("the answer has a body and not flag 0x80")),
+        (true, true) => Err(Refusal::Contradiction("the response has flag 0x80, but no hello")),
+        (false, false) => Err(Refusal::Contradiction("the response has a body, but not flag 0x80")),
     }
 }
 
@@ -191,7 +191,7 @@ fn on_hello(
 ) -> Result<Link, Refusal> {
     let hello = Hello::decode(context).map_err(Refusal::Hello)?;
     match hello.kind {
-        HelloKind::Offer => return Err(Refusal::Contradiction("the answer is itself an offer")),
+        HelloKind::Offer => return Err(Refusal::Contradiction("the response is itself an offer")),
         // Before the nonce: whoever could not read our hello cannot repeat it.
         HelloKind::Refusal(code) => {
             let code = RefusalCode::from_u8(code);
@@ -207,7 +207,7 @@ fn on_hello(
         return Err(Refusal::WrongNonce { offered: nonce, found: hello.nonce });
     }
     if !header.accepted || i64::from(header.src) != i64::from(hello.node) {
-        return Err(Refusal::Contradiction("the answer's header and hello differ"));
+        return Err(Refusal::Contradiction("the response's header and hello differ"));
     }
     if (hello.lowest, hello.highest) != (VERSION, VERSION) {
         return Err(Refusal::NoCommonVersion { lowest: hello.lowest, highest: hello.highest });
@@ -219,7 +219,7 @@ fn on_hello(
     check_node(target, hello.node.into())?;
     let node = NodeId(hello.node);
     if !node.is_valid() {
-        return Err(Refusal::Contradiction("the acceptor says that it is a client"));
+        return Err(Refusal::Contradiction("the server identified itself as a client"));
     }
     if caller.node() == Some(node) {
         return Err(Refusal::SameNode(node));

@@ -71,8 +71,8 @@ impl fmt::Display for RefusalCode {
                 "the peer has the same node id as this node: give each node a unique id"
             }
             Self::UnknownNode => {
-                "this node is not in the peer's list of nodes: add it with `roadstead node \
-                 address`"
+                "this node is not in the peer's list of nodes: if it was removed, stop it; \
+                 otherwise, add it with `roadstead node address`"
             }
             Self::OlderCopy => {
                 "our data directory is an older copy of the one that the peer last saw"
@@ -112,14 +112,14 @@ pub enum Refusal {
     },
     /// Two nodes under one id.
     #[error(
-        "the peer says that it is node {0}, which is this node's own id; give each node an id of \
-         its own"
+        "the peer says that it is node {0}, which is this node's own id; give each node a unique \
+         id"
     )]
     SameNode(NodeId),
     /// A node that is not among the peers.
     #[error(
-        "node {0} is not among this node's peers; add it with `roadstead node address`, or \
-         correct the address that it connects to"
+        "node {0} is not among this node's peers; if it was removed, stop it; otherwise, add it \
+         with `roadstead node address`, or correct the address that it connects to"
     )]
     UnknownNode(NodeId),
     /// A data directory that this node id did not have before.

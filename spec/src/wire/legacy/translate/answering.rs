@@ -123,7 +123,9 @@ fn append<'a>(
         });
     }
     if !slice.is_valid() || slice.last > INDEX_MAX || slice.last_id().term > Term(header.term) {
-        return Err(Untranslatable::Contradiction("the terms of an append's entries cannot be"));
+        return Err(Untranslatable::Contradiction(
+            "the entries of an AppendEntries request have invalid terms",
+        ));
     }
     let message = Message::AppendEntries {
         term: Term(header.term),
@@ -170,7 +172,7 @@ fn chunk<'a>(header: &LegacyRequest, body: &'a [u8]) -> Result<Question<'a>, Unt
     let at = EntryId { term: Term(snapshot.last_log_term), index: Index(snapshot.last_log_index) };
     check_range(&[at.term.0, at.index.0, sequence])?;
     if snapshot.snapshot_type != SNAPSHOT_OF_OBJECTS || at.term > Term(header.term) {
-        return Err(Untranslatable::Contradiction("a snapshot of a kind or a term that cannot be"));
+        return Err(Untranslatable::Contradiction("a snapshot has an invalid type or term"));
     }
     let mut reader = Reader::new(data);
     let (transfer, crc) =

@@ -373,7 +373,7 @@ fn appended(
         Ok(Ok(end))
     } else {
         Err(Untranslatable::Contradiction(
-            "an append is answered with entries that it did not carry",
+            "an AppendEntries response acknowledges entries that were not sent",
         ))
     }
 }
@@ -392,7 +392,7 @@ fn read_index(
             check_range(&[index]).map(|()| Some(Index(index)))
         }
         _ => Err(Untranslatable::Contradiction(
-            "a notification is answered with a context that has no meaning",
+            "the response to a notification has an invalid context",
         )),
     }
 }

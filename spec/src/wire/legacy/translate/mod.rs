@@ -96,7 +96,10 @@ pub enum Untranslatable {
     #[error("a {0} cannot be encoded with header version 0")]
     NotSayable(MessageType),
     /// Terms or indices that no member writes.
-    #[error("{0}; the peer's bytes are damaged, or it breaks the protocol: check its release")]
+    #[error(
+        "{0}; check that the peer runs a compatible release, and that group 0 has the same \
+         members on both nodes"
+    )]
     Contradiction(&'static str),
 }
 
