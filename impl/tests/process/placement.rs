@@ -171,7 +171,7 @@ fn a_node_that_is_lost_while_it_joins_can_be_removed() {
     join(&mut cluster, 4);
     cluster.node(4).kill();
     does(&cluster, "group members 1 replace 3 4");
-    assert!(does(&cluster, "node remove 4").contains("no other member is not moved"));
+    assert!(does(&cluster, "node remove 4").contains("only on that node, if any, cannot be moved"));
     assert_eq!(does(&cluster, "group members 1"), "group 1: 1, 2, 3\n");
 }
 

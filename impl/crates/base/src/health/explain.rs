@@ -254,8 +254,9 @@ impl<'a> Explainer<'a> {
             ),
             Cause::NoQuorum => say!(
                 "no quorum in {groups}",
-                "start the members; if most are permanently lost, see `roadstead group recover \
-                 --help`, and if all are, docs/operate/disaster-recovery.md",
+                "start the members; if too many are permanently lost, see `roadstead group \
+                 recover --help` (Raft), or restore a backup into a new group (PBFT); if all are \
+                 lost, see docs/operate/disaster-recovery.md",
             ),
             Cause::Unheard => say!(
                 "no member has reported the status of {groups}",

@@ -273,7 +273,7 @@ mod tests {
             member("b", "b=http://x:1/,a=http://y:1,").unwrap(),
         );
         assert_eq!((a.node, b.node, &a.cluster, &a.peers), (2, 1, &b.cluster, &b.peers));
-        assert!(member("c", "a=http://y:1").unwrap_err().contains("no member \"c\""));
+        assert!(member("c", "a=http://y:1").unwrap_err().contains("no member is named \"c\""));
         assert!(member("a", "a=http://y:1,b=http://y:1").unwrap_err().contains("same URL"));
     }
 }

@@ -433,8 +433,8 @@ async fn remove(writer: &Writer, node: u32, moving: Moving, output: Output) -> R
     if nodes.silent.contains(&node) {
         output.warn_of_silent(
             &[node],
-            "a group that has no other member is not moved, because its only replica is \
-             unreachable",
+            "its replicas are rebuilt from the other members, so a group that exists only on that \
+             node, if any, cannot be moved",
         );
     }
     warn_of_lost_quorums(&nodes, node, output);
