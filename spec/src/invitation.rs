@@ -80,11 +80,18 @@ pub fn floor(params: &Params, state: &State, peer: NodeId) -> Option<EntryId> {
     Some(if state.log.configs().is_empty() { HardState::UNKNOWN } else { floor })
 }
 
-/// The committed entry as of which a peer is not a member, unless it was added again.
+/// The committed entry as of which a peer is not a member, unless it is being added. This is the
+/// answer to a peer that does not campaign, whose addition may have been truncated (I-J4).
+pub fn absence(params: &Params, state: &State, peer: NodeId) -> Option<EntryId> {
+    let configs = [params.config_at(&state.log, state.commit), params.config(&state.log)];
+    configs.iter().all(|it| it.part(peer).is_none()).then(|| committed(state))
+}
+
+/// The same for a peer that may be a voter. It became one by a committed change, so a member that
+/// knows of none is behind, or was restored from an old copy, and must not answer.
 pub fn removal(params: &Params, state: &State, peer: NodeId) -> Option<EntryId> {
-    let (_, config) = state.log.configs().at(state.commit)?;
-    let is_out = config.part(peer).is_none() && params.config(&state.log).part(peer).is_none();
-    is_out.then(|| committed(state))
+    state.log.configs().at(state.commit)?;
+    absence(params, state, peer)
 }
 
 /// Whether a member believes a notice of its [`removal`], and so may delete its data (I-J1). A late

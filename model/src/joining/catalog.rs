@@ -28,7 +28,7 @@ const BUGS: &[Bug<Decisions>] = &[
         source: MADE_UP,
         invariants: &["I-J1"],
         put_in: |decisions| {
-            decisions.removal = |params, state, peer| {
+            decisions.absence = |params, state, peer| {
                 let stays = params.config(&state.log).goal().voters.contains(peer);
                 (!stays).then(|| state.log.last_id())
             }
@@ -69,6 +69,13 @@ const BUGS: &[Bug<Decisions>] = &[
             }
         },
     },
+    Bug {
+        id: "B-J6",
+        mechanism: "a node whose addition was truncated is told so only after another change",
+        source: "Roadstead 0.3, reproduced",
+        invariants: &["I-J4"],
+        put_in: |decisions| decisions.absence = invitation::removal,
+    },
 ];
 
 fn returning(started: u32) -> Joining {
@@ -81,24 +88,32 @@ fn replacing() -> Joining {
     Joining::new(3, &[&[2, 3, 4]], budget)
 }
 
+fn truncated() -> Joining {
+    let budget = Budget { changes: 1, timeouts: 1, heartbeats: 1, notices: 1, lies: 0 };
+    Joining::new(2, &[&[1, 2, 3, 4]], budget)
+}
+
 /// Enters the model into the catalog.
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("joining", "Raft members that are invited, referred and removed");
     let words = "a voter leaves and returns, 1 late notice, 1 timeout";
-    model.search("joining-return", Tier::Quick, words, returning(3)).golden(5_512, 7);
+    model.search("joining-return", Tier::Quick, words, returning(3)).golden(10_818, 7);
     let words = "the same for a founder that never had the group";
-    model.search("joining-absent", Tier::Quick, words, returning(2)).golden(1_423, 7);
+    model.search("joining-absent", Tier::Quick, words, returning(2)).golden(2_347, 7);
     let words = "a new node replaces the leader, 1 false leader claim, 1 timeout";
     model.search("joining-replace", Tier::Quick, words, replacing()).golden(842, 5);
+    let words = "an addition that the next leader may truncate, 1 late notice, 1 timeout";
+    model.search("joining-truncated", Tier::Quick, words, truncated()).golden(236, 6);
     let budget = Budget { changes: 2, timeouts: 2, heartbeats: 2, notices: 1, lies: 1 };
     let wide = Joining::new(3, &[&[1, 2], &[1, 2, 3], &[2, 3, 4]], budget);
     let words = "4 nodes, 2 changes, 1 late notice, 1 false leader claim, 2 timeouts";
-    model.search("joining-wide", Tier::Ci, words, wide).golden(494_473, 10);
+    model.search("joining-wide", Tier::Ci, words, wide).golden(1_048_001, 10);
     bug::register(model, BUGS, |mutant, put_in| {
         for (bounds, mut model) in [
             ("as joining-return", returning(3)),
             ("as joining-absent", returning(2)),
             ("as joining-replace", replacing()),
+            ("as joining-truncated", truncated()),
         ] {
             put_in(&mut model.decisions);
             mutant.breadth(bounds, model, Limits::DEFAULT);

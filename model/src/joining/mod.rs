@@ -28,7 +28,7 @@ struct Decisions {
     trusts: fn(&Referral, &Params, &State, Sender) -> bool,
     receive: fn(&mut Referral, &Params, &State, Sender, NodeId),
     floor: fn(&Params, &State, NodeId) -> Option<EntryId>,
-    removal: fn(&Params, &State, NodeId) -> Option<EntryId>,
+    absence: fn(&Params, &State, NodeId) -> Option<EntryId>,
     believes_removal: fn(&State, EntryId) -> bool,
 }
 
@@ -37,7 +37,8 @@ impl Decisions {
         trusts: Referral::trusts,
         receive: Referral::receive,
         floor: invitation::floor,
-        removal: invitation::removal,
+        // It covers `removal`, which gives the same answer in fewer states.
+        absence: invitation::absence,
         believes_removal: invitation::believes_removal,
     };
 }
@@ -122,6 +123,11 @@ const INVARIANTS: &[Invariant] = &[
         statement: "a member that has caught up does not trust a Byzantine node that was never a member",
         source: "docs/design/replication.md",
     },
+    Invariant {
+        id: "I-J4",
+        statement: "a replica that the latest leader's committed log does not name learns so if it asks that leader",
+        source: "docs/design/replication.md",
+    },
 ];
 
 const SOMETIMES: &[Sometimes] = &[
@@ -130,12 +136,14 @@ const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "an invited member campaigns", twin_of: &["I-J2"] },
     Sometimes { name: "a member accepts a leader by referral", twin_of: &["I-J3"] },
     Sometimes { name: "a member that the Byzantine node misled catches up", twin_of: &["I-J3"] },
+    Sometimes { name: "the first addition to a group is truncated", twin_of: &["I-J4"] },
 ];
 const LATE_NOTICE: usize = 0;
 const RETURNED: usize = 1;
 const CAMPAIGNED: usize = 2;
 const REFERRED: usize = 3;
 const MISLED: usize = 4;
+const TRUNCATED: usize = 5;
 
 impl Joining {
     fn new(started: u32, goals: &'static [&'static [u32]], budget: Budget) -> Self {
@@ -188,7 +196,7 @@ impl Model for Joining {
             offer(leads && heartbeats > 0, What::Heartbeat, &[0, 3]);
             offer(!leads && !is_removed && timeouts > 0, What::Timeout, &[0, 1]);
             for to in 1..=4 {
-                let is_due = (self.decisions.removal)(&self.params, state, NodeId(to)).is_some();
+                let is_due = (self.decisions.absence)(&self.params, state, NodeId(to)).is_some();
                 offer(is_due && to != node && notices > 0, What::SendNotice { to }, &[0]);
             }
             offer(world.notice.is_some_and(|(_, to, _)| to == state.id), What::ReceiveNotice, &[0]);

@@ -1,7 +1,8 @@
 //! One action, with all that follows from it: what the driver does around the core.
 
 use super::{
-    CAMPAIGNED, Joining, LATE_NOTICE, LIAR, MISLED, Member, REFERRED, RETURNED, What, World,
+    CAMPAIGNED, Joining, LATE_NOTICE, LIAR, MISLED, Member, REFERRED, RETURNED, TRUNCATED, What,
+    World,
 };
 use crate::Seen;
 use roadstead_spec::{
@@ -65,7 +66,7 @@ impl<'a> Turn<'a> {
             What::SendNotice { to } => {
                 budget.notices -= 1;
                 *notice =
-                    (decisions.removal)(params, state, NodeId(to)).map(|at| (id, NodeId(to), at));
+                    (decisions.absence)(params, state, NodeId(to)).map(|at| (id, NodeId(to), at));
             }
             What::ReceiveNotice => {
                 let (from, _, at) = notice.take().expect("one is in flight");
@@ -167,8 +168,13 @@ impl<'a> Turn<'a> {
             return broken("I-J2", format!("S{id} campaigns under a superseded configuration"));
         }
         let members = || self.world.members.iter().flatten();
-        let newest = members().map(|it| &it.state).max_by_key(|it| it.commit).expect("some stay");
+        let newest =
+            members().map(|it| &it.state).max_by_key(|it| (it.commit, it.as_leader().is_some()));
+        let newest = newest.expect("some stay");
         let config = params.config_at(&newest.log, newest.commit);
+        let is_settled = newest.as_leader().is_some()
+            && newest.commit == newest.log.last()
+            && members().all(|it| it.state.hard.term <= newest.hard.term);
         for member @ Member { state, referral, is_removed, .. } in members() {
             let id = state.id;
             if *is_removed && config.is_voter(id) {
@@ -176,6 +182,13 @@ impl<'a> Turn<'a> {
                     "I-J1",
                     format!("S{id} may delete its data; the members are {config}"),
                 );
+            }
+            if is_settled && config.part(id).is_none() && state.as_leader().is_none() {
+                let notice = (decisions.absence)(params, newest, id);
+                if !notice.is_some_and(|at| (decisions.believes_removal)(state, at)) {
+                    return broken("I-J4", format!("S{id} stays; the members are {config}"));
+                }
+                self.seen.note_if(TRUNCATED, newest.log.configs().is_empty());
             }
             if member.has_caught_up() {
                 if (decisions.trusts)(referral, params, state, sender(LIAR)) {

@@ -123,6 +123,7 @@ const NAMES: &[(&str, &str)] = &[
     ("I-J1", "No false removal"),
     ("I-J2", "Invitation floor"),
     ("I-J3", "No trust in outsiders"),
+    ("I-J4", "No orphaned replica"),
     ("I-K1", "Ordered exactly-once events"),
     ("I-K2", "Watch completeness"),
     ("I-K3", "Lease TTL after renewal"),

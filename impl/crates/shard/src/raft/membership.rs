@@ -18,7 +18,7 @@ use roadstead_base::response::Rejection;
 use roadstead_spec::{
     EntryId, Index, NodeId,
     invitation::{self, Referral, Sender},
-    raft::{Event, Goal, Message, Paper, Part, Role, Roster, Rules, Unchanged},
+    raft::{Event, Goal, Message, Paper, Params, Part, Role, Roster, Rules, State, Unchanged},
     wire::{
         FEATURE_MEMBERS, Lane, StoreId,
         body::{FEATURE_DISCOVERY, FEATURE_REJOIN, Invitation, Members, Route},
@@ -271,7 +271,7 @@ impl Membership {
             return;
         }
         for member in core.params.config_at(&core.state.log, at.prev()).members() {
-            tell_if_removed(ctx, core, member);
+            tell_if_out(ctx, core, member, invitation::removal);
         }
         let config = core.config();
         if !config.is_changing() {
@@ -299,7 +299,7 @@ impl Membership {
         message: &Message,
     ) -> bool {
         if matches!(message, Message::PreVote { .. } | Message::Recovery { .. }) {
-            answer_leaderless(ctx, core, from);
+            answer_leaderless(ctx, core, from, invitation::removal);
         }
         if !self.passes(ctx, core, from, message) {
             return false;
@@ -413,8 +413,8 @@ pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
 }
 
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.
-pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId) {
-    tell_if_removed(ctx, core, peer);
+pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
+    tell_if_out(ctx, core, peer, out_since);
     if let Some(leader) = invitation::refer(&core.params, &core.state, peer)
         && ctx.peers.features.has(peer, FEATURE_DISCOVERY)
     {
@@ -427,9 +427,11 @@ fn is_compatible(ctx: &Context, core: &Core, peer: NodeId) -> bool {
     core.has_founders() || !ctx.peers.is_too_old(peer)
 }
 
-/// Tells a peer if its removal is committed and it was not added again.
-fn tell_if_removed(ctx: &mut Context, core: &Core, peer: NodeId) {
-    if let Some(at) = invitation::removal(&core.params, &core.state, peer) {
+/// [`invitation::removal`] or [`invitation::absence`].
+type OutSince = fn(&Params, &State, NodeId) -> Option<EntryId>;
+
+fn tell_if_out(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
+    if let Some(at) = out_since(&core.params, &core.state, peer) {
         ctx.send_members(&core.route(peer), &Members::Removed(at));
     }
 }

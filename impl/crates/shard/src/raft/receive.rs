@@ -7,6 +7,7 @@ use roadstead_base::outcome::Reason;
 use roadstead_spec::{
     Index, NodeId,
     history::{Check, Opening, Rank, Summary, Verdict},
+    invitation,
     raft::{Event, Message},
     wire::{
         ExtendedHeader, Limits, MessageType, WireError,
@@ -170,7 +171,9 @@ impl Replica {
     pub(crate) fn on_members(&mut self, ctx: &mut Context, from: NodeId, message: Members) {
         let Self { core, membership, intake, .. } = self;
         match message {
-            Members::Ask => super::membership::answer_leaderless(ctx, core, from),
+            Members::Ask => {
+                super::membership::answer_leaderless(ctx, core, from, invitation::absence)
+            }
             _ if !membership.talks_to(ctx, core, from) => {}
             Members::Leader(leader) => membership.on_leader(ctx, core, from, leader),
             Members::Priority(offer) => self.on_offer(ctx, from, offer),

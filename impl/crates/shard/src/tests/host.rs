@@ -129,8 +129,14 @@ impl Host {
         self.applier = Applier::new(Arc::new(self.state.clone()));
     }
 
+    fn has_group(&self) -> bool {
+        self.record.members.contains(&self.seal.seat().node)
+            || self.kept.members.is_some()
+            || self.hard != HardState::default()
+    }
+
     fn open(&mut self, now: Millis) {
-        if !self.record.members.contains(&self.seal.seat().node) && self.kept.members.is_none() {
+        if !self.has_group() {
             return; // not invited yet
         }
         let mut open = opening(1);
@@ -168,6 +174,12 @@ impl Host {
             {
                 let log = joining.clone().plan(&mut Default::default()).unwrap().1.log.unwrap();
                 (self.hard, self.kept) = (log.hard, log.kept);
+                self.open(now);
+            }
+            if let Lifecycle::Invited(_, _, invitation) = event
+                && !self.has_group()
+            {
+                self.hard = self.hard.invited(invitation.floor);
                 self.open(now);
             }
         }

@@ -15,6 +15,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId, Term,
+    raft::Goal,
     wire::{
         Version,
         body::{
@@ -252,4 +253,40 @@ fn a_malformed_legacy_response_is_counted_and_closes_its_connection() {
         header.term = u64::MAX;
     }
     assert_eq!((host.turn(now).closes.len(), host.shard.counters().malformed), (1, 1));
+}
+
+#[test]
+fn a_node_whose_addition_is_truncated_deletes_its_replica() {
+    let (mut group, newcomer) = (Group::new(Kind::Raft), NodeId(4));
+    let (leader, voters) = (group.leader, group.nodes());
+    group.add(newcomer, Default::default());
+    group.host(leader).shard.set_address(newcomer, Some("newcomer:1".to_owned()));
+    group.lose(move |sent| sent.from == leader && sent.to != newcomer);
+    let (now, goal) = (group.now, Goal { voters: voters.into(), learners: vec![newcomer].into() });
+    group.host(leader).shard.change(now, GROUP, Index(0), goal).unwrap();
+    group.within(1_000, |it| it.hosts[&newcomer].log.len() == it.hosts[&leader].log.len());
+    group.disconnect(leader);
+    group.within(120_000, |it| {
+        it.hosts[&newcomer].lifecycle.iter().any(|it| matches!(it, Lifecycle::Left(..)))
+    });
+}
+
+#[test]
+fn a_member_that_knows_of_no_change_does_not_remove_a_voter() {
+    let (mut group, newcomer) = (Group::new(Kind::Raft), NodeId(4));
+    let (leader, follower, behind) = (group.leader, group.follower, group.third);
+    group.add(newcomer, Default::default());
+    group.disconnect(behind);
+    group.host(leader).shard.set_address(newcomer, Some("newcomer:1".to_owned()));
+    let voters = vec![leader, follower, behind, newcomer];
+    let (now, goal) = (group.now, Goal { voters: voters.into(), learners: Default::default() });
+    group.host(leader).shard.change(now, GROUP, Index(0), goal).unwrap();
+    group.within(5_000, |it| it.status(leader).members.len() == 4);
+    [leader, follower].into_iter().for_each(|node| group.disconnect(node));
+    group.connect(behind);
+    group.host(newcomer).replace_disk();
+    group.restart(newcomer);
+    group.pass(5_000);
+    assert!(group.sent("Recovery").iter().any(|it| it.to == behind));
+    assert!(!group.hosts[&newcomer].lifecycle.iter().any(|it| matches!(it, Lifecycle::Removed(_))));
 }
