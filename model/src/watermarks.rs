@@ -31,12 +31,14 @@ struct Rollback {
     refuses: fn(Pair, Pair) -> bool,
     may_vote: fn(&RollCall) -> bool,
     advance: fn(&mut Watermarks, Watermark),
+    lags: fn(&Watermarks, NodeId) -> bool,
 }
 
 const PRODUCTION: Rollback = Rollback {
     refuses: Pair::shows_rollback_of,
     may_vote: RollCall::is_complete,
     advance: Watermarks::advance,
+    lags: Watermarks::lags,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -53,7 +55,7 @@ struct State {
     disk: Disk,
     snapshot: Option<Disk>,
     peer: Watermarks,
-    /// The writes that S1 had synced while connected, as of its last report to S2.
+    /// The writes that S1 had synced when it last sent frames to S2, which may acknowledge them.
     heard: u8,
     /// Both, as S2 has stored them.
     peer_disk: (Record, u8),
@@ -68,10 +70,8 @@ struct State {
 struct Process {
     watermarks: Watermarks,
     roll_call: RollCall,
-    /// The disk after the sync that is under way, and whether that began while S2 was connected.
-    syncing: Option<(Disk, bool)>,
-    /// The writes that a report vouches for.
-    reportable: u8,
+    /// The disk after the sync that is under way.
+    syncing: Option<Disk>,
     reaches_healthy: bool,
     reaches_lagging: bool,
 }
@@ -79,6 +79,7 @@ struct Process {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Action {
     Write,
+    WriteRecord,
     Sync,
     DialHealthy,
     DialLagging,
@@ -94,7 +95,7 @@ enum Action {
 const INVARIANTS: &[Invariant] = &[
     Invariant {
         id: "I-Y4",
-        statement: "a peer refuses a node that lacks a write which it has reported, until it is fenced",
+        statement: "a peer refuses a node that lacks a write which it may have acknowledged to that peer, until it is fenced",
         source: "spec::watermark",
     },
     Invariant {
@@ -131,7 +132,7 @@ impl State {
         node.watermarks.fence(disk.position.boot);
         node.watermarks.advance(disk.position);
         disk.record = node.watermarks.unsaved().expect("the floor has risen").clone();
-        node.watermarks.saved(disk.record.clone());
+        node.watermarks.saved(Some(disk.record.clone()));
         (disk.writes, node.syncing, self.is_fenced) = (u8::MAX, None, true);
     }
 
@@ -143,7 +144,7 @@ impl State {
         let write = lost.trailing_zeros() + 1;
         Err(Broken {
             invariant,
-            values: format!("S1 lacks write {write}, which it has reported to S2"),
+            values: format!("S1 lacks write {write}, which it may have acknowledged to S2"),
         })
     }
 }
@@ -185,10 +186,11 @@ impl Model for Rollback {
         let node = &state.node;
         let all = [
             (Action::Write, node.syncing.is_none() && state.writes < WRITES_MAX),
+            (Action::WriteRecord, node.syncing.is_none() && node.watermarks.unsaved().is_some()),
             (Action::Sync, node.syncing.is_some()),
             (Action::DialHealthy, !node.reaches_healthy),
             (Action::DialLagging, !node.reaches_lagging),
-            (Action::Report, node.reaches_healthy),
+            (Action::Report, node.reaches_healthy && !(self.lags)(&node.watermarks, HEALTHY)),
             (Action::Vote, node.reaches_lagging && (self.may_vote)(&node.roll_call)),
             (Action::PeerSync, state.peer.unsaved().is_some()),
             (Action::Crash, state.crashes < CRASHES_MAX),
@@ -201,7 +203,7 @@ impl Model for Rollback {
 
     fn kind(&self, action: Action) -> usize {
         match action {
-            Action::Write | Action::Sync | Action::PeerSync => 0,
+            Action::Write | Action::WriteRecord | Action::Sync | Action::PeerSync => 0,
             Action::DialHealthy | Action::DialLagging | Action::Report | Action::Vote => 1,
             Action::Crash | Action::PeerCrash | Action::Snapshot | Action::Restore => 2,
         }
@@ -217,14 +219,15 @@ impl Model for Rollback {
                 state.writes += 1;
                 (self.advance)(&mut node.watermarks, disk.position);
                 disk.record = node.watermarks.unsaved().cloned().unwrap_or(disk.record);
-                node.syncing = Some((disk, node.reaches_healthy));
+                node.syncing = Some(disk);
+            }
+            Action::WriteRecord => {
+                let record = node.watermarks.unsaved().expect("it has changed").clone();
+                node.syncing = Some(Disk { record, ..state.disk.clone() });
             }
             Action::Sync => {
-                let (disk, was_connected) = node.syncing.take().expect("a sync is under way");
-                node.watermarks.saved(disk.record.clone());
-                if was_connected {
-                    node.reportable = disk.writes;
-                }
+                let disk = node.syncing.take().expect("a sync is under way");
+                node.watermarks.saved(Some(disk.record.clone()));
                 state.disk = disk;
             }
             Action::DialHealthy => self.dial_healthy(state, seen)?,
@@ -234,7 +237,7 @@ impl Model for Rollback {
             }
             Action::Report => {
                 state.peer.receive(NODE, node.watermarks.report(HEALTHY).expect("it is connected"));
-                state.heard |= node.reportable;
+                state.heard |= state.disk.writes;
             }
             Action::Vote => {
                 seen.note_if(VOTED, state.is_restored);
@@ -242,7 +245,7 @@ impl Model for Rollback {
             }
             Action::PeerSync => {
                 let record = state.peer.unsaved().expect("it has changed").clone();
-                state.peer.saved(record.clone());
+                state.peer.saved(Some(record.clone()));
                 state.peer_disk = (record, state.heard);
             }
             Action::Crash => {
@@ -282,10 +285,11 @@ impl Model for Rollback {
     fn describe(&self, _: &State, action: Action, after: &State) -> Step {
         match action {
             Action::Write => Step::local("S1", &format!("begins write {}", after.writes)),
+            Action::WriteRecord => Step::local("S1", "begins to write its watermarks"),
             Action::Sync => Step::local("S1", "fsync"),
             Action::DialHealthy => Step::message("S1", "S2", "Hello"),
             Action::DialLagging => Step::message("S1", "S3", "Hello"),
-            Action::Report => Step::message("S1", "S2", "Watermark"),
+            Action::Report => Step::message("S1", "S2", "Watermark, Ack"),
             Action::Vote => Step::message("S1", "S3", "Vote"),
             Action::PeerSync => Step::local("S2", "fsync"),
             Action::Crash => Step::local("S1", "crashes and restarts"),
@@ -338,11 +342,16 @@ const BUGS: &[Bug<Rollback>] = &[
         put_in: |model| {
             model.advance = |watermarks, position| {
                 watermarks.advance(position);
-                if let Some(record) = watermarks.unsaved().cloned() {
-                    watermarks.saved(record);
-                }
+                watermarks.saved(watermarks.unsaved().cloned());
             }
         },
+    },
+    Bug {
+        id: "B-Y37",
+        mechanism: "a new connection carries frames before its watermark is synced",
+        source: MADE_UP,
+        invariants: &["I-Y4"],
+        put_in: |model| model.lags = |_, _| false,
     },
 ];
 
@@ -350,7 +359,7 @@ const BUGS: &[Bug<Rollback>] = &[
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("watermarks", "a node restored from a snapshot of its machine");
     let words = "3 nodes, 2 writes, 2 crashes, 1 restore";
-    model.search("watermarks-quick", Tier::Quick, words, PRODUCTION).golden(36_401, 19);
+    model.search("watermarks-quick", Tier::Quick, words, PRODUCTION).golden(116_485, 24);
     bug::register(model, BUGS, |mutant, put_in| {
         let mut model = PRODUCTION;
         put_in(&mut model);

@@ -7,6 +7,8 @@
 //! - A node keeps one watermark *per peer*, which advances only while that peer has accepted it. A
 //!   single counter would catch up as a restored node restarts and syncs, and hide the loss.
 //! - A watermark is reported only once it is durable, so no crash lowers it (I-Y5).
+//! - Frames for a peer wait until its watermark covers every synced batch. Otherwise a new connection
+//!   could carry the acknowledgement of a write that no watermark reports.
 //! - The [`Record`] is written with batches that are synced anyway. Writing it alone advances no
 //!   watermark, so an idle cluster stops syncing.
 
@@ -73,6 +75,8 @@ pub struct Watermarks {
     latest: Record,
     /// The last batch that held more than the record.
     position: Watermark,
+    /// The last such batch that is synced.
+    synced: Watermark,
     /// Peers that have accepted this node on a connection that is still open.
     accepted_by: BTreeSet<NodeId>,
 }
@@ -80,7 +84,7 @@ pub struct Watermarks {
 impl Watermarks {
     /// For a node that starts at `position` with this record.
     pub fn new(durable: Record, position: Watermark) -> Self {
-        Self { latest: durable.clone(), durable, position, accepted_by: BTreeSet::new() }
+        Self { latest: durable.clone(), durable, position, synced: position, ..Self::default() }
     }
 
     /// What to show and report to a peer, and what to check its hello against.
@@ -110,6 +114,12 @@ impl Watermarks {
         self.accepted_by.contains(&peer).then(|| self.pair(peer).own)
     }
 
+    /// Whether frames for a peer must wait for the next sync: it has connected since the last one
+    /// began, so its [report](Self::report) does not cover what the frames may acknowledge.
+    pub fn lags(&self, peer: NodeId) -> bool {
+        self.report(peer).is_some_and(|own| own < self.synced)
+    }
+
     /// A peer has reported its watermark.
     pub fn receive(&mut self, peer: NodeId, watermark: Watermark) {
         let pair = self.latest.peers.entry(peer).or_default();
@@ -134,9 +144,12 @@ impl Watermarks {
         (self.latest != self.durable).then_some(&self.latest)
     }
 
-    /// The batch with this record is synced.
-    pub fn saved(&mut self, record: Record) {
-        self.durable = record;
+    /// A batch is synced, with the record if it held one.
+    pub fn saved(&mut self, record: Option<Record>) {
+        self.synced = self.position;
+        if let Some(record) = record {
+            self.durable = record;
+        }
     }
 }
 

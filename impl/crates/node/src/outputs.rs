@@ -19,13 +19,15 @@ impl EventLoop {
         if !outputs.submissions.is_empty() {
             self.workers.make_durable(&mut outputs.submissions);
         }
-        for ((peer, lane), mut frames) in outputs.peers {
-            if lane == Lane::Control {
-                self.port.prepend_watermark(peer, &mut frames);
-            }
+        for ((peer, lane), frames) in outputs.peers {
             // A frame that is not sent is a frame that the network lost.
-            let _ = self.port.send_peer(peer, lane, Bytes::from(frames));
+            let _ = if lane == Lane::Control {
+                self.port.send_control(peer, frames)
+            } else {
+                self.port.send_peer(peer, lane, Bytes::from(frames))
+            };
         }
+        self.port.send_held();
         for (conn, answers) in outputs.clients {
             self.answer_client(conn, answers);
         }

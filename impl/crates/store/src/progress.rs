@@ -126,6 +126,10 @@ impl Progress {
         let mut state = self.lock();
         let begins_to_lag = state.behind() == 0;
         state.synced = committed.mark;
+        if committed.completions.is_empty() && !state.failed {
+            // Frames may be waiting for the watermarks that this round has stored.
+            (self.on_complete)(Ok(Vec::new()));
+        }
         let now = state.held.route(committed);
         if begins_to_lag || state.behind() == self.lag.rounds_soft || state.held.is_urgent() {
             self.behind.notify_one();

@@ -178,9 +178,7 @@ impl Rounds {
         let begin = Instant::now();
         self.engine.commit(batch, Durability::Synced)?;
         self.stats.synced(begin.elapsed());
-        if let Some(record) = watermarks {
-            self.watermarks.lock().saved(record);
-        }
+        self.watermarks.lock().saved(watermarks);
         StorageStats::add(&self.stats.submissions, completions.len() as u64);
         self.probe.iter().for_each(|it| it.after_round(&mut completions));
         Ok(Committed { completions, mark: self.mark, urgent })

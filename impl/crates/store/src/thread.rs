@@ -84,7 +84,7 @@ impl StorageThread {
     /// Starts both threads. `on_complete` receives completions, and at most one fatal error, after
     /// which nothing follows. It is called from both threads, one at a time, while a lock is held:
     /// it must only pass on what it is reported. For each group completions come in the order of
-    /// the submissions.
+    /// the submissions. A round that completes nothing is reported as an empty list.
     ///
     /// # Errors
     /// When the system gives no thread.

@@ -66,6 +66,8 @@ pub(crate) struct Connection {
     pub(crate) takes_batches: Cell<bool>,
     /// The last watermark that was sent.
     pub(crate) reported: Cell<Option<Watermark>>,
+    /// Frames that wait for a watermark to become durable.
+    pub(crate) held: RefCell<Vec<u8>>,
 }
 
 impl Connection {
@@ -85,6 +87,7 @@ impl Connection {
             traffic: Cell::new(Traffic::default()),
             takes_batches: Cell::new(false),
             reported: Cell::new(None),
+            held: RefCell::default(),
         }
     }
 
@@ -114,7 +117,17 @@ impl Connection {
         Ok(())
     }
 
-    fn refuse(&self, buffer: &Bytes) -> Result<(), NotSent> {
+    /// Keeps frames for later, within the limit of the queue.
+    pub(crate) fn hold(&self, frames: &[u8]) -> Result<(), NotSent> {
+        let mut held = self.held.borrow_mut();
+        if held.len() >= self.bytes_max {
+            return self.refuse(frames);
+        }
+        held.extend_from_slice(frames);
+        Ok(())
+    }
+
+    fn refuse(&self, buffer: &[u8]) -> Result<(), NotSent> {
         self.reported.set(None); // the buffer may hold it
         self.count(|traffic| {
             traffic.buffers_dropped += 1;

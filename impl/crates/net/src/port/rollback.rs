@@ -1,7 +1,7 @@
 //! The port's part in detecting a rolled-back disk: exchanges
 //! [watermarks](roadstead_spec::watermark), and holds the [roll call](roadstead_spec::roll_call).
 
-use super::{Port, inner::Inner, peer::Peer};
+use super::{NotSent, Port, inner::Inner, peer::Peer};
 use roadstead_base::watermarks::SharedWatermarks;
 use roadstead_rt::time::{Instant, timeout_at};
 use roadstead_spec::{
@@ -9,7 +9,10 @@ use roadstead_spec::{
     roll_call::RollCall,
     wire::{Lane, encode_watermark},
 };
-use std::cell::Cell;
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+};
 use tokio::sync::watch;
 
 /// Follows the outgoing control connections, which carry all votes and acknowledgements.
@@ -17,6 +20,8 @@ pub(crate) struct Detector {
     pub(crate) watermarks: SharedWatermarks,
     roll_call: watch::Sender<RollCall>,
     deadline: Cell<Instant>,
+    /// Peers for which frames are held.
+    waiting: RefCell<BTreeSet<NodeId>>,
 }
 
 impl Detector {
@@ -68,22 +73,45 @@ impl Port {
     /// Enables watermarks and the roll call. Call it once, before [`Self::start`].
     pub fn detect_rollbacks(&self, watermarks: SharedWatermarks) {
         let (roll_call, deadline) = (watch::Sender::default(), Instant::now().into());
-        self.inner.detector.get_or_init(|| Detector { watermarks, roll_call, deadline });
+        let waiting = RefCell::default();
+        self.inner.detector.get_or_init(|| Detector { watermarks, roll_call, deadline, waiting });
     }
 
-    /// Puts this node's watermark in front of frames for a peer's control lane, if it has advanced.
-    /// The peer then has it before it counts an acknowledgement, and it costs no system call.
-    pub fn prepend_watermark(&self, peer: NodeId, frames: &mut Vec<u8>) {
+    /// Like [`Self::send_peer`] on the control lane, but puts this node's watermark in front of the
+    /// frames if it has advanced. The peer then has it before it counts an acknowledgement, and it
+    /// costs no system call.
+    ///
+    /// While the watermark [lags](roadstead_spec::watermark::Watermarks::lags), the frames wait for
+    /// [`Self::send_held`]. They are lost if the connection closes first.
+    pub fn send_control(&self, peer: NodeId, mut frames: Vec<u8>) -> Result<(), NotSent> {
         let inner = &self.inner;
-        if let Some(watermark) =
-            inner.detector.get().and_then(|it| it.watermarks.lock().report(peer))
+        if let Some(detector) = inner.detector.get()
             && let Some(links) = inner.peers.borrow().get(&peer).map(|it| it.on(Lane::Control))
             && let Some(link) = &*links.dialled.borrow()
-            && link.reported.replace(Some(watermark)) != Some(watermark)
         {
-            let length = frames.len();
-            if encode_watermark(inner.local.get().node, peer, watermark, frames).is_ok() {
-                frames.rotate_left(length);
+            let watermarks = detector.watermarks.lock();
+            if watermarks.lags(peer) {
+                detector.waiting.borrow_mut().insert(peer);
+                return link.hold(&frames);
+            }
+            frames.splice(..0, link.held.take());
+            if let Some(watermark) = watermarks.report(peer)
+                && link.reported.replace(Some(watermark)) != Some(watermark)
+            {
+                let length = frames.len();
+                if encode_watermark(inner.local.get().node, peer, watermark, &mut frames).is_ok() {
+                    frames.rotate_left(length);
+                }
+            }
+        }
+        if frames.is_empty() { Ok(()) } else { self.send_peer(peer, Lane::Control, frames.into()) }
+    }
+
+    /// Sends the frames whose watermark has become durable. Call it after every sync.
+    pub fn send_held(&self) {
+        if let Some(detector) = self.inner.detector.get() {
+            for peer in detector.waiting.take() {
+                let _ = self.send_control(peer, Vec::new());
             }
         }
     }

@@ -1,11 +1,15 @@
-//! A node uses no connection before it has tried all its peers.
+//! A node uses no connection before it has tried all its peers, and has a watermark to report.
 
-use crate::support::{Hand, Node, local, options, peer, run};
+use crate::support::{Hand, Node, frame, local, options, peer, run};
+use roadstead_base::watermarks::SharedWatermarks;
 use roadstead_net::port::{PortEvent, PortTimers};
 use roadstead_spec::{
     NodeId,
-    watermark::{Pair, Watermark},
-    wire::negotiation::Greeting,
+    watermark::{FEATURE_WATERMARKS, Pair, Watermark},
+    wire::{
+        Header, MessageType,
+        negotiation::{Greeting, Local},
+    },
 };
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -62,5 +66,36 @@ fn a_refusal_from_a_former_address_does_not_fence() {
         }
         let _second = Hand::accept(&current, local(2)).await;
         assert!(matches!(node.next().await, PortEvent::PeerUp { .. }));
+    });
+}
+
+#[test]
+fn frames_wait_until_the_watermark_covers_what_was_synced_before_the_connection() {
+    run(async {
+        let (listener, mut options) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), options(1));
+        options.peers = vec![peer(2, listener.local_addr().unwrap())];
+        let (mut node, watermarks) = (Node::start(options), SharedWatermarks::default());
+        node.port.detect_rollbacks(watermarks.clone());
+        watermarks.lock().advance(Watermark { boot: 7, batch: 5 });
+        watermarks.lock().saved(None);
+        let second = Local { features: local(2).features | FEATURE_WATERMARKS, ..local(2) };
+        let mut hand =
+            Hand::accept(&listener, Greeting::new(second, Some(Pair::default()), None)).await;
+        node.up().await;
+        for index in [1, 2] {
+            let frames = frame(MessageType::AppendEntries, 1, 2, index, b"");
+            node.port.send_control(NodeId(2), frames).unwrap();
+            node.port.send_held();
+        }
+        let record = watermarks.lock().unsaved().cloned();
+        watermarks.lock().saved(record);
+        node.port.send_held();
+        let mut received = Vec::new();
+        while received.len() < 3 {
+            let Header::Extended(it) = hand.frame().await.header else { panic!("version 1") };
+            received.extend((it.index != 0).then_some((it.message_type, it.index)));
+        }
+        let append = MessageType::AppendEntries;
+        assert_eq!(received, [(MessageType::Alive, 5), (append, 1), (append, 2)]);
     });
 }
