@@ -237,8 +237,9 @@ impl EventLoop {
         }
         internal.drain(..).for_each(|message| self.take_internal(message));
         port.drain(..).for_each(|event| self.take_port(event));
-        for (key, group) in std::mem::take(&mut self.waiting.set_aside) {
-            self.set_aside_handler().set_aside(key, group);
+        if !self.waiting.set_aside.is_empty() {
+            let now = self.now();
+            self.set_aside_handler().start_due(now);
         }
         self.turn();
     }
@@ -268,7 +269,8 @@ impl EventLoop {
 
     fn next_deadline(&self) -> Millis {
         let ending = self.ending.as_ref().map_or(Millis::NEVER, |ending| ending.deadline);
-        self.shard.next_deadline().min(ending).min(self.workers.watermarks.due)
+        let deadline = self.shard.next_deadline().min(ending).min(self.workers.watermarks.due);
+        self.waiting.set_aside.values().map(|it| it.due).fold(deadline, Millis::min)
     }
 
     fn is_over(&self) -> bool {

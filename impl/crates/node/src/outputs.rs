@@ -1,6 +1,6 @@
 //! Dispatches the outputs of the shard's turn to the disk, the port and the node's threads.
 
-use super::event_loop::EventLoop;
+use super::{event_loop::EventLoop, set_aside::Diverged};
 use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
@@ -121,7 +121,9 @@ impl EventLoop {
             }
             Lifecycle::Removed(group) => self.callers.unfollow(group),
             Lifecycle::Left(group, hard) => self.group_handler().left(group, hard),
-            Lifecycle::Diverged(key, group) => self.waiting.set_aside.push((key, group)),
+            Lifecycle::Diverged(key, group) => {
+                self.waiting.set_aside.insert(group, Diverged::new(key));
+            }
             Lifecycle::Lost(group, leader) => self.fence_handler().lost(group, leader),
             Lifecycle::Stores(stores) => self.peer_handler().learn_stores(&stores),
             Lifecycle::Addresses(addresses) => drop(self.peer_handler().learn_addresses(addresses)),

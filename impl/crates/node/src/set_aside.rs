@@ -21,7 +21,7 @@ use roadstead_backup::{
 };
 use roadstead_base::env::fs::{self, File, Mode};
 use roadstead_rt::time::Instant;
-use roadstead_shard::Shard;
+use roadstead_shard::{Millis, Shard};
 use roadstead_spec::GroupId;
 use roadstead_store as store;
 use roadstead_store::{
@@ -36,6 +36,27 @@ use std::{
 
 type Written = Result<(), Box<dyn Error>>;
 
+/// The pause after a failed attempt doubles between these bounds, since each may fill the disk.
+const RETRY_MS_MIN: u64 = 1_000;
+const RETRY_MS_MAX: u64 = 300_000;
+/// The pause while the thread that writes the files is busy.
+const BUSY_MS: u64 = 100;
+
+/// A diverged member whose data is not in a file yet.
+pub(crate) struct Diverged {
+    key: GroupKey,
+    /// When the next attempt begins; never while one is running.
+    pub(super) due: Millis,
+    /// The last pause after a failure.
+    pause_ms: u64,
+}
+
+impl Diverged {
+    pub(super) const fn new(key: GroupKey) -> Self {
+        Self { key, due: Millis(0), pause_ms: 0 }
+    }
+}
+
 /// Resets diverged members.
 pub(crate) struct SetAsideHandler<'a> {
     pub(crate) started: Instant,
@@ -49,9 +70,32 @@ pub(crate) struct SetAsideHandler<'a> {
 }
 
 impl SetAsideHandler<'_> {
+    /// Begins the attempts that are due.
+    pub(super) fn start_due(&mut self, now: Millis) {
+        let due = self.waiting.set_aside.iter_mut().filter(|(_, it)| it.due <= now);
+        let due = Vec::from_iter(due.map(|(group, it)| {
+            it.due = Millis::NEVER;
+            (it.key, *group)
+        }));
+        due.into_iter().for_each(|(key, group)| self.set_aside(key, group));
+    }
+
+    /// The record of this very replica. If it was removed meanwhile, its attempts end.
+    fn record(&mut self, key: GroupKey, group: GroupId) -> Option<GroupRecord> {
+        let record = self.registry.group(group).filter(|it| it.local == key.local).cloned();
+        if record.is_none() && self.waiting.set_aside.get(&group).is_some_and(|it| it.key == key) {
+            self.waiting.set_aside.remove(&group);
+        }
+        record
+    }
+
+    fn diverged(&mut self, key: GroupKey, group: GroupId) -> &mut Diverged {
+        self.waiting.set_aside.entry(group).or_insert(Diverged::new(key))
+    }
+
     /// The group has stopped, and stays so until its data is in the file.
     pub(super) fn set_aside(&mut self, key: GroupKey, group: GroupId) {
-        let Some(record) = self.registry.group(group).cloned() else { return };
+        let Some(record) = self.record(key, group) else { return };
         let Data::Folder(folder) = self.options.data.clone() else {
             return self.begin_without_data(key, group, Ok(None));
         };
@@ -88,7 +132,7 @@ impl SetAsideHandler<'_> {
             drop(done.send(Internal::SetAside { key, group, written }));
         });
         if !is_taken {
-            self.waiting.set_aside.push((key, group));
+            self.diverged(key, group).due = millis(self.started).plus(BUSY_MS);
         }
     }
 
@@ -99,9 +143,8 @@ impl SetAsideHandler<'_> {
         group: GroupId,
         written: Result<Option<PathBuf>, String>,
     ) {
-        let is_same = |it: &GroupRecord| it.local == key.local;
-        if !self.registry.group(group).is_some_and(is_same) {
-            return; // removed meanwhile
+        if self.record(key, group).is_none() {
+            return;
         }
         let planned = written.and_then(|file| {
             Ok((file, self.registry.plan_reset(group).map_err(|error| error.to_string())?))
@@ -109,13 +152,17 @@ impl SetAsideHandler<'_> {
         let (file, change) = match planned {
             Ok(planned) => planned,
             Err(error) => {
+                let (now, diverged) = (millis(self.started), self.diverged(key, group));
+                diverged.pause_ms = (2 * diverged.pause_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
+                diverged.due = now.plus(diverged.pause_ms);
                 return tracing::error!(
-                    %group, %error,
+                    %group, %error, retry_in_ms = diverged.pause_ms,
                     "this replica has diverged from its group, and saving its data to set-aside/ \
-                     failed, so the replica remains stopped; fix the error, and restart the node"
+                     failed; the replica stays stopped until you fix the error and a retry succeeds"
                 );
             }
         };
+        self.waiting.set_aside.remove(&group);
         self.data_dir.set_aside.raise(group, file);
         let Some(record) = self.registry.group(group).cloned() else { return };
         self.shard.close(millis(self.started), group);

@@ -1,6 +1,6 @@
 //! Tracks the operations on groups and on the registry that have begun and not completed.
 
-use super::options::GroupError;
+use super::{options::GroupError, set_aside::Diverged};
 use roadstead_applier::GroupKey;
 use roadstead_base::state_machine::StateMachine;
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, opening::Identity};
@@ -24,8 +24,8 @@ pub(super) struct Waiting {
     pub(super) changes: BTreeMap<u64, Change>,
     /// Groups that are added: told when they are open.
     pub(super) added: BTreeMap<GroupId, (Incarnation, Added)>,
-    /// Groups whose data is to be set aside when the thread for that takes more work.
-    pub(super) set_aside: Vec<(GroupKey, GroupId)>,
+    /// Groups whose data is to be set aside.
+    pub(super) set_aside: BTreeMap<GroupId, Diverged>,
     /// Snapshots that somebody asked for: told when the log is compacted behind them.
     pub(super) snapshots: Vec<(GroupId, oneshot::Sender<Result<Index, GroupError>>)>,
 }

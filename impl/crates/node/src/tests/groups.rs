@@ -167,6 +167,27 @@ fn a_diverged_member_starts_empty_under_new_keys_once() {
 }
 
 #[test]
+fn a_failure_to_set_data_aside_is_retried_with_growing_pauses() {
+    run(async {
+        let mut node = stepped(&[raft(1, "text", &[1, 2])]).await;
+        let key = |node: &EventLoop| node.shard.log_extent(id(1)).unwrap().0;
+        let (old, mut due) = (key(&node), node.now());
+        for pause_ms in [1_000, 2_000, 4_000] {
+            let before = node.now();
+            node.set_aside_handler().begin_without_data(old, id(1), Err("disk full".to_owned()));
+            due = node.waiting.set_aside[&id(1)].due;
+            assert!((before.plus(pause_ms)..=node.now().plus(pause_ms)).contains(&due));
+            node.set_aside_handler().start_due(before);
+            node.turn();
+            assert_eq!(key(&node), old);
+        }
+        node.set_aside_handler().start_due(due);
+        node.turn();
+        assert!(key(&node) != old && node.waiting.set_aside.is_empty());
+    });
+}
+
+#[test]
 fn a_duplicate_account_is_refused_only_in_a_group_that_is_certainly_new() {
     let genesis = "[balances]\n0xab = 1\n0xAB = 2".to_owned();
     let group = GroupOptions { genesis, ..raft(1, "contract", &[1]) };
