@@ -67,7 +67,7 @@ impl<'a> Explainer<'a> {
         let first = groups.first().copied().unwrap_or_default();
         let (text, advice) = (self.of_node(cause))
             .or_else(|| self.of_catalog(cause))
-            .or_else(|| self.of_replicas(cause, first, &named))
+            .or_else(|| self.of_replicas(cause, groups, &named))
             .or_else(|| self.of_placement(cause, first, &named))
             .or_else(|| self.of_tenants(cause, first, &named))
             .unwrap_or_else(|| (cause.name().to_owned(), String::new()));
@@ -232,7 +232,8 @@ impl<'a> Explainer<'a> {
         })
     }
 
-    fn of_replicas(self, cause: Cause, first: GroupId, groups: &str) -> Option<(String, String)> {
+    fn of_replicas(self, cause: Cause, ids: &[GroupId], groups: &str) -> Option<(String, String)> {
+        let first = ids.first().copied().unwrap_or_default();
         let reason = |fault, node: Option<_>| {
             let mut all = self.survey.replicas.get(&first).into_iter().flatten();
             let it = all.find(|it| it.fault == Some(fault) && node.is_none_or(|id| it.node == id));
@@ -252,12 +253,23 @@ impl<'a> Explainer<'a> {
                 "start the nodes that are down; if the data is lost, restore a backup, or delete \
                  the group with `roadstead group remove`",
             ),
-            Cause::NoQuorum => say!(
-                "no quorum in {groups}",
-                "start the members; if too many are permanently lost, see `roadstead group \
-                 recover --help` (Raft), or restore a backup into a new group (PBFT); if all are \
-                 lost, see docs/operate/disaster-recovery.md",
-            ),
+            Cause::NoQuorum => {
+                let replicas = ids.iter().filter_map(|it| self.survey.replicas.get(it)).flatten();
+                let has = |is_pbft| replicas.clone().any(|it| it.is_pbft == is_pbft);
+                let remedy = match (has(false), has(true)) {
+                    (true, false) => "see `roadstead group recover --help`",
+                    (false, true) => "restore a backup into a new group",
+                    _ => {
+                        "see `roadstead group recover --help` (Raft), or restore a backup into a \
+                         new group (PBFT)"
+                    }
+                };
+                say!(
+                    "no quorum in {groups}",
+                    "start the members; if too many are permanently lost, {remedy}; if all are \
+                     lost, see docs/operate/disaster-recovery.md",
+                )
+            }
             Cause::Unheard => say!(
                 "no member has reported the status of {groups}",
                 "run `roadstead status` against a member's node"
