@@ -225,10 +225,10 @@ pub fn register(catalog: &mut Catalog) {
         catalog.model("histories", "a founder that grows, loses its disk, and writes again");
     let world = |budget| Histories { budget, prefix: &[], ..RESTORED };
     let words = "3 nodes, 1 change, 1 loss, 1 write, 1 timeout";
-    model.search("histories-quick", Tier::Quick, words, world(QUICK)).golden(273_562, 8);
+    model.search("histories-quick", Tier::Quick, words, world(QUICK)).golden(273_469, 8);
     let two = Budget { timeouts: 2, changes: 2, compactions: 0, restarts: 0, ..QUICK };
     let words = "3 nodes, 2 changes, 1 loss, 1 write, 2 timeouts";
-    model.search("histories-two", Tier::Quick, words, world(two)).golden(302_829, 8);
+    model.search("histories-two", Tier::Quick, words, world(two)).golden(302_792, 8);
     let words = "a term is led again, 1 read or snapshot, 1 delayed response";
     model.search("histories-restored", Tier::Quick, words, RESTORED).golden(8_181, 7);
     let words = "3 founders with detached openings, 1 loss, 2 timeouts";

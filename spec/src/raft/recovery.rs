@@ -25,6 +25,9 @@
 //!
 //! It may have forgotten changes of the members, too. So each answer names the members that the
 //! answerer knows ([`Roster`]), and those of the latest committed configuration must all answer.
+//! That trail ends at a configuration in which it was the only voter, because the next change needed
+//! nobody else. Whoever holds such a configuration does not answer, and the member does not resume
+//! with one of its own. It then waits for a member that knows of later voters, or for an operator.
 
 use super::{
     effect::{Effect, Gate, HardState},
@@ -123,7 +126,9 @@ impl<R: Rules> Step<'_, R> {
     /// asker counts on it. One that lacks entries that it held may lack configurations, and says
     /// nothing.
     pub(super) fn on_recovery(&mut self, from: NodeId, nonce: u64) {
-        if !R::may_campaign(self.state.hard, &self.state.log) {
+        if !R::may_campaign(self.state.hard, &self.state.log)
+            || R::decides_alone(self.config(), from)
+        {
             return;
         }
         self.persist_term();
@@ -160,7 +165,10 @@ impl<R: Rules> Step<'_, R> {
 
     fn finish_recovery(&mut self) {
         let Role::Recovering(recovering) = &self.state.role else { return };
-        if !R::has_recovered(self.params, self.state.id, recovering) {
+        let is_newest = self.state.log.last_id() >= recovering.last;
+        if !R::has_recovered(self.params, self.state.id, recovering)
+            || (is_newest && R::decides_alone(self.config(), self.state.id))
+        {
             return;
         }
         self.resume(R::hard_after_recovery(self.state, recovering));

@@ -274,6 +274,13 @@ pub trait Rules {
         !recovering.answered.is_empty() && recovering.silent(params, id).is_empty()
     }
 
+    /// Whether a member may have committed entries under this configuration or the next, and so
+    /// changed the members, without any other member. Then no answer shows how far it has been.
+    fn decides_alone(config: &Config, id: NodeId) -> bool {
+        let is_it = |voter| voter == id;
+        config.is_quorum(is_it) || (config.is_joint() && config.in_the_end().is_quorum(is_it))
+    }
+
     /// Term and vote with which it goes on. If its log reaches as far as anybody's it lost no
     /// entry: it stays in the latest term, in which it has no vote to give any more. Otherwise it
     /// enters the next one, and a leader with it, which would count what is gone.

@@ -138,13 +138,19 @@ impl Disks {
         // A member recovers without a leader if all others respond, and then demands the newest log.
         let can_recover = available.iter().filter(responds).count() + 1 == nodes;
         let newest = available.iter().map(|id| self.last(*id)).max()?;
+        let config = |node| self.logs.config(self.of(node).log);
+        // Nobody knows what the only voter has done.
+        let was_alone = |id| {
+            let only = |config: &Config| config.voters().eq([id]);
+            let is_in = |it: &Config| only(it) || (it.is_joint() && only(&it.in_the_end()));
+            available.iter().any(|other| *other != id && is_in(config(*other)))
+        };
         let demands = |id| match self.must_recover(id) {
-            true if can_recover => newest,
+            true if can_recover && !was_alone(id) => newest,
             true => HardState::UNKNOWN,
             // A member that has rejoined votes as if it had its former log.
             false => self.last(id).max(self.of(id).hard.held),
         };
-        let config = |node| self.logs.config(self.of(node).log);
         let wins = |&&candidate: &&NodeId| {
             let votes = |id| available.contains(&id) && demands(id) <= self.last(candidate);
             let (config, is_intact) = (config(candidate), !self.must_recover(candidate));

@@ -46,6 +46,7 @@ forward_rules! {
     fn newest_held(hard: HardState, log: &LogShape) -> EntryId;
     fn may_campaign(hard: HardState, log: &LogShape) -> bool;
     fn has_recovered(params: &Params, id: NodeId, recovering: &Recovering) -> bool;
+    fn decides_alone(config: &Config, id: NodeId) -> bool;
     fn hard_after_recovery(state: &State, recovering: &Recovering) -> HardState;
     fn asks_leader(recovering: &Recovering, term: Term) -> bool;
     fn term_after_confirmation(confirmed: Term) -> Term;

@@ -5,7 +5,10 @@ use crate::{context::Context, legacy, member::Member};
 use roadstead_base::api_types::{
     Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };
-use roadstead_spec::{raft, wire::FEATURE_NUMBERS};
+use roadstead_spec::{
+    raft::{self, Paper, Rules},
+    wire::FEATURE_NUMBERS,
+};
 
 pub(super) fn fill(replica: &Replica, status: &mut GroupStatus, ctx: &Context) {
     let (core, state) = (&replica.core, &replica.core.state);
@@ -63,10 +66,10 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
     }
     if let raft::Role::Recovering(recovering) = &core.state.role {
         let silent = recovering.silent(&core.params, core.state.id);
-        if silent.is_empty() {
+        if silent.is_empty() || Paper::decides_alone(core.config(), core.state.id) {
             return Some(
-                "this node has lost data of a group in which it was the only member; start any \
-                 members that were added later, or if there are none, run `roadstead group recover \
+                "this node has lost data of a group in which it was the only voter; start any \
+                 voters that were added later, or if there are none, run `roadstead group recover \
                  GROUP` to continue without the lost writes"
                     .into(),
             );
@@ -77,8 +80,9 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         return Some(format!(
             "this node's data directory is new or an older copy, so its replica is recovering; it \
              rejoins when a quorum of the other members has a leader, or when all of them have \
-             responded: {verb} node {}; a node that is itself recovering, or that rejects this \
-             node, does not count; see \"Lost and damaged disks\" in docs/operate/disks.md",
+             responded: {verb} node {}; a node does not respond if it is itself recovering, \
+             rejects this node, or knows it as the group's only voter; see \"Lost and damaged \
+             disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));
     }

@@ -17,10 +17,12 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     Index, NodeId,
-    raft::{HardState, Run},
+    raft::{Config, HardState, Run},
 };
 use roadstead_store::{
-    Backlog, GroupRecord, Kept, Protocol, Submission, entry::Entry, memory::MemoryEngine,
+    Backlog, GroupRecord, Kept, Protocol, Submission,
+    entry::{Entry, EntryKind},
+    memory::MemoryEngine,
     submission::Write,
 };
 use std::{collections::BTreeMap, mem::take, sync::Arc, time::Duration};
@@ -99,8 +101,11 @@ impl Host {
 
     /// A new shard on the same disk, whose log must never have been compacted.
     pub(super) fn restart(&mut self, now: Millis) {
-        let options = self.shard.ctx.options.clone();
-        self.shard = Shard::new(ShardOptions { boot: options.boot + 1, ..options }, 0);
+        self.restart_as(now, self.shard.ctx.options.boot + 1, 0);
+    }
+
+    pub(super) fn restart_as(&mut self, now: Millis, boot: u64, seed: u64) {
+        self.shard = Shard::new(ShardOptions { boot, ..self.shard.ctx.options.clone() }, seed);
         (self.inbox, self.submissions, self.jobs, self.syncing) = Default::default();
         self.open(now);
     }
@@ -147,6 +152,11 @@ impl Host {
         disk.runs =
             self.log.iter().map(|(first, it)| Run { term: it.term, first: *first }).collect();
         disk.runs.dedup_by_key(|run| run.term);
+        let configs = self.log.iter().filter(|(_, it)| {
+            it.kind == EntryKind::Config && self.record.protocol == Protocol::Raft
+        });
+        disk.configs =
+            configs.map(|(at, it)| (*at, Config::from_payload(&it.payload).unwrap())).collect();
         let entries = self.log.values().skip(self.kept.since.0 as usize).cloned().collect();
         disk.kept = Kept { entries, ..self.kept.clone() };
         self.shard.open(now, open).unwrap();

@@ -2,7 +2,13 @@
 
 use super::group::{GROUP, Group, Kind};
 use roadstead_base::{api_types::GroupState, settings::Limits};
-use roadstead_spec::{Index, NodeId, raft::Goal};
+use roadstead_spec::{
+    Index, NodeId,
+    raft::{Goal, HardState},
+    wire::body::{FEATURE_FORMAT_3, FEATURE_USERS},
+};
+use roadstead_store::entry::Entry;
+use std::collections::BTreeMap;
 
 /// A group with three writes. Returns the followers that have new disks; `dead` others are down.
 fn with_losses(members: u32, replaced: usize, dead: usize) -> (Group, Vec<NodeId>) {
@@ -94,4 +100,52 @@ fn a_member_answers_the_recovery_of_a_voter_that_it_does_not_trust() {
     group.within(10_000, |it| it.status(leader).leader.is_some());
     let write = group.write(leader, "a");
     assert_eq!(group.count(write, 1_000), 1);
+}
+
+fn change(group: &mut Group, learners: Vec<NodeId>) {
+    let (now, voter) = (group.now, group.leader);
+    let on = Index(group.status(voter).configuration.unwrap().index);
+    let goal = Goal { voters: vec![voter].into(), learners: learners.into() };
+    group.host(voter).shard.change(now, GROUP, on, goal).unwrap();
+    group.pass(1_000);
+}
+
+/// The leader acknowledges a write as the only voter, and is fenced on a copy that lacks it.
+#[track_caller]
+fn waits_for_an_operator(group: &mut Group, (hard, log): (HardState, BTreeMap<Index, Entry>)) {
+    let voter = group.leader;
+    group.fill(1, 10);
+    group.host(voter).restore_disk((hard.forgotten(), log));
+    group.restart(voter);
+    if !group.nodes().contains(&group.third) {
+        group.connect(group.third);
+    }
+    group.pass(10_000);
+    let status = group.status(voter);
+    assert_eq!((status.state, status.leader), (GroupState::Recovering, None));
+    assert!(status.unavailable.unwrap().contains("only voter"));
+}
+
+#[test]
+fn a_sole_voter_that_lost_data_does_not_resume_on_the_response_of_a_stale_member() {
+    let mut group = Group::new(Kind::Raft);
+    let (voter, stale) = (group.leader, group.third);
+    group.announce(FEATURE_USERS | FEATURE_FORMAT_3);
+    group.pass(5);
+    group.disconnect(stale);
+    change(&mut group, Vec::new());
+    group.host(voter).shard.set_address(stale, Some("stale:1".to_owned()));
+    change(&mut group, vec![stale]);
+    let copy = group.host(voter).copy_disk();
+    waits_for_an_operator(&mut group, copy);
+    assert!(group.sent("RecoveryResponse").iter().any(|it| it.from == stale));
+}
+
+#[test]
+fn former_voters_do_not_vouch_for_a_member_that_has_become_the_only_voter() {
+    let mut group = Group::new(Kind::Raft);
+    let (copy, former) = (group.host(group.leader).copy_disk(), vec![group.follower, group.third]);
+    change(&mut group, former);
+    waits_for_an_operator(&mut group, copy);
+    assert!(!group.sent("Recovery").is_empty());
 }
