@@ -25,7 +25,7 @@ use super::{
 };
 use crate::trace::Keeper;
 use bytes::Bytes;
-use rand::{RngExt, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_applier::TransferId;
 use roadstead_base::settings;
 use roadstead_base::{
@@ -145,12 +145,16 @@ pub(crate) struct Context {
     numbers: u64,
 }
 
+/// The top bit stays clear so that numbers never wrap, and the low half numbers snapshot transfers.
+const FIRST_NUMBER_MASK: u64 = 0x7fff_ffff << 32;
+
 impl Context {
-    pub(crate) fn new(options: ShardOptions, rng: StdRng) -> Self {
+    pub(crate) fn new(options: ShardOptions, seed: u64) -> Self {
         Self {
             records: Keeper::new(options.traced),
             peers: PeerNodes::new(options.node, options.boot),
             sleepers: Sleepers::default(),
+            salt: u128::from(seed) << 64 | u128::from(options.boot) << 32,
             options,
             now: Millis(0),
             out: Outputs::default(),
@@ -161,7 +165,6 @@ impl Context {
             requests: Requests::default(),
             leadership: Leadership::default(),
             reports: Reports::default(),
-            salt: 0,
             transfers: Transfers::default(),
             checks: Lent::default(),
             space: Space::default(),
@@ -171,8 +174,8 @@ impl Context {
             spans: Vec::new(),
             entry_lists: Pool::default(),
             answer_lists: Pool::default(),
-            rng,
-            numbers: 0,
+            rng: StdRng::seed_from_u64(seed),
+            numbers: seed & FIRST_NUMBER_MASK,
         }
     }
 
@@ -196,7 +199,9 @@ impl Context {
         Duration::from_millis(self.now.since(since) + 1)
     }
 
-    /// A number that was not used before in this boot.
+    /// A number that was not used before with this boot count. A restored copy of the data directory
+    /// repeats that count, and must not take the responses to an earlier process's requests, so each
+    /// process counts from a random number.
     pub(crate) fn number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers

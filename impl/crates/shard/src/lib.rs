@@ -91,7 +91,6 @@ use crate::trace::Dump;
 use checkpoints::Checkpoint;
 use context::Context;
 use member::Member;
-use rand::{SeedableRng, rngs::StdRng};
 use roadstead_applier::{GroupKey, Work};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
@@ -148,8 +147,7 @@ pub struct Shard {
 impl Shard {
     /// A shard without groups. `seed` decides all its random choices.
     pub fn new(options: ShardOptions, seed: u64) -> Self {
-        let mut ctx = Context::new(options, StdRng::seed_from_u64(seed));
-        ctx.salt = u128::from(seed) << 64 | u128::from(ctx.options.boot) << 32;
+        let ctx = Context::new(options, seed);
         Self {
             log_budget: log_budget::LogBudget::new(&ctx.options.limits),
             ctx,

@@ -149,3 +149,22 @@ fn former_voters_do_not_vouch_for_a_member_that_has_become_the_only_voter() {
     waits_for_an_operator(&mut group, copy);
     assert!(!group.sent("Recovery").is_empty());
 }
+
+#[test]
+fn a_restored_follower_does_not_take_the_response_to_its_former_process() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, follower) = (group.leader, group.follower);
+    group.host(leader).applier_stalls = true;
+    group.write(follower, "lost with its client");
+    group.pass(50);
+    group.disconnect(follower);
+    let (now, boot) = (group.now, group.host(follower).shard.ctx.options.boot);
+    group.host(follower).restart_as(now, boot, u64::MAX);
+    group.pass(20);
+    group.connect(follower);
+    group.within(1_000, |it| it.status(follower).leader.is_some());
+    let write = group.write(follower, "a");
+    group.pass(50);
+    group.host(leader).applier_stalls = false;
+    assert_eq!(group.count(write, 1_000), 2);
+}
