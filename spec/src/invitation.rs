@@ -104,3 +104,9 @@ pub fn believes_removal(state: &State, at: EntryId) -> bool {
     };
     at >= newest
 }
+
+/// Whether the log of a member that hears no leader shows its own removal. It needs no notice then,
+/// which could only come from members that may be gone, and so accepts a leader that adds it again.
+pub fn has_left(params: &Params, state: &State) -> bool {
+    removal(params, state, state.id).is_some() && believes_removal(state, state.log.last_id())
+}

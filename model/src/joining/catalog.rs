@@ -107,7 +107,7 @@ pub fn register(catalog: &mut Catalog) {
     let budget = Budget { changes: 2, timeouts: 2, heartbeats: 2, notices: 1, lies: 1 };
     let wide = Joining::new(3, &[&[1, 2], &[1, 2, 3], &[2, 3, 4]], budget);
     let words = "4 nodes, 2 changes, 1 late notice, 1 false leader claim, 2 timeouts";
-    model.search("joining-wide", Tier::Ci, words, wide).golden(1_048_001, 10);
+    model.search("joining-wide", Tier::Ci, words, wide).golden(1_052_390, 10);
     bug::register(model, BUGS, |mutant, put_in| {
         for (bounds, mut model) in [
             ("as joining-return", returning(3)),

@@ -69,6 +69,7 @@ struct Member {
     state: State,
     referral: Referral,
     is_removed: bool,
+    has_left: bool,
     /// The index of the configuration that its inviter knew to be committed.
     invited_under: Index,
 }
@@ -156,7 +157,13 @@ impl Member {
     fn empty(id: NodeId, hard: HardState, invited_under: Index) -> Self {
         let state = raft::recover(id, hard, Default::default(), Index(0));
         let state = state.expect("an empty log contradicts nothing");
-        Self { state, referral: Referral::default(), is_removed: false, invited_under }
+        Self {
+            state,
+            referral: Referral::default(),
+            is_removed: false,
+            has_left: false,
+            invited_under,
+        }
     }
 
     fn has_caught_up(&self) -> bool {

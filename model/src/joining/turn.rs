@@ -44,7 +44,7 @@ impl<'a> Turn<'a> {
     pub(super) fn take(&mut self, id: NodeId, what: What) -> Result<(), Broken> {
         let Joining { params, decisions, goals, .. } = self.model;
         let World { budget, members, seats, notice } = &mut *self.world;
-        let Member { state, referral, is_removed, .. } =
+        let Member { state, referral, is_removed, has_left, .. } =
             members[place(id)].as_mut().expect("only members act");
         match what {
             What::Change { goal } => {
@@ -56,6 +56,7 @@ impl<'a> Turn<'a> {
             }
             What::Timeout => {
                 budget.timeouts -= 1;
+                *has_left |= invitation::has_left(params, state);
                 (1..=4).for_each(|node| self.step(NodeId(node), Event::MinimumTimeout));
                 self.run(id, Event::ElectionTimeout);
             }
@@ -135,7 +136,7 @@ impl<'a> Turn<'a> {
         else {
             return;
         };
-        let Some(Member { state, referral, is_removed, .. }) = target else {
+        let Some(Member { state, referral, is_removed, has_left, .. }) = target else {
             // A founder that has lost nothing declines, until the members have changed.
             let floor = (decisions.floor)(params, &source.state, to);
             if let Some(floor) = floor.filter(|it| *it != HardState::UNKNOWN) {
@@ -152,11 +153,11 @@ impl<'a> Turn<'a> {
         }
         let is_trusted = (decisions.trusts)(referral, params, state, sender(from));
         if is_trusted && matches!(message, Message::AppendEntries { .. }) {
-            *is_removed = false;
+            (*is_removed, *has_left) = (false, false);
             let needs_none = (decisions.trusts)(&Default::default(), params, state, sender(from));
             self.seen.note_if(REFERRED, !needs_none);
         }
-        if is_trusted || *is_removed {
+        if is_trusted || *is_removed || *has_left {
             self.step(to, Event::Receive { from, message });
         }
     }

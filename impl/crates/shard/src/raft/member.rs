@@ -462,11 +462,13 @@ impl Replica {
 
     fn election_timeout(&mut self, ctx: &mut Context) {
         self.election.draw(ctx, &self.core);
-        if !self.membership.is_removed() {
+        // A recovering member may have believed an outdated notice, and be needed as a voter.
+        let is_recovering = matches!(self.core.state.role, Role::Recovering(_));
+        if is_recovering || !self.membership.is_removed() {
             let led = self.leads();
             self.step(ctx, Event::ElectionTimeout);
             if !led {
-                super::membership::ask_if_removed(ctx, &self.core);
+                self.membership.ask_if_removed(ctx, &self.core);
             }
         }
         self.election.arm(ctx, &self.core);

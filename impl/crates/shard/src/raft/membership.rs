@@ -116,6 +116,8 @@ pub(crate) struct Membership {
     /// When each was last invited.
     invited: BTreeMap<NodeId, Millis>,
     removed: Option<Removed>,
+    /// Its own log has shown its removal. It keeps its data, since that log may be an old copy.
+    has_left: bool,
     referral: Referral,
 }
 
@@ -163,7 +165,8 @@ impl Membership {
     /// Whether this member exchanges messages with a peer. A removed member has no more to lose
     /// than a node that is invited, so it hears whichever leader adds it again.
     pub(super) fn talks_to(&self, ctx: &Context, core: &Core, peer: NodeId) -> bool {
-        is_compatible(ctx, core, peer) && (self.trusts(ctx, core, peer) || self.is_removed())
+        is_compatible(ctx, core, peer)
+            && (self.trusts(ctx, core, peer) || self.is_removed() || self.has_left)
     }
 
     /// The same for one message of the core, in either direction.
@@ -307,11 +310,23 @@ impl Membership {
         self.mark_present(from);
         match message {
             // It was added again. If the message is only late, the next timeout finds that out.
-            Message::AppendEntries { .. } if self.trusts(ctx, core, from) => self.removed = None,
+            Message::AppendEntries { .. } if self.trusts(ctx, core, from) => {
+                (self.removed, self.has_left) = (None, false);
+            }
             _ if message.is_recovery_request() => self.mark_out_of_order(from),
             _ => {}
         }
         true
+    }
+
+    /// After an election timeout, a member that does not campaign asks whether it was removed. Those
+    /// who campaign ask by their pre-votes.
+    pub(super) fn ask_if_removed(&mut self, ctx: &mut Context, core: &Core) {
+        self.has_left |= invitation::has_left(&core.params, &core.state);
+        if matches!(core.state.role, Role::Follower { heard: false, .. }) {
+            let others = core.config().members().chain(core.state.leader());
+            others.for_each(|member| ctx.send_members(&core.route(member), &Members::Ask));
+        }
     }
 
     /// `from`, which has committed through `at`, says that this member was removed.
@@ -401,15 +416,6 @@ impl Membership {
 
 fn sender(peers: &PeerNodes, id: NodeId) -> Sender {
     Sender { id, may_lie: peers.may_lie.contains(&id) }
-}
-
-/// After an election timeout, a member that does not campaign asks whether it was removed. Those
-/// who campaign ask by their pre-votes.
-pub(super) fn ask_if_removed(ctx: &mut Context, core: &Core) {
-    if matches!(core.state.role, Role::Follower { heard: false, .. }) {
-        let others = core.config().members().chain(core.state.leader());
-        others.for_each(|member| ctx.send_members(&core.route(member), &Members::Ask));
-    }
 }
 
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.

@@ -20,7 +20,7 @@ use roadstead_spec::{
         Version,
         body::{
             Consistency::{Linearizable, Stale},
-            Forward, Route,
+            FEATURE_FORMAT_3, FEATURE_USERS, Forward, Route,
         },
     },
 };
@@ -289,4 +289,36 @@ fn a_member_that_knows_of_no_change_does_not_remove_a_voter() {
     group.pass(5_000);
     assert!(group.sent("Recovery").iter().any(|it| it.to == behind));
     assert!(!group.hosts[&newcomer].lifecycle.iter().any(|it| matches!(it, Lifecycle::Removed(_))));
+}
+
+#[test]
+fn a_former_member_is_added_again_by_a_leader_that_its_log_does_not_name() {
+    let mut group = Group::new(Kind::Raft);
+    let (first, former, next) = (group.leader, group.follower, group.third);
+    let change = |group: &mut Group, by: NodeId, voters: Vec<NodeId>, learners: Vec<NodeId>| {
+        group.announce(FEATURE_USERS | FEATURE_FORMAT_3);
+        group.pass(5);
+        for node in voters.iter().chain(&learners) {
+            group.host(by).shard.set_address(*node, Some(format!("node-{node}:1")));
+        }
+        let on = Index(group.status(by).configuration.unwrap().index);
+        let (now, goal) = (group.now, Goal { voters: voters.into(), learners: learners.into() });
+        group.host(by).shard.change(now, GROUP, on, goal).unwrap();
+        group.pass(2_000);
+    };
+    change(&mut group, first, vec![first], vec![former]);
+    change(&mut group, first, vec![first], vec![]);
+    // It has caught up to its removal, and learns that this is committed, but gets nothing further.
+    let log = group.host(first).copy_disk();
+    group.host(former).restore_disk(log);
+    group.restart(former);
+    group.host(former).shard.ctx.peers.may_lie.insert(next);
+    group.lose(move |sent| sent.to == former && sent.name != "Heartbeat");
+    change(&mut group, first, vec![first], vec![former]);
+    group.disconnect(former);
+    group.lose(|_| false);
+    change(&mut group, first, vec![next], vec![former]);
+    group.disconnect(first);
+    group.connect(former);
+    group.within(10_000, |it| it.hosts[&former].log.len() == it.hosts[&next].log.len());
 }

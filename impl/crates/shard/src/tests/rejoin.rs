@@ -1,6 +1,7 @@
 //! Raft members that lost their disks recover beside a quorum, whatever the others do.
 
 use super::group::{GROUP, Group, Kind};
+use crate::Lifecycle;
 use roadstead_base::{api_types::GroupState, settings::Limits};
 use roadstead_spec::{
     Index, NodeId,
@@ -167,4 +168,26 @@ fn a_restored_follower_does_not_take_the_response_to_its_former_process() {
     group.pass(50);
     group.host(leader).applier_stalls = false;
     assert_eq!(group.count(write, 1_000), 2);
+}
+
+#[test]
+fn a_voter_that_believes_an_outdated_notice_of_its_removal_goes_on_recovering() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, voter, learner) = (group.leader, group.follower, group.third);
+    change(&mut group, vec![learner]);
+    group.host(leader).shard.set_address(voter, Some("voter:1".to_owned()));
+    group.disconnect(learner);
+    let (now, on) = (group.now, Index(group.status(leader).configuration.unwrap().index));
+    let goal = Goal { voters: vec![leader, voter].into(), learners: vec![learner].into() };
+    group.host(leader).shard.change(now, GROUP, on, goal).unwrap();
+    group.pass(1_000);
+    group.disconnect(voter);
+    group.within(10_000, |it| it.leads().is_none());
+    group.disconnect(leader);
+    group.connect(learner);
+    group.host(voter).replace_disk();
+    group.restart(voter);
+    group.within(10_000, |it| it.hosts[&voter].lifecycle.contains(&Lifecycle::Removed(GROUP)));
+    group.connect(leader);
+    group.within(10_000, |it| it.status(leader).leader.is_some());
 }
