@@ -186,8 +186,13 @@ fn a_voter_that_believes_an_outdated_notice_of_its_removal_goes_on_recovering() 
     group.disconnect(leader);
     group.connect(learner);
     group.host(voter).replace_disk();
+    group.host(voter).lifecycle.clear();
     group.restart(voter);
     group.within(10_000, |it| it.hosts[&voter].lifecycle.contains(&Lifecycle::Removed(GROUP)));
+    // The request that a new connection prompts is lost, so only a timeout repeats it.
+    group.lose(|sent| sent.name == "Recovery");
     group.connect(leader);
+    group.pass(1_000);
+    group.lose(|_| false);
     group.within(10_000, |it| it.status(leader).leader.is_some());
 }
