@@ -71,6 +71,7 @@ impl<'a> Group<'a> {
                 0 => self.compact().await,
                 1 => self.read_history(&mut session).await,
                 2..5 => drop(self.list(&mut session, !chance(4)).await),
+                _ if self.is_reserved.get() => {}
                 _ => drop(self.write(&mut session).await),
             }
         }

@@ -44,6 +44,10 @@ pub(in crate::sim) const NAME: &str = "the restore workload";
 pub(super) const LEASE: i64 = 7;
 pub(super) const LEASE_TTL: i64 = 3600;
 
+/// Every write is a compare-and-swap. On a slow link, the clients could win each round against a
+/// write that the workload waits for, so they stop writing after this many attempts.
+const CONTENDED_ATTEMPTS: u32 = 8;
+
 /// A `kv` group or a tenant, and what its clients know of it.
 pub(super) struct Group<'a> {
     etcd: &'a Etcd,
@@ -55,6 +59,8 @@ pub(super) struct Group<'a> {
     cached: Cell<i64>,
     /// Clients are busier meanwhile.
     is_restoring: Cell<bool>,
+    /// Clients only read meanwhile; see [`CONTENDED_ATTEMPTS`].
+    is_reserved: Cell<bool>,
     /// Backups that have not been restored in place.
     backups: RefCell<Vec<Backup>>,
 }
@@ -130,6 +136,7 @@ impl<'a> Group<'a> {
             timeline: from.into(),
             cached: Cell::new(0),
             is_restoring: Cell::new(false),
+            is_reserved: Cell::new(false),
             backups: RefCell::default(),
         }
     }
@@ -173,7 +180,17 @@ impl<'a> Group<'a> {
     }
 
     pub(super) async fn await_write(&self) -> i64 {
-        retry(async || self.write(&mut self.session()).await).await
+        let mut attempts = 0;
+        let write = retry(async || {
+            attempts += 1;
+            if attempts > CONTENDED_ATTEMPTS && !self.is_reserved.replace(true) {
+                tracing::info!(group = self.id(), "the clients yield to an awaited write");
+            }
+            self.write(&mut self.session()).await
+        });
+        let revision = write.await;
+        self.is_reserved.set(false);
+        revision
     }
 
     async fn await_read(&self) {
