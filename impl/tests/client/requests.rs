@@ -471,6 +471,19 @@ fn a_mute_node_is_passed_over_by_the_next_request() {
     });
 }
 
+#[test]
+fn a_caller_with_its_own_timeout_moves_on_from_silent_nodes() {
+    run(async {
+        let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let silent = scripted(1, |_| Act::Silence);
+        let node = scripted(2, |_| Act::Answer(Said::Done));
+        let addresses = [mute.local_addr().unwrap(), silent.address, node.address];
+        let group = client(&addresses).with_timeout(Duration::from_secs(3600));
+        while tokio::time::timeout(Duration::from_millis(100), group.write("w")).await.is_err() {}
+        assert!(!node.heard.borrow().is_empty());
+    });
+}
+
 /// The deadline falls into an attempt to connect: the error names why the one before failed.
 #[test]
 fn an_attempt_that_is_cut_short_does_not_hide_the_reason() {

@@ -6,13 +6,16 @@
 use super::{
     GroupClient, Shared,
     link::{InFlight, Link, NotBegun, Purpose, Reply},
-    nodes::Nodes,
+    nodes::{Endpoint, Nodes},
     outcome::{Answer, Outcome, Rejected, Unknown},
     target::Target,
 };
 use bytes::Bytes;
 use roadstead_net::port::Backoff;
-use roadstead_rt::time::{Instant, sleep_until, timeout_at};
+use roadstead_rt::{
+    Wait,
+    time::{Instant, sleep_until, timeout_at},
+};
 use roadstead_spec::{
     GroupId, Index, Term,
     wire::{
@@ -222,10 +225,17 @@ impl<'a> Attempts<'a> {
         let Some((at, endpoint)) = self.nodes.at(self.target) else {
             return Ok(End::Rejected(Rejected::NoEndpoints));
         };
+        let wait = Wait::begin(|| self.nodes.rotate(self.target, at));
+        let result = self.attempt_at(at, &endpoint).await;
+        wait.end();
+        result
+    }
+
+    async fn attempt_at(&self, at: usize, endpoint: &Endpoint) -> Result<End, Verdict> {
         let link = match endpoint.open_link() {
             Some(link) => Ok(Ok(link)),
             // Boxed, or the future of every request would have the size of a TLS handshake.
-            None => timeout_at(self.request.deadline, Box::pin(self.nodes.link(&endpoint))).await,
+            None => timeout_at(self.request.deadline, Box::pin(self.nodes.link(endpoint))).await,
         };
         let link = match link {
             Ok(Ok(link)) => link,

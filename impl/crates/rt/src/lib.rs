@@ -11,9 +11,11 @@ pub mod task;
 pub mod tcp;
 pub mod time;
 pub mod unix;
+mod wait;
 pub mod worker;
 
 pub use task::{spawn, spawn_local};
+pub use wait::Wait;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use roadstead_base::env::{self, Instant};

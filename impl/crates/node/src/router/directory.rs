@@ -116,6 +116,18 @@ impl State {
         hosts.sort_by_key(|it| (Some(*it) != cached, Some(it.peer) <= self.slow));
         hosts
     }
+
+    pub(super) fn forget(&mut self, group: GroupId, host: Host) {
+        if self.hosts.get(&group) == Some(&host) {
+            self.hosts.remove(&group);
+        }
+    }
+
+    /// The host has not responded before the deadline, or before the caller gave up.
+    pub(super) fn avoid(&mut self, group: GroupId, host: Host) {
+        self.forget(group, host);
+        self.slow = Some(host.peer);
+    }
 }
 
 impl Handle {

@@ -5,12 +5,13 @@ use super::{
     directory::{Host, Link, Path, ROUTING},
     is_about_the_replica,
 };
-use crate::{Handle, MemberReport};
+use crate::{Handle, MemberReport, survey::NoReport};
 use roadstead_base::{
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
     restore,
 };
+use roadstead_rt::Wait;
 use roadstead_shard::Operation;
 use roadstead_spec::{
     GroupId,
@@ -94,21 +95,19 @@ impl Handle {
     ) -> Outcome {
         let is_renewal = roadstead_kv::tenant::is_renewal(operation.payload());
         let hop = host.hop(kind).requiring(required_features(&operation)).renewing(is_renewal);
+        let wait = Wait::begin(|| self.directory.lock().avoid(group, host));
         let outcome = self.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
+        wait.end();
         let is_slow = matches!(
             outcome,
             Outcome::Plain(
                 Response::Unknown { .. } | Response::Rejected(Rejection::DeadlineExceeded)
             )
         );
-        if is_slow || is_about_the_replica(&outcome) {
-            let mut state = self.directory.lock();
-            if state.hosts.get(&group) == Some(&host) {
-                state.hosts.remove(&group);
-            }
-            if is_slow {
-                state.slow = Some(host.peer);
-            }
+        if is_slow {
+            self.directory.lock().avoid(group, host);
+        } else if is_about_the_replica(&outcome) {
+            self.directory.lock().forget(group, host);
         }
         outcome
     }
@@ -118,8 +117,14 @@ impl Handle {
     pub async fn remote_member(&self, group: GroupId) -> Option<MemberReport> {
         let hosts = self.directory.lock().candidates(group);
         for host in hosts {
-            if let Ok(Some(report)) = self.member_report(Some(host.peer), group).await {
-                return Some(report);
+            let avoid = || self.directory.lock().avoid(group, host);
+            let wait = Wait::begin(avoid);
+            let report = self.member_report(Some(host.peer), group).await;
+            wait.end();
+            match report {
+                Ok(Some(report)) => return Some(report),
+                Err(NoReport::Unanswered) => avoid(),
+                Ok(None) | Err(NoReport::NotAsked) => {}
             }
         }
         None

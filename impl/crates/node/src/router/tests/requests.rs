@@ -2,6 +2,7 @@
 
 use super::{links::linked, *};
 use crate::tests::{Clock, led_by, options, raft, responding, start, until};
+use futures_util::FutureExt;
 use roadstead_base::restore::{Message, Order};
 use roadstead_kv::NodeRequest;
 use roadstead_spec::wire::body::FEATURE_FORMAT_3;
@@ -191,6 +192,29 @@ fn searches_follow_hints_and_avoid_a_slow_peer() {
                 let _ = search(&node).await;
             }
             assert_eq!(*sent.borrow(), Vec::from_iter(peers.iter().copied().map(hop)));
+        }
+    });
+}
+
+#[test]
+fn searches_avoid_a_peer_on_which_a_caller_has_given_up() {
+    run(async {
+        let clock = Clock::stop();
+        for (is_report, millis, first) in [(false, 49, 2), (false, 50, 3), (true, 50, 3)] {
+            let mut unanswered = Vec::new();
+            let node = linked(scripted(move |it| unanswered.push(it)), &[ROUTING; 2]);
+            node.directory.lock().hosts.insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
+            let mut call = Box::pin(async {
+                if is_report {
+                    _ = node.remote_member(id(1)).await
+                } else {
+                    _ = search(&node).await
+                }
+            });
+            assert!((&mut call).now_or_never().is_none());
+            clock.advance_ms(millis);
+            drop(call);
+            assert_eq!(node.directory.lock().candidates(id(1))[0].peer, NodeId(first));
         }
     });
 }
