@@ -112,6 +112,8 @@ pub(super) struct Cluster {
     pub(super) workloads: Workloads,
     /// Groups that wait for an operator, and may.
     pub(super) waiting: BTreeSet<GroupId>,
+    /// When each group's quorum last needed a node with a permanent fault.
+    pub(super) needed_faulty: BTreeMap<GroupId, Micros>,
     pub(super) spoiler: Spoiler,
     pub(super) liar: Option<Liar>,
     pub(super) hears_twin: BTreeSet<NodeId>,
@@ -160,6 +162,7 @@ impl Cluster {
             survey: Survey::default(),
             workloads: Workloads::default(),
             waiting: BTreeSet::new(),
+            needed_faulty: BTreeMap::new(),
             spoiler: Spoiler::new(plan.bug),
             liar: plan.liar.filter(|_| plan.twin.is_none()).map(liar),
             hears_twin: BTreeSet::new(),

@@ -47,22 +47,17 @@ impl Cluster {
         what: &str,
         mut is_done: impl FnMut(&mut Self) -> bool,
     ) -> bool {
-        // A quorum that needs a faulty node may still make slow progress, and replace that node.
-        // The bound applies only from then on.
-        let mut needed_faulty = None;
         while self.evidence.broken.is_none() && !self.waiting.contains(&group) {
             if is_done(self) {
                 return true;
             } else if self.now <= self.deadline {
-                if self.needs_faulty_node(group) {
-                    needed_faulty = Some(self.now);
-                }
+                self.note_faulty_quorums();
                 self.run(self.now + POLL);
             } else if let Some(excuse) = self.may_wait(group) {
                 self.tally.excuse(excuse);
                 self.waiting.insert(group);
                 self.deadline = self.now + BOUND;
-            } else if let Some(until) = needed_faulty.take() {
+            } else if let Some(until) = self.needed_faulty.remove(&group) {
                 self.deadline = self.deadline.max(until + BOUND);
             } else {
                 let (seconds, states) = (BOUND / SECOND, self.states(group));
@@ -72,8 +67,16 @@ impl Cluster {
         false
     }
 
-    fn needs_faulty_node(&self, group: GroupId) -> bool {
-        self.plan.ending == Ending::Permanent && self.may_wait(group) == Some(Excuse::NoQuorum)
+    /// A quorum that needs a faulty node may still make slow progress, and replace that node. The
+    /// bound applies only from then on, to whichever requirement is open by that time.
+    fn note_faulty_quorums(&mut self) {
+        for group in &self.plan.groups {
+            if self.plan.ending == Ending::Permanent
+                && self.may_wait(*group) == Some(Excuse::NoQuorum)
+            {
+                self.needed_faulty.insert(*group, self.now);
+            }
+        }
     }
 
     fn may_wait(&self, id: GroupId) -> Option<Excuse> {
