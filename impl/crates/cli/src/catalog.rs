@@ -104,10 +104,13 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
             }
             applied => *catalog.insert(applied?.head.lineage.group),
         };
-        text = format!(
-            "the catalog is group {id}; it adopted {count} existing groups, and pinned them to \
-             their current nodes, so they are not moved or repaired automatically\n"
-        );
+        text = match count {
+            0 => format!("the catalog is group {id}; no further groups needed to be adopted\n"),
+            _ => format!(
+                "the catalog is group {id}; it adopted {count} existing groups, and pinned them \
+                 to their current nodes, so they are not moved or repaired automatically\n"
+            ),
+        };
         text += if rebuild {
             "replica moves are paused; check `roadstead status`, and run `roadstead cluster \
              resume`"

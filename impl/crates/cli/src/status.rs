@@ -416,6 +416,19 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
     }
 
     #[test]
+    fn a_lost_quorum_comes_before_the_advice_to_move_replicas() {
+        let member =
+            |id, peers: &[u32]| node(id, peers, vec![group(1, Role::Follower, None, 2, 5)]);
+        for (answers, is_lost) in
+            [(vec![member(1, &[])], true), (vec![member(1, &[2]), member(2, &[1])], false)]
+        {
+            let text = text(&answers, false);
+            assert!(text.contains("node replace 3"), "{text}");
+            assert_eq!(text.contains("restore the quorum first"), is_lost, "{text}");
+        }
+    }
+
+    #[test]
     fn advice_for_a_recovering_member_is_printed_once() {
         let replicas = |role| Vec::from_iter((1..=3).map(|id| group(id, role, Some(1), 2, 5)));
         let (mut recovering, reasons) = (replicas(Role::None), ["rekey it", "rekey it", "copying"]);

@@ -142,7 +142,7 @@ pub enum Refusal {
     #[error(
         "the data directory of node {node} (boot {boot}) lacks data that it had in boot {met}: it \
          is an older copy, or two copies are running; the node rejoins automatically once it has \
-         contacted every other member of its groups"
+         recovered from the other members of its groups"
     )]
     OlderCopy {
         /// Which node.

@@ -72,7 +72,9 @@ impl<'a> Explainer<'a> {
             .or_else(|| self.of_tenants(cause, first, &named))
             .unwrap_or_else(|| (cause.name().to_owned(), String::new()));
         let advice = match cause {
-            Cause::NodeDown(id) | Cause::Pinned(id) => self.without_spare(id).unwrap_or(advice),
+            Cause::NodeDown(id) | Cause::Pinned(id) => {
+                self.without_spare(id).unwrap_or(advice) + self.precondition_of_moves()
+            }
             _ => advice,
         };
         let shown = groups.iter().take(NAMED_MAX);
@@ -132,6 +134,15 @@ impl<'a> Explainer<'a> {
              replace {dead} NEW`, because no running node can take over its replica of group \
              {group}"
         ))
+    }
+
+    fn precondition_of_moves(self) -> &'static str {
+        let has = |cause| self.verdict.causes.contains_key(&cause);
+        if has(Cause::NoQuorum) || has(Cause::CatalogUnavailable) {
+            "; replicas cannot move without a quorum, so restore the quorum first"
+        } else {
+            ""
+        }
     }
 
     fn of_node(self, cause: Cause) -> Option<(String, String)> {
@@ -207,8 +218,9 @@ impl<'a> Explainer<'a> {
             Cause::CatalogUnavailable => say!(
                 "the catalog has no quorum, or no leader",
                 "reads and writes do not need it, but repairs and administrative changes wait; an \
-                 election takes a few seconds; if this persists, start its voters, and only if \
-                 most are permanently lost, run `roadstead cluster adopt --rebuild`",
+                 election takes a few seconds; if this persists, start its voters; only if most \
+                 are permanently lost, or cannot recover from a lost or older data directory, run \
+                 `roadstead cluster adopt --rebuild`",
             ),
             Cause::CatalogDegraded => say!(
                 "the catalog works, but with reduced fault tolerance",

@@ -30,8 +30,8 @@ pub(super) fn explain(reason: &CloseReason) -> String {
     match reason {
         CloseReason::Refused(Refusal::OlderCopy { node, met, boot }) => format!(
             "the data directory of node {node} replaces a lost one, is an older copy, or two \
-             copies are running (boot {boot}, last seen in boot {met}); the node rejoins \
-             automatically once it has contacted every other member of its groups"
+             copies are running (in boot {boot}, it lacks data that it had in boot {met}); the node \
+             rejoins automatically once it has recovered from the other members of its groups"
         ),
         CloseReason::Refused(Refusal::Outdated { .. }) => {
             format!("{reason}, or replaces a lost one; this is expected after a disk replacement")

@@ -156,7 +156,7 @@ impl Membership {
         if self.absent.contains(&peer) {
             format!("{peer} (does not have the group)")
         } else if self.out_of_order.contains(&peer) {
-            format!("{peer} (not participating: check its status)")
+            format!("{peer} (running, but not participating: check its status)")
         } else {
             peer.to_string()
         }

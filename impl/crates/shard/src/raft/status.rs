@@ -78,11 +78,10 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
         let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
         return Some(format!(
-            "this node's data directory is new or an older copy, so its replica is recovering; it \
-             rejoins when a quorum of the other members has a leader, or when all of them have \
-             responded: {verb} node {}; a node does not respond if it is itself recovering, \
-             rejects this node, or knows it as the group's only voter; see \"Lost and damaged \
-             disks\" in docs/operate/disks.md",
+            "this node's data directory is new or an older copy, so its replica is recovering; \
+             {verb} node {}; the replica rejoins when a quorum of the other members has a leader, \
+             or when all of them have responded; if they are all running and this persists, see \
+             \"Lost and damaged disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));
     }
