@@ -150,7 +150,7 @@ impl Node {
             ("POST", _, Some(id)) if path.ends_with("/lead") => {
                 match self.leadership.lock().unwrap().transfer(self.id, body) {
                     Ok(leader) => (200, json!({"id": id, "leader": leader})),
-                    Err(error) => refuse(ErrorCode::Unavailable, error),
+                    Err((code, error)) => refuse(code, error),
                 }
             }
             ("DELETE", _, Some(id)) => {

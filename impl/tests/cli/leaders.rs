@@ -1,7 +1,7 @@
 //! A leader may change between a command's look at a group and its request for a transfer.
 
 use crate::admin::{ADD, cluster, roadstead};
-use roadstead::api::types::NextLeader;
+use roadstead::api::types::{ErrorCode, NextLeader};
 use std::process::Output;
 
 const COMMANDS: [&str; 3] = ["group lead 9 --to 1", "node drain 2", "group balance --leaders-only"];
@@ -13,6 +13,8 @@ pub(crate) struct Leadership {
     term: u64,
     /// It is elected when the first request for a transfer arrives.
     next: Option<u32>,
+    /// The former leader has left the group by then.
+    is_removed: bool,
     /// For so many looks at the group nobody leads.
     leaderless: usize,
     /// What the leader answers in place of a transfer.
@@ -31,16 +33,23 @@ impl Leadership {
         ((self.leaderless == 0).then_some(self.leader), self.term)
     }
 
-    pub(crate) fn transfer(&mut self, asked: u32, body: &[u8]) -> Result<u32, &'static str> {
+    pub(crate) fn transfer(
+        &mut self,
+        asked: u32,
+        body: &[u8],
+    ) -> Result<u32, (ErrorCode, &'static str)> {
         self.asked.push(asked);
         if let Some(next) = self.next.take() {
             (self.leader, self.term, self.leaderless) = (next, self.term + 1, 5);
+            if self.is_removed {
+                return Err((ErrorCode::NoSuchGroup, "the group is not on this node"));
+            }
         }
         if self.leader != asked || self.leaderless > 0 {
-            return Err("this node does not lead the group");
+            return Err((ErrorCode::Unavailable, "this node does not lead the group"));
         }
         let NextLeader { to } = serde_json::from_slice(body).unwrap();
-        self.refusal.map_or(Ok(to), Err)
+        self.refusal.map_or(Ok(to), |why| Err((ErrorCode::Unavailable, why)))
     }
 }
 
@@ -59,6 +68,16 @@ fn the_next_leader_is_asked_also_if_it_is_the_same_node() {
         let (output, asked) = run(command, Leadership { next: Some(next), ..Leadership::of(2) });
         assert!(output.status.success(), "{command}: {output:?}");
         assert_eq!(asked, [2, next], "{command}");
+    }
+}
+
+#[test]
+fn the_successor_of_a_removed_leader_is_asked() {
+    for command in COMMANDS {
+        let leadership = Leadership { next: Some(3), is_removed: true, ..Leadership::of(2) };
+        let (output, asked) = run(command, leadership);
+        assert!(output.status.success(), "{command}: {output:?}");
+        assert_eq!(asked, [2, 3], "{command}");
     }
 }
 

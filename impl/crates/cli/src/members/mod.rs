@@ -358,8 +358,11 @@ pub(super) async fn pause(begun: Instant) {
     sleep((begun.elapsed() / 4).clamp(LOOK_AGAIN, REPORT)).await;
 }
 
+/// Whether a request to a group's leader may succeed after another look at the group. A leader that
+/// has just removed itself no longer has the group.
 pub(super) const fn is_transient(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::Unavailable | ErrorCode::Busy | ErrorCode::OutcomeUnknown)
+    use ErrorCode::{Busy, NoSuchGroup, OutcomeUnknown, Unavailable};
+    matches!(code, Unavailable | Busy | OutcomeUnknown | NoSuchGroup)
 }
 
 fn another_change(seen: &Seen) -> Failure {
