@@ -80,8 +80,9 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
         return Some(format!(
             "this node's data directory is new or an older copy, so its replica is recovering; \
              {verb} node {}; the replica rejoins when a quorum of the other members has a leader, \
-             or when all of them have responded; if they are all running and this persists, see \
-             \"Lost and damaged disks\" in docs/operate/disks.md",
+             or when all of them have responded; a running node does not respond if it is also \
+             recovering, if it rejects this node, or if this node had become the group's only \
+             voter before the data loss; see \"Lost and damaged disks\" in docs/operate/disks.md",
             silent.join(", ")
         ));
     }
