@@ -11,7 +11,7 @@ use roadstead::{
     shard::{Operation, Trouble},
 };
 use roadstead_harness::embedded::DEADLINE;
-use roadstead_kv::{HeldLease, KvError, NodeRequest, UsersVersion, decode};
+use roadstead_kv::{HeldLease, KvError, NodeRequest, decode};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
 use roadstead_spec::{Index, wire::body::Consistency};
 use roadstead_tools::timing_target;
@@ -149,13 +149,33 @@ async fn leases_outlive_leaders_and_never_expire_early(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-/// Group 3 times leases itself until a node has met all members and has recorded that there.
-async fn can_borrow(cluster: &Cluster, node: NodeId) -> Option<()> {
-    let bytes = NodeRequest::UsersVersion.encode();
-    let query = Operation::Query { bytes, consistency: Consistency::Stale };
+/// What group 3 has of lease 7.
+async fn routed_lease(cluster: &Cluster, node: NodeId) -> HeldLease {
+    let bytes = NodeRequest::Leases(vec![7]).encode();
+    let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
     let answer = cluster.node(node).handle().request_as_node(None, group(3), query, DEADLINE).await;
-    let version: Result<UsersVersion, KvError> = decode(&answer.answer().ok()?).unwrap();
-    version.unwrap().provenance.map(drop)
+    let held: Result<Vec<HeldLease>, KvError> = decode(&answer.answer().unwrap()).unwrap();
+    held.unwrap()[0]
+}
+
+/// With a timer of its own, the routed group would delete the key during the lease's grace period.
+#[tokio::test]
+async fn a_routed_group_borrows_a_lease_although_a_member_has_never_started() {
+    let groups = [1, 3].map(|id| (id, NODES.into())).into();
+    let mut cluster = Cluster::stopped(Protocol::Raft, DEADLINE, groups, routes(1, &[(ROUTED, 3)]));
+    for node in &NODES[..2] {
+        cluster.start_node(*node).await;
+    }
+    let (node, kv) = (NODES[0], cluster.kv(NODES[0]).await);
+    until("both groups to serve", || async {
+        kv.clone().put(put("one", "")).await.ok()?;
+        kv.clone().put(put(ROUTED, "")).await.ok()
+    })
+    .await;
+    LeaseClient::new(cluster.channel(node).await).lease_grant(grant(7, 600)).await.unwrap();
+    kv.clone().put(with_lease(ROUTED, 7)).await.unwrap();
+    assert_eq!(routed_lease(&cluster, node).await.lender, Some(1));
+    cluster.shutdown().await;
 }
 
 /// Goal: a group that has borrowed a lease has no lease of its own, whoever names that group.
@@ -164,7 +184,6 @@ async fn a_borrowed_lease_is_one_with_its_original(protocol: Protocol) {
     let node = cluster.follower(1).await;
     let (mut leases, mut kv) =
         (LeaseClient::new(cluster.channel(node).await), cluster.kv(node).await);
-    until("group 3 to borrow", || can_borrow(&cluster, node)).await;
     for group in ["1", "3"] {
         leases.lease_grant(grant(7, 60)).await.unwrap();
         for key in ["one", ROUTED] {
@@ -204,13 +223,7 @@ async fn a_renewal_reaches_a_group_that_its_node_is_still_copying() {
     let mut leases = LeaseClient::new(cluster.channel(host).await);
     leases.lease_grant(grant(7, 600)).await.unwrap();
     leases.lease_grant(with("roadstead-group", "3", grant(7, 600))).await.unwrap();
-    let renewed = async || {
-        let bytes = NodeRequest::Leases(vec![7]).encode();
-        let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
-        let answer = node.request_as_node(None, group(3), query, DEADLINE).await;
-        let held: Result<Vec<HeldLease>, KvError> = decode(&answer.answer().unwrap()).unwrap();
-        held.unwrap()[0].renewed
-    };
+    let renewed = async || routed_lease(&cluster, host).await.renewed;
     let members = node.group(group(3)).await.unwrap().configuration.unwrap();
     let goal = members.unchanged().with_learner(joiner.0).goal();
     node.change_members(group(3), Index(members.index), &goal).await.unwrap();

@@ -88,6 +88,20 @@ impl Cluster {
         groups: Vec<(i32, Vec<NodeId>)>,
         etcd: EtcdConfig,
     ) -> Self {
+        let mut cluster = Self::stopped(protocol, request_timeout, groups, etcd);
+        for id in cluster.ids() {
+            cluster.start_node(id).await;
+        }
+        cluster
+    }
+
+    /// The same before any node has started.
+    pub(crate) fn stopped(
+        protocol: Protocol,
+        request_timeout: Duration,
+        groups: Vec<(i32, Vec<NodeId>)>,
+        etcd: EtcdConfig,
+    ) -> Self {
         // Longer elections than the fast ones: a debug build on a busy machine stalls.
         let timers = Timers {
             request_timeout,
@@ -96,12 +110,7 @@ impl Cluster {
             ..Timers::fast()
         };
         let nodes = Nodes::new(protocols::nodes(protocol).len());
-        let mut cluster =
-            Self { protocol, timers, nodes, groups, etcd, abandoned: None, copy_rate: None };
-        for id in cluster.ids() {
-            cluster.start_node(id).await;
-        }
-        cluster
+        Self { protocol, timers, nodes, groups, etcd, abandoned: None, copy_rate: None }
     }
 
     /// A group of all nodes.

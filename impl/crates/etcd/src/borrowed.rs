@@ -89,12 +89,13 @@ impl Etcd {
         // The key would end with others that the user may not delete.
         self.may(asked, first, &Request::Lease(LeaseRequest::MayRevoke { id })).await?;
         let can_borrow = self.users_version(asked, group, true).await?.provenance.is_some()
-            || self.0.is_upgraded(group).await;
+            || !self.0.has_old_nodes(group).await?;
         let borrowed = if can_borrow {
             let borrow = NodeRequest::BorrowLease { id, ttl, lender: first.get() };
             self.0.node_write(asked, group, &borrow).await
         } else {
-            // A member may not know that command. Then the group counts the time itself.
+            // Release 0.2 lacks that command, so the group gets a timer of its own. That timer
+            // misses the lender's grace periods, which is why a silent member is not reason enough.
             let grant = Request::Lease(LeaseRequest::Grant { id, ttl });
             self.0.write(asked, group, &grant).await?.response().map(drop)
         };

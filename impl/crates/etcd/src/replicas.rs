@@ -97,6 +97,19 @@ impl Shared {
         self.handle.peers_met().await.into_values().any(|is_new| !is_new)
     }
 
+    /// Whether there is evidence that a group is served by a release without `NodeRequest`. Unlike
+    /// in [`Self::is_upgraded`], a member that this node has never met counts as current. If it is
+    /// not, a Raft leader stops replicating to it.
+    pub(super) async fn has_old_nodes(&self, group: GroupId) -> Result<bool, Status> {
+        // In this order, a peer that connects in between is not missed.
+        let absent = self.handle.absent_old_peers().await;
+        if self.has_old_peers().await {
+            return Ok(true);
+        }
+        let is_absent = |id: u32| absent.contains(&NodeId(id));
+        Ok(!absent.is_empty() && self.standing(group).await?.everybody().into_iter().any(is_absent))
+    }
+
     /// Whether a group, wherever it is, may get its first `NodeRequest` command: each member has
     /// said that it knows these, and no peer that it does not. Silence is not enough, since a
     /// member that is down will apply the log, too.

@@ -22,6 +22,7 @@ pub(crate) enum RelayCommand {
     },
     Respond(PeerCall, Response),
     PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
+    AbsentOldPeers(oneshot::Sender<Vec<NodeId>>),
     Connected(oneshot::Sender<Vec<NodeId>>),
     CanRelay(oneshot::Sender<bool>),
     Tls(oneshot::Sender<Option<roadstead_net::tls::NodeTls>>),
@@ -67,6 +68,13 @@ impl Handle {
     #[doc(hidden)]
     pub async fn peers_met(&self) -> BTreeMap<NodeId, bool> {
         self.ask(|reply| Command::Relay(RelayCommand::PeersMet(reply))).await.unwrap_or_default()
+    }
+
+    /// The peers that last ran an earlier release, and have not connected since this node started.
+    #[doc(hidden)]
+    pub async fn absent_old_peers(&self) -> Vec<NodeId> {
+        let ask = |reply| Command::Relay(RelayCommand::AbsentOldPeers(reply));
+        self.ask(ask).await.unwrap_or_default()
     }
 
     /// Whether a request can be relayed to some peer.
@@ -115,6 +123,7 @@ impl EventLoop {
             }
             RelayCommand::Respond(call, response) => self.shard.respond(call, response),
             RelayCommand::PeersMet(reply) => drop(reply.send(self.shard.peers_met())),
+            RelayCommand::AbsentOldPeers(reply) => drop(reply.send(self.shard.absent_old_peers())),
             RelayCommand::Connected(reply) => {
                 let met = self.shard.peers_met().into_keys();
                 let _ = reply.send(met.filter(|it| self.peers.introductions.is_up(*it)).collect());

@@ -16,6 +16,9 @@ use roadstead_spec::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Features whose commands can enter a log before all members were met.
+const ASSUMED: [u64; 2] = [FEATURE_USERS, FEATURE_FORMAT_3];
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Features {
@@ -53,9 +56,14 @@ impl Features {
     /// Whether a peer is too old to join these members. Once none of them lacks a feature, the log
     /// may hold commands that need it.
     pub(crate) fn bars(&self, peer: NodeId, members: &[NodeId]) -> bool {
-        [FEATURE_USERS, FEATURE_FORMAT_3].into_iter().any(|feature| {
+        ASSUMED.into_iter().any(|feature| {
             self.may_lack(peer, feature) && !members.iter().any(|it| self.may_lack(*it, feature))
         })
+    }
+
+    /// The features that a log may require, although the peer's last hello was without them.
+    pub(crate) fn missing_for_log(&self, peer: NodeId) -> u64 {
+        ASSUMED.into_iter().filter(|it| self.lacks(peer, *it)).fold(0, |all, it| all | it)
     }
 
     /// Logs, once per peer, that a group is not replicated to it because of its release.

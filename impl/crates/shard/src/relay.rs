@@ -96,6 +96,13 @@ impl Shard {
         met.map(|peer| (peer, !self.ctx.peers.features.may_lack(peer, FEATURE_USERS))).collect()
     }
 
+    /// The peers that last ran an earlier release, and have not connected since this node started.
+    #[doc(hidden)]
+    pub fn absent_old_peers(&self) -> Vec<NodeId> {
+        let features = &self.ctx.peers.features;
+        features.met_before_format_3.iter().copied().filter(|it| !features.is_known(*it)).collect()
+    }
+
     /// Whether frames can be sent to a peer.
     pub fn is_connected_to(&self, peer: NodeId) -> bool {
         self.ctx.peers.links.contains(&peer)

@@ -32,7 +32,7 @@ use roadstead_spec::{
     trace::{Content, Fact},
     wire::{
         BODY_OVERHEAD_BYTES_MAX, FEATURE_NUMBERS, FRAME_BYTES_MAX, Lane, Limits,
-        body::{EntryKind, FEATURE_FORMAT_3, Numbered, PAYLOAD_HEADER_BYTES, encode_raft_with},
+        body::{EntryKind, Numbered, PAYLOAD_HEADER_BYTES, encode_raft_with},
     },
 };
 use roadstead_store::entry::Entry;
@@ -447,11 +447,12 @@ impl Sender<'_> {
     ) {
         // Admission only knows the releases of members that were met. This one would skip the command,
         // and diverge.
-        if ctx.peers.features.lacks(to, FEATURE_FORMAT_3)
+        let missing = ctx.peers.features.missing_for_log(to);
+        if missing != 0
             && entries
                 .clone()
                 .take(append.slice.entries() as usize)
-                .any(|it| self.needs_format_3(it))
+                .any(|it| self.required_features(it) & missing != 0)
         {
             ctx.peers.features.report_too_old(self.core.group, to);
             return append.note_dropped(ctx, self.core, to);
@@ -486,13 +487,13 @@ impl Sender<'_> {
         }
     }
 
-    fn needs_format_3(&self, entry: &Entry) -> bool {
+    fn required_features(&self, entry: &Entry) -> u64 {
         let command = match entry.kind {
             EntryKind::Command => Some(&entry.payload[..]),
             EntryKind::Numbered => Numbered::from_bytes(&entry.payload).ok().map(|it| it.command),
             _ => None,
         };
-        command.is_some_and(|it| self.classifier.required_features(it) & FEATURE_FORMAT_3 != 0)
+        command.map_or(0, |it| self.classifier.required_features(it))
     }
 
     /// Writes a frame, with the header that the connection to the peer speaks.

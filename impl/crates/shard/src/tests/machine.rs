@@ -69,6 +69,7 @@ impl StateMachine for Diary {
     fn required_features(&self) -> fn(&[u8]) -> u64 {
         |command| match command {
             b"new" => roadstead_spec::wire::FEATURE_NUMBERS,
+            b"users" => roadstead_spec::wire::body::FEATURE_USERS,
             b"format 3" => roadstead_spec::wire::body::FEATURE_FORMAT_3,
             _ => 0,
         }

@@ -555,6 +555,36 @@ fn a_command_waits_until_every_member_has_been_met_with_a_release_that_knows_it(
 }
 
 #[test]
+fn a_member_that_turns_out_to_run_0_2_gets_no_command_of_0_3() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, peer) = (group.leader, group.third);
+    group.announce(body::FEATURE_USERS);
+    group.disconnect(peer);
+    group.pass(5);
+    group.host(leader).shard.ctx.peers.features.announced.remove(&peer);
+    let write = group.write(leader, "users");
+    assert!(group.answer(write, 80).answer().is_ok());
+
+    group.connect(peer);
+    group.pass(3_000);
+    assert!(group.status(peer).last < group.status(leader).commit);
+    group.announce(body::FEATURE_USERS);
+    group.level(3_000);
+    group.rests_with(1);
+}
+
+#[test]
+fn only_a_silent_peer_that_ran_an_earlier_release_is_absent_and_old() {
+    let mut group = Group::new(Kind::Raft);
+    let (leader, connected, absent) = (group.leader, group.follower, group.third);
+    let shard = &mut group.host(leader).shard;
+    shard.ctx.peers.features.announced.remove(&absent);
+    assert_eq!(shard.absent_old_peers(), []);
+    shard.set_met_before_format_3([connected, absent]);
+    assert_eq!(shard.absent_old_peers(), [absent]);
+}
+
+#[test]
 fn a_command_of_format_3_never_reaches_an_earlier_release() {
     let mut group = Group::new(Kind::Raft);
     let (leader, peer) = (group.leader, group.third);
