@@ -115,7 +115,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
             "replica moves are paused; check `roadstead status`, and run `roadstead cluster \
              resume`"
         } else {
-            "`roadstead group set IDS --replicas N` lets the controller repair and move groups"
+            "`roadstead group set IDS --replicas N` unpins groups, so that the cluster repairs \
+             and moves them automatically"
         };
     }
     output.value(&json!({ "catalog": catalog, "groups": groups, "done": yes }), |_| text)

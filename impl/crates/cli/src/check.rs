@@ -86,7 +86,7 @@ fn text(report: &Report) -> String {
         report.database.map_or("not opened".to_owned(), |mark| format!("at batch {}", mark.batch));
     let mut text = format!(
         "node {} of cluster {:#034x}, format {}\nlog database {reached}, witness file at batch \
-         {}\n",
+         {} (the last batch recorded as durable)\n",
         identity.node, identity.cluster, identity.format, report.witness.batch
     );
     if !report.groups.is_empty() {

@@ -79,7 +79,8 @@ pub(crate) struct Init {
     /// Data directory on each node, absolute or relative to node.toml
     #[arg(long, value_name = "DIR", default_value = "data")]
     data: String,
-    /// Create nID/data even if --data is outside the node's directory; you then move it there
+    /// Create the initial data directories (n1/data, …) even if --data is outside the node's
+    /// directory; move each to the --data path before the node's first start
     #[arg(long)]
     create_data: bool,
 }

@@ -31,7 +31,8 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Options that say how a file is read. They are those of `etcdutl snapshot restore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Reading {
-    /// Increase the revision of each kv group by this amount, to exceed any that clients have seen
+    /// Add N to the revision of each kv group, so that it exceeds any revision that clients have
+    /// seen; requires --mark-compacted
     #[arg(long, value_name = "N", requires = "mark_compacted", value_parser = clap::value_parser!(i64).range(1..1 << 60))]
     pub(crate) bump_revision: Option<i64>,
     /// Mark the bumped revision as compacted, so that existing watchers must re-read their keys
@@ -231,7 +232,8 @@ impl<'a> Loader<'a> {
                 return Err(Failure::unavailable(
                     why,
                     "the members have lost their data, and are waiting to recover from each \
-                     other; stop the nodes, and restore each with --config \
+                     other; stop the nodes, move their data directories aside, and run \
+                     `roadstead backup restore FILE --config NODE.toml` on each \
                      (docs/operate/disaster-recovery.md)",
                 ));
             }

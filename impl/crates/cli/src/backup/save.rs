@@ -59,7 +59,7 @@ pub(crate) struct Args {
     /// Back up only these group ids or id ranges
     #[arg(long, value_name = "ID,…")]
     group: Vec<List<Ids>>,
-    /// Allow these nodes to be down, because all their groups have replicas on other nodes
+    /// Allow these nodes to be down; use this only if all their groups have replicas on other nodes
     #[arg(long, value_name = "NODE,…")]
     without_node: Vec<List<u32>>,
     /// Read consistency: `linearizable` includes every acknowledged write; `stale` saves one

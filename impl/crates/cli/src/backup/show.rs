@@ -185,7 +185,7 @@ pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
     let verdict = match (source.format, listing.scope) {
         (Format::State, _) => "readable, but its format has no checksum",
         (_, Scope::Cluster) => "intact and complete",
-        (_, Scope::Selection) => "intact, with the groups that were selected",
+        (_, Scope::Selection) => "intact, with the groups that were selected when it was saved",
         (_, Scope::Unknown) => {
             "intact, but the file does not record whether the cluster had other groups"
         }

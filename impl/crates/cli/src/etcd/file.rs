@@ -20,8 +20,8 @@ pub(super) fn read(file: &Path) -> Result<Vec<Setting>, String> {
     let text = input::read_text(file).map_err(|error| error.to_string())?;
     let document = yaml::parse(&text)?;
     let top = entries(&document).ok_or(
-        "expected YAML with lines such as `name: a`; load a file with `ETCD_NAME=a` through \
-         systemd's EnvironmentFile= instead",
+        "expected YAML with lines such as `name: a`; if the file has lines such as \
+         `ETCD_NAME=a`, load it with systemd's EnvironmentFile= instead of --config-file",
     )?;
     let (file, mut settings) = (file.display(), Vec::new());
     for (key, value) in top {

@@ -80,8 +80,8 @@ impl Folder {
         let shown = self.0.display();
         Err(format!(
             "{shown} is an etcd data directory, which Roadstead cannot use and has not modified. \
-             Save a snapshot, move the directory aside, and run `roadstead etcd import SNAPSHOT \
-             --data-dir {shown}` (docs/operate/from-etcd.md)"
+             Save a snapshot while etcd runs, stop etcd, move the directory aside, and run \
+             `roadstead etcd import SNAPSHOT --data-dir {shown}` (docs/operate/from-etcd.md)"
         ))
     }
 

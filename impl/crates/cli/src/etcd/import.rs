@@ -52,7 +52,14 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (members, cluster) = (peers.join(", "), cluster.as_deref().unwrap_or_default());
     output.answer(
         || serde_json::json!({ "items": items, "peers": peers, "sha256": sha256, "cluster": cluster }),
-        || format!("{}: {items} items, for the members {members} of cluster {cluster}\n", dir.display()).into_bytes(),
+        || {
+            format!(
+                "imported {items} key revisions into data directory {}; cluster id {cluster}, \
+                 member addresses {members}\n",
+                dir.display()
+            )
+            .into_bytes()
+        },
     )
 }
 

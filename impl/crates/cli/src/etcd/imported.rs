@@ -84,8 +84,9 @@ pub(super) fn cluster(
     }
     let (own, all) = member::of_flags(flags)?;
     if all.len() > 1 {
-        let why = "the snapshot was restored for a single member, so the listed members would become \
-             separate clusters; list only this member, or restore it again with --initial-cluster";
+        let why = "the snapshot was restored for a single member, so the listed members would \
+             become separate clusters; list only this member, or run `etcdutl snapshot restore` \
+             again with --initial-cluster, into an empty directory";
         return Err(flags.refuse("initial-cluster", why));
     }
     Ok((own, all))

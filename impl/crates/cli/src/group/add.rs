@@ -45,8 +45,7 @@ pub(super) struct Args {
     /// Number of replicas per group, placed automatically
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..))]
     pub(super) replicas: Option<u8>,
-    /// Consensus protocol: raft or pbft. If omitted, pbft as in the configuration file, but raft
-    /// with --replicas 1 to 3
+    /// Consensus protocol: raft or pbft. If omitted: raft with --replicas 1 to 3, otherwise pbft
     #[arg(long, value_name = "PROTOCOL")]
     consensus_protocol: Option<String>,
     /// Service (state machine) that the group runs
@@ -58,7 +57,8 @@ pub(super) struct Args {
     /// Generation of the group; increase it to reuse the id of a removed group
     #[arg(long, default_value_t = 1)]
     generation: u64,
-    /// Stay open to all clients when authentication is enabled, as groups do without a catalog
+    /// Require no login even when authentication is enabled, unless the group has its own users; in
+    /// a cluster without a catalog, this is the default
     #[arg(long)]
     pub(super) public: bool,
     #[command(flatten)]

@@ -125,7 +125,10 @@ pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
                 Ok(mut progress) => {
                     (task, controller) = (progress.tasks.remove(&id), Some(catalog))
                 }
-                Err(_) => output.warn("the catalog's controller is not responding"),
+                Err(_) => output.warn(
+                    "the catalog's controller, which moves and repairs replicas, is not \
+                     responding, so its progress is not shown",
+                ),
             }
         }
         text.extend(

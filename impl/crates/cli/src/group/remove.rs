@@ -49,7 +49,8 @@ pub(super) struct Args {
     /// unreachable
     #[arg(long)]
     even_healthy: bool,
-    /// Delete only this node's unused replica; the node cannot rejoin this incarnation of the group
+    /// Delete only the unused replica on NODE, which then cannot rejoin this incarnation of the
+    /// group
     #[arg(long, value_name = "NODE")]
     only_on: Option<u32>,
     #[command(flatten)]

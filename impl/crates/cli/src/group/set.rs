@@ -11,13 +11,13 @@ pub(super) struct Args {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
-    /// Number of voters to maintain, on nodes that the controller chooses
+    /// Number of voters to maintain, on nodes that the cluster chooses automatically
     #[arg(long, value_name = "COUNT", required_unless_present_any = ["pin", "public", "private"])]
     replicas: Option<usize>,
-    /// Keep the current members, even dead ones
+    /// Do not move or replace the members automatically, even if they are down
     #[arg(long, conflicts_with = "replicas")]
     pin: bool,
-    /// Stay open to all clients when authentication is enabled
+    /// Require no login even when authentication is enabled, unless the group has its own users
     #[arg(long)]
     public: bool,
     /// Undo --public
