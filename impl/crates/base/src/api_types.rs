@@ -346,7 +346,7 @@ pub struct Queues {
     pub writes: u64,
     /// Bytes of those writes.
     pub write_bytes: u64,
-    /// Linearizable reads that are waiting for a quorum to confirm them.
+    /// Reads that are waiting for confirmation by a quorum, or for entries to be applied.
     pub reads: u64,
     /// Peer messages waiting to be processed.
     pub mailbox: u64,

@@ -120,8 +120,8 @@ pub enum CloseReason {
     /// here.
     #[error(
         "a peer uses the legacy header, which supports only group 0, but group 0 does not run on \
-         this node; check `roadstead status` if the group has failed, otherwise add it or set \
-         `header = \"auto\"` on the peer"
+         this node; `roadstead status` shows whether group 0 has failed; if it has not, add it to \
+         this node, or set `header = \"auto\"` on the peer"
     )]
     NoGroupZero,
     /// A request with the legacy header that got no answer.

@@ -65,8 +65,8 @@ pub(super) struct Options {
     /// Fraction of requests that are reads, 0 to 1 [default: 0]
     #[arg(long, value_name = "SHARE", value_parser = share)]
     pub(super) read_share: Option<f64>,
-    /// Make each read a range request for this many keys, which also counts the remaining keys
-    /// (etcd targets only)
+    /// Make each read a range request from a random key to the end, with this limit; the server
+    /// also counts the keys beyond the limit (etcd targets only)
     #[arg(long, value_name = "KEYS", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) page: Option<u32>,
     /// Send each put as a transaction whose comparison succeeds (etcd targets only) [default:
@@ -99,7 +99,8 @@ pub(super) struct Options {
     /// between a client's requests (closed loop only)
     #[arg(long, value_name = "MS", value_parser = interval, conflicts_with = "rate")]
     pub(super) expected_interval_ms: Option<f64>,
-    /// Sign requests and verify responses, as `roadstead kv --verify` does (native targets only)
+    /// Sign requests, and verify a PBFT group's responses with the members' keys from this node
+    /// configuration file (native targets only)
     #[arg(long, value_name = "FILE")]
     pub(super) verify: Option<std::path::PathBuf>,
     /// Connect with TLS [default: true if --cacert is given]

@@ -66,7 +66,7 @@ pub enum Rejected {
     /// The request is larger than allowed.
     #[error(
         "group {group}: the request exceeds the size limit of {limit} bytes; split it, or raise \
-         `limits.max_entry_bytes`"
+         `limits.max_entry_bytes` on all nodes (at most 64 MiB)"
     )]
     TooLarge {
         /// The target group.

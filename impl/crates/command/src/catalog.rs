@@ -46,7 +46,10 @@ impl Catalog {
 
     /// The error of a command that needs a catalog.
     pub fn absent() -> Failure {
-        Failure::refused("the cluster has no catalog; `roadstead cluster adopt --yes` creates one")
+        Failure::refused(
+            "the cluster has no catalog (the group that stores cluster metadata); `roadstead \
+             cluster adopt --yes` creates one",
+        )
     }
 
     /// The user's groups that should exist.

@@ -119,7 +119,8 @@ impl Writer {
 /// What makes an operator where the nodes have `[admin] token`.
 #[derive(Args, Clone)]
 pub struct AdminToken {
-    /// Token for the admin API, from the nodes' configuration; overrides --user there
+    /// Admin token (`[admin] token` in the nodes' configuration); admin requests use it instead of
+    /// --user
     #[arg(long, env = "ROADSTEAD_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// Read the admin token from this file
@@ -156,7 +157,8 @@ pub struct User {
     /// --cert]
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "ROADSTEAD_USER", hide_env_values = true)]
     user: Option<String>,
-    /// The user's password; prefer the variable, because other local users can see arguments
+    /// The user's password; prefer the environment variable, because other local users can see
+    /// arguments
     #[arg(long, env = "ROADSTEAD_PASSWORD", hide_env_values = true)]
     password: Option<String>,
     /// Read the password from this file

@@ -103,7 +103,10 @@ impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
             CallFailure::Rejected(Rejected::NoSuchGroup { group })
                 if *group >= FIRST_TENANT_GROUP =>
             {
-                Some("this command cannot reach a tenant; use etcdctl with the tenant's env file")
+                Some(
+                    "this command cannot reach a tenant; source the `env` file that `roadstead \
+                     tenant create` wrote, and use etcdctl",
+                )
             }
             _ => None,
         };

@@ -55,8 +55,8 @@ impl Joiner<'_> {
         }
         if admission.store.is_some() && self.identity.is_none() {
             warn!(
-                "the data directory {} is empty, but node {} has run before, so it assumes that \
-                 it has lost its disk and recovers from its peers",
+                "the data directory {} is empty, but this node (id {}) has run before; it assumes \
+                 that it has lost its disk, and recovers from its peers",
                 self.config.data.display(),
                 admission.node
             );
@@ -242,7 +242,7 @@ fn most_specific(errors: Vec<AdminError>) -> Failure {
         Some(AdminError::Refused { endpoint, mut body }) => {
             if body.code == ErrorCode::Forbidden {
                 let hint = "pass the admin token with --token-file, a node's certificate with \
-                            --cacert, --cert and --key, or an operator with --user";
+                            --cacert, --cert and --key, or a user with admin rights with --user";
                 body.hint = Some(hint.to_owned());
             }
             AdminError::Refused { endpoint, body }.into()

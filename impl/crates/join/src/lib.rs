@@ -73,8 +73,8 @@ fn complete(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Fa
     }
     if admission.has_jwt && config.etcd.jwt.is_none() {
         warn!(
-            "unlike its peers, this node has no [jwt] configuration, so it rejects their users' \
-             tokens"
+            "unlike its peers, this node has no [jwt] configuration, so it rejects the auth tokens \
+             that they issue; copy their [jwt] section"
         );
     }
     Ok((NodeConfig { listen: joiner.config.listen, ..config }, extras))

@@ -153,5 +153,5 @@ impl GroupStatus {
 
 /// Why `group recover` is refused, by the command or by the node.
 #[doc(hidden)]
-pub const HAS_QUORUM: &str = "a quorum of the group's voters is running, so recovery is not needed; remove the other \
-     voters with `roadstead group members`";
+pub const HAS_QUORUM: &str = "a quorum of the group's voters is running, so recovery is not \
+     needed; remove each lost voter with `roadstead group members GROUP remove NODE`";

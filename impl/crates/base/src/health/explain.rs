@@ -156,9 +156,9 @@ impl<'a> Explainer<'a> {
             Cause::NodeDown(id) => {
                 let advice = match self.survey.catalog {
                     Some(_) => format!(
-                        "start it; otherwise each replica of an unpinned Raft group is rebuilt \
-                         after `replace_after` on a node that lacks the group, and `roadstead node \
-                         remove {id}` moves all of them now"
+                        "start it; after `replace_after` (default 10m), its Raft replicas are \
+                         rebuilt on spare nodes, unless they are pinned to it; if it is lost, \
+                         `roadstead node remove {id}` moves all its replicas now"
                     ),
                     None => format!(
                         "start it; if it is lost, `roadstead node remove {id}` moves its replicas \
@@ -186,13 +186,14 @@ impl<'a> Explainer<'a> {
                 let left = disk.free_bytes.saturating_sub(disk.reserve_bytes) >> 20;
                 say!(
                     "the disk of node {id} has {left} MiB left for data",
-                    "free space there, or compact the history of its groups",
+                    "free up space there, or discard old revisions with `roadstead kv compact \
+                     --physical --group N`",
                 )
             }
             Cause::DiskSlow(id) => {
                 let seconds = nodes.get(&id)?.resources.sync_ms as f64 / 1e3;
                 say!(
-                    "the disk of node {id} takes up to {seconds} s to sync",
+                    "the disk of node {id} is slow: p99 fsync latency is {seconds} s",
                     "check the disk; `roadstead node drain {id}` moves its leaders away",
                 )
             }
@@ -217,10 +218,11 @@ impl<'a> Explainer<'a> {
         Some(match cause {
             Cause::CatalogUnavailable => say!(
                 "the catalog has no quorum, or no leader",
-                "reads and writes do not need it, but repairs and administrative changes wait; an \
-                 election takes a few seconds; if this persists, start its voters; only if most \
-                 are permanently lost, or cannot recover from a lost or older data directory, run \
-                 `roadstead cluster adopt --rebuild`",
+                "the catalog is the Raft group that stores cluster metadata; reads and writes do \
+                 not need it, but repairs and administrative changes wait; an election takes a few \
+                 seconds; if this persists, start its voters; only if most are permanently lost, \
+                 or cannot recover from a lost or older data directory, run `roadstead cluster \
+                 adopt --rebuild`",
             ),
             Cause::CatalogDegraded => say!(
                 "the catalog works, but with reduced fault tolerance",
@@ -229,8 +231,8 @@ impl<'a> Explainer<'a> {
             ),
             Cause::NoController => say!(
                 "the controller does not respond, so replicas are not repaired or moved",
-                "the controller starts within seconds of an election; if this persists, see the \
-                 log of the catalog's leader",
+                "the controller runs on the leader of the catalog (the cluster's metadata group), \
+                 and starts within seconds of an election; if this persists, see that node's log",
             ),
             Cause::Restored => say!(
                 "the catalog was restored and may be outdated, so nothing is repaired",
@@ -300,18 +302,20 @@ impl<'a> Explainer<'a> {
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
                 "NuRaft still handles the writes of {groups}",
-                "see `roadstead nuraft status`; once NuRaft has stopped, run `roadstead nuraft \
-                 take-over --last-index INDEX`",
+                "see `roadstead nuraft status`; to take over, stop the writers, get the last log \
+                 index from the NuRaft leader, stop all NuRaft servers, and run `roadstead nuraft \
+                 take-over --last-index INDEX` (docs/use/from-nuraft.md)",
             ),
             Cause::Closed(it) => (format!("writes are rejected in {groups}"), reason(it, None)),
             Cause::Diverged => {
                 say!("replicas serve different data in {groups}", "see the `corrupt` alarm")
             }
             Cause::OtherGroup(node) => say!(
-                "node {node} has a different group under the id of {groups}",
-                "nodes have different groups with this id; after an offline restore, restore all \
-                 nodes from the same backup; otherwise delete the replicas of one with \
-                 `roadstead group remove {first} --only-on NODE --even-healthy`",
+                "group id conflict in {groups}: node {node} hosts a separately created group with \
+                 the same id",
+                "after an offline restore, restore all nodes from the same backup; otherwise \
+                 choose which group to keep, and delete each replica of the other with `roadstead \
+                 group remove {first} --only-on NODE --even-healthy`",
             ),
             Cause::Equivocation => (
                 format!("a member sent conflicting proposals in {groups}"),
@@ -404,8 +408,9 @@ impl<'a> Explainer<'a> {
             ),
             Cause::OpenToTenants => say!(
                 "a tenant that omits its certificate can bypass isolation and use {groups}",
-                "set `clients = \"certificate\"` in [tls], or enable authentication and run \
-                 `roadstead group set ID --private` for public groups; see docs/operate/users.md",
+                "set `clients = \"certificate\"` in [tls] on every node; for kv groups, you can \
+                 instead enable authentication, and run `roadstead group set ID --private` for the \
+                 public ones; see docs/operate/users.md",
             ),
             Cause::Open => say!(
                 "authentication is enabled, but leaves {groups} open",
