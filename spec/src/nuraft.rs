@@ -115,8 +115,8 @@ pub enum Refusal {
     NoSnapshot,
 }
 
-const BEGIN_AGAIN: &str = "call `remove_srv` for this id, restart the node to follow into a new \
-                           group, and call `add_srv` with a learner";
+const BEGIN_AGAIN: &str = "call `remove_srv` for this id, restart the node so that a new, empty \
+                           group follows NuRaft, and call `add_srv` with a learner";
 
 /// Why a group may not take over at the index that the operator has named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

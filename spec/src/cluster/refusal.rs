@@ -109,7 +109,10 @@ pub enum TenantRefusal {
     Deleted,
     #[error("the id belongs to a deleted tenant, or to another name; use a new id and certificate")]
     IdUsed,
-    #[error("a newer tenant has the same name; back this one up, or purge the newer one")]
+    #[error(
+        "a newer tenant has the same name, so this one cannot be resumed; back up its data, or \
+         permanently delete the newer one with `roadstead tenant delete NAME --id ID --purge`"
+    )]
     Displaced,
     #[error(
         "group {0} has the restored tenant's name or group id; create a tenant, and restore the \
@@ -128,8 +131,8 @@ pub enum TenantRefusal {
     )]
     NotSealed(GroupId),
     #[error(
-        "the catalog was restored, and node {0} may host tenants that it does not list; start \
-         that node, or run `roadstead node remove {0}` if it is lost (in the library, use \
+        "the catalog was restored, and node {0} may host tenants that the catalog does not list; \
+         start that node, or run `roadstead node remove {0}` if it is lost (in the library, use \
          `Request::RemoveNode`)"
     )]
     UnknownNode(NodeId),

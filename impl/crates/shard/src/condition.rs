@@ -53,7 +53,10 @@ pub enum Trouble {
     #[error("{}", roadstead_base::restore::CLOSED)]
     Restoring,
     /// The member was removed from the group.
-    #[error("the member was removed; stop its node, or add the member again")]
+    #[error(
+        "the member was removed from the group; add it again, or stop its node if that hosts no \
+         other groups"
+    )]
     Removed,
     /// The member has stopped permanently.
     #[error("the member has stopped; `roadstead status` shows why")]

@@ -121,8 +121,9 @@ pub enum FormatError {
     },
     /// The identity file is corrupt.
     #[error(
-        "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. Peers also \
-         report the old store id when they reject a new one",
+        "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. If you \
+         cannot read ID from that file, start the node once with an empty directory: its peers \
+         reject it, and log the ID",
         path.display()
     )]
     Damaged {
@@ -132,7 +133,8 @@ pub enum FormatError {
     /// The directory contains data but no identity file.
     #[error(
         "data directory {} contains data but no file `identity`; restore that file. Otherwise, \
-         {REPLACE}. Peers also report the old store id when they reject a new one",
+         {REPLACE}. If you cannot read ID from that file, start the node once with an empty \
+         directory: its peers reject it, and log the ID",
         dir.display()
     )]
     Missing {

@@ -59,7 +59,7 @@ fn refusal(what: &'static str, dir: &Path, why: &str) -> FormatError {
 /// Refuses a directory in which a restore has begun and not finished.
 pub fn check_finished(dir: &Path) -> Result<(), FormatError> {
     if is_marked(dir, RESTORING) {
-        let why = "a restore into this directory has not finished; run the same command again";
+        let why = "a restore into this directory has not finished; run that restore command again";
         return Err(refusal("cannot use", dir, why));
     }
     Ok(())

@@ -281,15 +281,15 @@ pub enum RegistryError {
     Unknown(GroupId),
     /// The data directory has reached its lifetime limit of groups.
     #[error(
-        "this data directory has reached its lifetime limit of {LOCAL_MAX} groups; use a new data \
-         directory"
+        "this data directory has reached its lifetime limit of {LOCAL_MAX} groups; replace it \
+         like a lost disk (see \"Lost and damaged disks\" in docs/operate/disks.md)"
     )]
     Exhausted,
     /// A peer's data directory has changed since it last connected.
     #[error(
-        "node {node} has store id {found:032x}, but had {known:032x} before: its data directory \
-         was wiped or replaced, so it may have forgotten votes; restore its old directory, or if \
-         that is lost, start it with an empty one and either the library's \
+        "peer node {node} has store id {found:032x}, but had {known:032x} before: its data \
+         directory was wiped or replaced, so it may have forgotten votes; restore that node's old \
+         directory, or if it is lost, start that node with an empty one and either the library's \
          `LauncherBuilder::replaces` or `--replaces {known:032x}`"
     )]
     PeerStore {

@@ -52,8 +52,10 @@ impl fmt::Display for RefusalCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::WrongCluster => {
-                "our cluster id differs from the peer's: set the same `cluster` on both nodes, or \
-                 after an offline restore, restore both from the same backup"
+                "our cluster id differs from the peer's: check the peer's address; if a node was \
+                 started with the wrong id, set the same `cluster` on both nodes, and give that \
+                 node a new, empty data directory; after an offline restore, restore both from the \
+                 same backup"
             }
             Self::WrongNode => {
                 "a different node is listening at that address: correct the address in \
@@ -72,7 +74,7 @@ impl fmt::Display for RefusalCode {
             }
             Self::UnknownNode => {
                 "this node is not in the peer's list of nodes: if it was removed, stop it; \
-                 otherwise, add it with `roadstead node address`"
+                 otherwise, add it with `roadstead node address`, with the peer in --endpoints"
             }
             Self::OlderCopy => {
                 "our data directory is an older copy of the one that the peer last saw"
@@ -90,8 +92,10 @@ pub enum Refusal {
     ByPeer(RefusalCode),
     /// Another cluster.
     #[error(
-        "the peer belongs to cluster {theirs}, this node to {ours}; set the same `cluster` on both \
-         nodes, or after an offline restore, restore both from the same backup"
+        "the peer belongs to cluster {theirs}, this node to {ours}; check the peer's address; if \
+         a node was started with the wrong id, set the same `cluster` on both nodes, and give that \
+         node a new, empty data directory; after an offline restore, restore both from the same \
+         backup"
     )]
     WrongCluster {
         /// This end's cluster.
@@ -126,8 +130,8 @@ pub enum Refusal {
     // Scripts take the store id from the end of this message.
     #[error(
         "node {node} had data directory {remembered} and now has {found}, so it may have \
-         forgotten a vote; restore the old directory, or if it is lost, start the node with an \
-         empty data directory and either the library's `LauncherBuilder::replaces` or \
+         forgotten a vote; restore that node's old directory, or if it is lost, start that node \
+         with an empty data directory and either the library's `LauncherBuilder::replaces` or \
          `--replaces {remembered}`"
     )]
     WrongStore {
@@ -186,7 +190,7 @@ pub enum Refusal {
     /// The peer speaks version 0 only and this end needs version 1.
     #[error(
         "the peer speaks the legacy header only, and this end needs the extended one; set `header \
-         = \"auto\"` or upgrade the peer"
+         = \"auto\"` on both nodes, or upgrade the peer"
     )]
     PeerIsLegacy,
     /// The hello is damaged or not where it belongs.

@@ -91,7 +91,7 @@ pub(super) fn cause(error: &CertificateError) -> String {
         ),
         Why::UnsupportedSignatureAlgorithmContext { .. } => format!(
             "the certificate or an intermediate CA uses an unsupported signature algorithm, such \
-             as SHA-1; sign with SHA-256, SHA-384 or SHA-512, and {KEYS}"
+             as SHA-1; sign with SHA-256, SHA-384 or SHA-512, and use {KEYS}"
         ),
         Why::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
             format!("the certificate or a CA has a key type that is not supported; use {KEYS}")

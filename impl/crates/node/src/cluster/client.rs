@@ -245,8 +245,8 @@ impl Handle {
             if !retry.pause().await {
                 let error = "the catalog has no quorum, or this node cannot reach its leader";
                 let hint = "if a change was sent, it may still take effect; reads and writes do \
-                    not need the catalog (cluster metadata); start its voters and retry, or if a \
-                    majority is permanently lost, run `roadstead cluster adopt --rebuild` \
+                    not need the catalog (cluster metadata); start the catalog's voters and retry, \
+                    or if a majority is permanently lost, run `roadstead cluster adopt --rebuild` \
                     (library: `Handle::adopt_cluster`)";
                 return Err(failure(code, error, Some(hint)));
             }

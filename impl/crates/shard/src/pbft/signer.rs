@@ -138,8 +138,9 @@ pub fn founding(
     let seat = |&node| match key(node) {
         Some(key) => Ok(Seat { node, key: *key.as_bytes() }),
         None => Err(format!(
-            "member {node} has no key configured; run `roadstead keys show KEY_FILE` on that node, \
-             and add the printed line to its [[peer]]"
+            "member {node} has no key configured; run `roadstead keys show KEY_FILE` on that \
+             node, and add the printed line to that member's [[peer]] in this node's \
+             configuration"
         )),
     };
     let seats = record.members.iter().map(seat).collect::<Result<Vec<_>, _>>()?;

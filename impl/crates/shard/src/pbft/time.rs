@@ -77,7 +77,7 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
                 let (group, member) = (core.group, header.by);
                 roadstead_base::group_warn!(%group, %member,
                     "a member proposed a timestamp that is too far ahead; check the clocks of \
-                     both nodes");
+                     that member and of this node");
                 return false;
             }
             for expiry in (timed.expiries)(command) {

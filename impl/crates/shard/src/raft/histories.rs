@@ -15,8 +15,9 @@ use roadstead_spec::{
 };
 use roadstead_store::{Entry, EntryKind};
 
-pub(super) const YIELDS: &str =
-    "this member's history has diverged from the group's; its data is being set aside";
+pub(super) const YIELDS: &str = "this replica's log has diverged from the group's; its data is \
+    being saved to set-aside/, and the replica will then recover from the other members. \
+    Acknowledged writes may be lost; see the `set_aside` alarm";
 
 /// The history of a member, and what it knows of the others'.
 #[derive(Debug)]
@@ -106,8 +107,8 @@ impl Histories {
         let verdict = self.trust.verdict(&core.params, &core.state, (peer, theirs), now, timeout);
         if is_news && verdict == Verdict::Stands {
             roadstead_base::group_warn!(%group, %peer,
-                "the member's history has diverged from the group's; when the member detects this, \
-                 it sets its data aside and resynchronizes automatically");
+                "the peer's log has diverged from the group's; when the peer detects this, it \
+                 saves its data to set-aside/ and recovers from the other members automatically");
         } else if is_news && verdict == Verdict::Undecided {
             tracing::error!(%group, "{}", explain_dispute(core, peer));
         }
