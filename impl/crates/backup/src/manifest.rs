@@ -95,7 +95,10 @@ impl Manifest {
 
     /// Records that no reachable node has a replica of a group in the catalog.
     pub fn add_unhosted(&mut self, group: i32) {
-        self.failed.insert(group, format!("group {group} of the catalog is missing"));
+        self.failed.insert(
+            group,
+            format!("group {group} of the catalog is missing: no reachable node hosts it"),
+        );
     }
 
     /// Records why each member has failed to export a group.

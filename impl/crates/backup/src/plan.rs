@@ -143,7 +143,7 @@ impl Plan {
                 Event::Item(key, value)
                     if key.len() > KEY_BYTES_MAX || value.len() > VALUE_BYTES_MAX =>
                 {
-                    Err(damaged("a key or value exceeds the maximum size that a group can store"))
+                    Err(damaged("it contains a key or value larger than any group can store"))
                 }
                 Event::Item(key, value) if self.lacks_lender(part, &key, &value) => Ok(()),
                 Event::Item(key, value) => {

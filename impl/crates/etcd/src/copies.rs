@@ -147,8 +147,8 @@ impl Etcd {
                 None => Ok(()),
                 Some(group) => Err(Status::unavailable(format!(
                     "roadstead: group {first} cannot adopt the users of group {group} until all \
-                     its members run this release and have connected; start or upgrade those \
-                     members"
+                     members of group {first} run this release and have connected; start or \
+                     upgrade those members"
                 ))),
             };
         }

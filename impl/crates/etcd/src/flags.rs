@@ -89,8 +89,8 @@ impl Etcd {
         tracing::error!(
             bytes,
             quota,
-            "alarm NOSPACE: keys and history exceed --quota-backend-bytes; compact or delete, then \
-             run `etcdctl alarm disarm`"
+            "alarm NOSPACE: keys and history exceed --quota-backend-bytes; compact the history \
+             (delete keys first if needed), then run `etcdctl alarm disarm`"
         );
         let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(self.0.member_id)));
         self.0.write(asked, group, &alarm).await.map(drop)

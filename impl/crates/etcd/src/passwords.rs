@@ -134,7 +134,7 @@ impl Passwords {
         {
             return Err(Status::failed_precondition(format!(
                 "roadstead: this user's password has a bcrypt cost above {max}; set it again with \
-                 `etcdctl user passwd`, using the tenant's root certificate"
+                 `etcdctl user passwd`, using the client certificate of the tenant's root user"
             )));
         }
         Self::work(by, move || Ok(bcrypt::verify(password, &hash).unwrap_or(false))).await

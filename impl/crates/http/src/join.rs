@@ -171,8 +171,8 @@ impl Nodes {
 
     /// This also shows that an earlier process of the node no longer runs at that address.
     async fn check_reachable(&self, request: &JoinRequest) -> Result<(), ApiError> {
-        let hint = "set --advertise to an address at which all nodes reach it, and check --listen \
-                    and the firewall";
+        let hint = "set --advertise to an address at which all nodes can reach the joining node, \
+                    and check its --listen and the firewall";
         let text = &request.address;
         let address: HostPort = text.parse().map_err(|why| bad(format!("{text:?}: {why}")))?;
         let is_local = |it: &HostPort| listen_address(it).ip().is_loopback();

@@ -109,7 +109,8 @@ pub(super) async fn show(call: Call<ShowQuery>) -> Answer<TenantResponse> {
     let mut list = read(admin, hosts, query.usage, find).await?;
     let mut response = TenantResponse::default();
     (response.tenant, response.domain) = (list.tenants.pop(), list.domain);
-    let stale = "the catalog did not respond, and this node's copy may be outdated";
+    let stale = "the catalog (the group that stores the list of tenants) did not respond, and \
+                 this node's copy of it may be outdated";
     response.warnings.extend(list.is_stale.then(|| stale.to_owned()));
     match response.tenant {
         Some(_) => Ok(Json(response)),

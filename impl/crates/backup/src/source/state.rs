@@ -29,7 +29,7 @@ fn field(from: &mut impl Read) -> Result<Bytes, Error> {
     from.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > VALUE_BYTES_MAX {
-        return Err(damaged("a key or value exceeds the maximum size that a group can store"));
+        return Err(damaged("it contains a key or value larger than any group can store"));
     }
     let mut bytes = vec![0; length];
     from.read_exact(&mut bytes)?;

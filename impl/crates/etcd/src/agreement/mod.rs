@@ -64,7 +64,7 @@ fn explain(segment: &Segment<'_>, reason: Reason) -> Option<String> {
         Reason::Silent(node) => format!(
             "the route of these keys has changed, and node {node} has not confirmed it; start \
              that node with this release and the same routes, or if it is permanently lost, \
-             remove it and run `roadstead node forget {node}`"
+             remove it from all groups and run `roadstead node forget {node}`"
         ),
         Reason::Hides(group) => format!(
             "the new route would hide keys that group {group} holds; revert the route, or copy \

@@ -113,5 +113,7 @@ pub(crate) async fn can_forward(handle: &Handle, status: &NodeStatus) -> Option<
     let peers = status.peers.iter().map(|it| handle.member_report(Some(NodeId(it.id)), group));
     let reports = join_all(Vec::from_iter(peers)).await;
     let is_served = reports.iter().flatten().flatten().any(|it| it.summary.leader.is_some());
-    (!is_served).then(|| format!("this node has no replica, and no peer serves group {group}"))
+    (!is_served).then(|| {
+        format!("this node hosts no groups, and no reachable peer knows a leader of group {group}")
+    })
 }

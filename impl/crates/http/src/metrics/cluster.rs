@@ -22,7 +22,8 @@ pub(super) fn register(registry: &mut Registry, latest: Option<&Latest>) {
     many(registry, Kind::Gauge, about, &states, |it| (it.0.clone(), u8::from(it.1).into()));
     let about = ("cluster_groups", "Number of groups in the cluster, by health");
     many(registry, Kind::Gauge, about, &states, |it| (it.0.clone(), it.2 as f64));
-    let about = ("cluster_problems", "Number of groups or nodes with a problem, by cause");
+    let about =
+        ("cluster_problems", "Number of groups or nodes with a problem or a notice, by cause");
     many(registry, Kind::Gauge, about, &Vec::from_iter(causes), |(cause, count)| {
         (vec![("cause", cause.to_string())], *count as f64)
     });

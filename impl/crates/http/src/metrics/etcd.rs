@@ -38,7 +38,7 @@ pub(super) fn server(registry: &mut Registry, meter: &EtcdMeter, observation: &O
         &syncs,
     );
     let (help, applies) = (
-        "Latency of committing applied entries to the state database",
+        "Time to apply committed entries; unlike in etcd, this does not measure an fsync",
         &observation.latencies.applies,
     );
     times(registry, "etcd_disk_backend_commit_duration_seconds", help, &[(NO_LABELS, applies)]);
@@ -90,38 +90,38 @@ pub(super) fn member(registry: &mut Registry, group: &GroupStatus, conditions: &
         (
             Kind::Gauge,
             "has_leader",
-            "1 if this member knows a leader, otherwise 0",
+            "1 if this node knows the default group's leader, otherwise 0",
             group.leader.is_some().into(),
         ),
         (
             Kind::Gauge,
             "is_leader",
-            "1 if this member is the leader, otherwise 0",
+            "1 if this node is the default group's leader, otherwise 0",
             (group.role == Role::Leader).into(),
         ),
         (
             Kind::Counter,
             "leader_changes_seen",
-            "Number of leader changes seen",
+            "Number of leader changes seen in the default group",
             conditions.leader_changes(),
         ),
         (
             Kind::Gauge,
             "proposals_pending",
-            "Number of pending write proposals",
+            "Number of pending write proposals in the default group",
             group.queues.writes,
         ),
         // Gauges in etcd too, whatever their names say.
         (
             Kind::Gauge,
             "proposals_committed_total",
-            "Index of the last committed log entry",
+            "Index of the default group's last committed log entry",
             group.commit,
         ),
         (
             Kind::Gauge,
             "proposals_applied_total",
-            "Index of the last applied log entry",
+            "Index of the default group's last applied log entry",
             group.applied,
         ),
     ];
@@ -144,7 +144,12 @@ pub(super) fn size(
     let (bytes, quota) =
         held.map(|it| it.bytes).zip(meter.quota_bytes).unwrap_or((folder, on_disk));
     let figures = [
-        ("etcd_mvcc_db_total_size_in_bytes", "Size of the key-value data in bytes", Some(bytes)),
+        (
+            "etcd_mvcc_db_total_size_in_bytes",
+            "Size of the data directory in bytes; with --quota-backend-bytes, size of the default \
+             group's keys and values, including history",
+            Some(bytes),
+        ),
         (
             "etcd_mvcc_db_total_size_in_use_in_bytes",
             "Same value as etcd_mvcc_db_total_size_in_bytes",
@@ -155,7 +160,11 @@ pub(super) fn size(
             "Storage quota in bytes, above which writes are rejected",
             Some(quota),
         ),
-        ("etcd_debugging_mvcc_keys_total", "Number of keys", held.map(|it| it.keys)),
+        (
+            "etcd_debugging_mvcc_keys_total",
+            "Number of keys in the default group",
+            held.map(|it| it.keys),
+        ),
     ];
     for (name, help, value) in figures {
         value.into_iter().for_each(|value| one(registry, Kind::Gauge, name, help, value as f64));

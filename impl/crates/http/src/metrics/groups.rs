@@ -71,7 +71,7 @@ pub(super) fn totals(registry: &mut Registry, node: u32, all: &[Summary], export
         ),
         (
             "groups_leaderless",
-            "Number of groups on this node without a known leader",
+            "Number of groups on this node without a known leader, excluding failed groups",
             count(&|it| it.leader.is_none() && !has_failed(it)),
         ),
         (
@@ -153,7 +153,7 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
         }),
         (
             "group_waiting_reads",
-            "Linearizable reads waiting for confirmation by a quorum",
+            "Reads waiting for confirmation by a quorum, or for entries to be applied",
             |group| group.queues.reads as f64,
         ),
         ("group_waiting_persists", "Log writes that are not yet durable", |group| {
@@ -178,7 +178,8 @@ pub(super) fn statuses(registry: &mut Registry, groups: &[GroupStatus], is_all: 
     }
     let about = (
         "group_replication_lag_entries",
-        "Number of log entries by which the slowest follower lags",
+        "On the leader, the number of log entries by which the slowest follower lags, excluding \
+         followers that have never responded to it",
     );
     many(registry, Kind::Gauge, about, groups.iter().filter(|it| !it.progress.is_empty()), |it| {
         // A new leader counts from 0 until a member has answered it.

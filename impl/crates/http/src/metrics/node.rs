@@ -68,10 +68,14 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
             "Requests that ended with an unknown outcome (they may or may not have been applied)",
             counters.unknown,
         ),
-        ("queries", "Reads served", counters.queries),
+        ("queries", "Reads served, including internal ones", counters.queries),
         ("busy", "Requests rejected because a queue was full", counters.busy),
         ("no_space", "Writes refused for lack of disk space", counters.no_space),
-        ("elections", "Elections started by groups on this node", counters.elections),
+        (
+            "elections",
+            "Raft elections started by this node, excluding pre-votes, and PBFT view changes",
+            counters.elections,
+        ),
         (
             "comparisons",
             "Ranges of data compared with other members to detect corruption",
@@ -85,7 +89,7 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
         ("messages_sent", "Consensus messages sent to peers", counters.messages_sent),
         (
             "messages_dropped",
-            "Consensus messages dropped because a queue was full",
+            "Consensus messages dropped because a queue was full, or the disk was slow or full",
             counters.dropped,
         ),
         (
@@ -154,7 +158,7 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     many(
         registry,
         Kind::Counter,
-        ("connections_closed", "Connections closed by this node, by reason"),
+        ("connections_closed", "Connections closed by either end, by reason"),
         &closed,
         |(reason, count)| (vec![("reason", (**reason).to_owned())], **count as f64),
     );

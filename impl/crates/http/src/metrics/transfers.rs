@@ -7,8 +7,10 @@ use roadstead_base::api_types::TransferStatus;
 /// At most `series_max` transfers get series of their own.
 pub(super) fn register(registry: &mut Registry, all: &[TransferStatus], series_max: usize) {
     let phases = [TransferStatus::QUEUED, TransferStatus::SNAPSHOT, TransferStatus::LOG];
-    let about =
-        ("transfers", "Number of snapshot or log transfers to replicas that are catching up");
+    let about = (
+        "transfers",
+        "Number of snapshot or log transfers from this node to replicas that are catching up",
+    );
     many(registry, Kind::Gauge, about, &phases, |phase| {
         let count = all.iter().filter(|it| it.phase == *phase).count();
         (vec![("phase", (*phase).to_owned())], count as f64)

@@ -186,7 +186,7 @@ impl Access {
         let is_status = matches!(rule, Rule::Probe | Rule::Status)
             || (terms.is_http_only && request.uri().path() == "/version");
         if terms.is_for_status && !is_status {
-            Some("this address is for peers or metrics; use a client URL of the node")
+            Some("this address does not serve client requests; use one of --listen-client-urls")
         } else if terms.is_http_only && is_grpc {
             Some("this address does not serve gRPC; use one of --listen-client-urls")
         } else if terms.refuses_gateway && is_gateway {

@@ -51,11 +51,10 @@ impl FromStr for Word {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_unclear = matches!(text.as_bytes(), [] | [b'0', b'0'..=b'9', ..]);
-        text.parse()
-            .ok()
-            .filter(|_| !is_unclear)
-            .map(Self)
-            .ok_or("expected a number, or 0x followed by a 256-bit word in hexadecimal")
+        text.parse().ok().filter(|_| !is_unclear).map(Self).ok_or(
+            "expected a decimal number without leading zeros, or 0x followed by a 256-bit word in \
+             hexadecimal",
+        )
     }
 }
 

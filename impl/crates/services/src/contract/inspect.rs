@@ -53,7 +53,10 @@ impl<'a> Evm<'a> {
             }
             call.access_list = list;
         }
-        Err(Refusal::failed("what it accesses changes with each access list; send it without one"))
+        Err(Refusal::failed(
+            "cannot create an access list: what the transaction accesses changes with each list \
+             that is tried; send the transaction without one",
+        ))
     }
 
     pub(super) fn trace(
