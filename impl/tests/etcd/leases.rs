@@ -307,6 +307,45 @@ async fn a_new_leader_gives_leases_their_whole_time_again() {
     cluster.shutdown().await;
 }
 
+/// A restarted follower counts the full TTL again, but the leader's timer expires the lease.
+#[tokio::test]
+async fn every_node_reports_the_remaining_ttl_of_the_leader() {
+    // Longer than the grace period, so that a leader change does not extend the lease.
+    const TTL: i64 = 600;
+    let [follower, leader, outsider] = NODES;
+    let groups = vec![(1, vec![follower, leader])];
+    let mut cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[])).await;
+    let left = async |cluster: &Cluster, node| {
+        let leases = LeaseClient::new(cluster.channel(node).await);
+        let request = pb::LeaseTimeToLiveRequest { id: 7, keys: false };
+        until("an answer", || async { leases.clone().lease_time_to_live(request).await.ok() })
+            .await
+            .into_inner()
+            .ttl
+    };
+    let lead = async |cluster: &Cluster| {
+        let knows = |node| cluster.node(node).handle().condition(group(1))?.leader;
+        until("the transfer", || async {
+            cluster.node(knows(leader)?).handle().lead(group(1), leader).await.ok()?;
+            (knows(follower)? == leader).then_some(())
+        })
+        .await;
+    };
+    lead(&cluster).await;
+    LeaseClient::new(cluster.channel(leader).await).lease_grant(grant(7, TTL)).await.unwrap();
+    until("time to pass", || async { (left(&cluster, leader).await <= TTL - 4).then_some(()) })
+        .await;
+    cluster.stop_node(follower).await;
+    cluster.start_node(follower).await;
+    lead(&cluster).await;
+    for node in [follower, outsider] {
+        let (before, here) = (left(&cluster, leader).await, left(&cluster, node).await);
+        let after = left(&cluster, leader).await;
+        assert!((after..=before).contains(&here), "node {node}: {here}, not {after} to {before}");
+    }
+    cluster.shutdown().await;
+}
+
 on_both_protocols! {
     a_borrowed_lease_is_one_with_its_original,
     renewals_of_one_stream_share_entries,

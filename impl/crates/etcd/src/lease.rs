@@ -8,7 +8,8 @@ use super::{
     asked::Asked,
     error,
     monitor::{Monitor, outlast_election},
-    shared::Answered,
+    routed::{QUORUM_WAIT, SHORT_WAIT},
+    shared::{Answered, encode, query},
 };
 use futures_util::future::{join, join_all};
 use roadstead_base::env::random;
@@ -107,7 +108,6 @@ impl lease_server::Lease for Etcd {
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
     }
 
-    /// As the member counts that is asked.
     async fn lease_time_to_live(
         &self,
         request: tonic::Request<pb::LeaseTimeToLiveRequest>,
@@ -116,10 +116,14 @@ impl lease_server::Lease for Etcd {
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let (home, get) = (self.home_of(asked, id).await?, LeaseRequest::Get { id, keys });
         let (answered, lease) = self.read_leases(asked, home, get.clone()).await?;
+        let ttl = match lease.ttl {
+            0 => -1,
+            _ => self.remaining_at_leader(asked, home, id).await.unwrap_or(lease.remaining),
+        };
         let mut answer = pb::LeaseTimeToLiveResponse {
             header: answered.from.header(lease.revision),
             id,
-            ttl: if lease.ttl == 0 { -1 } else { lease.remaining },
+            ttl,
             granted_ttl: lease.ttl,
             keys: lease.keys,
         };
@@ -178,7 +182,7 @@ impl Etcd {
         let (answered, lease) = self.change_leases(asked, home, grant.clone()).await?;
         // A node of release 0.2 takes a lease for ended unless all groups have it.
         if is_shared && self.0.has_old_peers().await {
-            let asked = &asked.within(super::routed::SHORT_WAIT);
+            let asked = &asked.within(SHORT_WAIT);
             let others = self.0.other_groups();
             join_all(others.iter().map(|it| self.change_leases(asked, *it, grant.clone()))).await;
         }
@@ -245,6 +249,18 @@ impl Etcd {
                 () = new_leader => {}
             }
         }
+    }
+
+    /// The leader's timer decides when a lease expires. A follower's differs after a restart or a
+    /// grace period, so it is only the fallback.
+    async fn remaining_at_leader(&self, asked: &Asked, home: GroupId, id: i64) -> Option<i64> {
+        let get = Request::Lease(LeaseRequest::Get { id, keys: false });
+        let get = self.0.enveloped(query(encode(&asked.by_node(), &get), false)).ok()?;
+        // The fallback must reach the client before its deadline.
+        let timeout = QUORUM_WAIT.min(asked.left() / 2);
+        let outcome = self.0.handle.query_remote_leader(home, get, timeout).await?;
+        let (_, lease) = self.0.answered(asked, home, outcome).and_then(leased).ok()?;
+        Some(lease.remaining)
     }
 
     async fn home_of(&self, asked: &Asked, id: i64) -> Result<GroupId, Status> {

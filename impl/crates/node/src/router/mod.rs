@@ -9,6 +9,7 @@ mod changes;
 mod detour;
 mod directory;
 mod early;
+mod leader;
 mod retry;
 mod search;
 mod server;
