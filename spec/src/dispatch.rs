@@ -222,7 +222,7 @@ impl fmt::Display for NotRegistered {
 
 impl fmt::Display for NoSuchGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "group {} is not on this node; see `roadstead group list`", self.0)
+        write!(f, "group {} is not on this node; see the list of groups that it hosts", self.0)
     }
 }
 

@@ -51,7 +51,7 @@ fn a_node_with_an_empty_disk_under_its_old_id_is_refused_until_the_old_disk_is_b
     }
     let status = roadstead(&["status", "--endpoints", &cluster.endpoints().join(",")]);
     let status = String::from_utf8(status.stdout).unwrap();
-    assert!(status.contains("restore the old directory"), "{status}");
+    assert!(status.contains("restore that node's old directory"), "{status}");
     load.acknowledged(20); // the others are a quorum
     let group = cluster.nodes[forgetful as usize - 1].group(1).unwrap();
     assert_eq!(

@@ -86,8 +86,9 @@ fn reset_json(group: &GroupReport, done: bool) -> Value {
 
 fn reset_text(group: &GroupReport, done: bool) -> String {
     let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
-    let held =
-        group.log.map_or("a damaged log".to_owned(), |log| format!("entries through {}", log.last));
+    let held = group
+        .log
+        .map_or("a damaged log".to_owned(), |log| format!("log entries through {}", log.last));
     let (verb, rest) = if done {
         (
             "discarded",
@@ -98,7 +99,7 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
         ("would discard", "this was a dry run; add --yes to apply it")
     };
     format!(
-        "{verb} this node's replica of group {} (members {}): {held}\n{rest}\n",
+        "{verb} this node's replica of group {} (members {}), which had {held}\n{rest}\n",
         group.group,
         members.join(", ")
     )

@@ -217,7 +217,7 @@ fn members_join_and_keep_their_addresses_apart_as_in_etcd() {
     // One endpoint leads to the other members' addresses for clients.
     let digest = roadstead(&["group", "digest", "1", "--endpoints", &a.client]);
     assert!(digest.status.success(), "{digest:?}");
-    assert!(etcdctl(&a.peer, "get key").unwrap_err().contains("for peers or metrics"));
+    assert!(etcdctl(&a.peer, "get key").unwrap_err().contains("does not serve client requests"));
     assert!(
         admin::text(&a.peer, "/v1/groups/1/log").is_err()
             && admin::text(&a.client, "/v1/groups/1/log").is_ok()

@@ -267,8 +267,9 @@ fn choose_groups(args: &Args, kept: &[NodeConfig]) -> Result<BTreeMap<i32, u64>,
         (None, _) => 0,
         (Some(wanted), there) if (wanted as usize) < there => {
             return Err(Failure::Usage(format!(
-                "{} holds {there} groups; remove some with `roadstead group remove`, delete the \
-                 cluster and start over with --fresh, or choose another directory with --dir",
+                "{} holds {there} groups, more than --groups {wanted}; remove some with `roadstead \
+                 group remove`, delete the cluster and start over with --fresh, or choose another \
+                 directory with --dir",
                 args.dir.display()
             )));
         }

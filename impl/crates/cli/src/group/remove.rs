@@ -258,7 +258,10 @@ async fn spare_healthy(
     let at_risk = if stopped.is_empty() {
         return Ok(());
     } else if !healthy.is_empty() {
-        format!(" only; this would delete the healthy replicas on node {}, too", list(&healthy))
+        format!(
+            " only; removing it would also delete the healthy replicas on node {}",
+            list(&healthy)
+        )
     } else if !silent.is_empty() {
         format!("; node {} is unreachable and may have a healthy replica", list(&silent))
     } else {

@@ -72,7 +72,9 @@ fn each_fault_has_its_health_and_is_reported_once() {
         (
             |it| on(it, 2).incarnation = 5,
             Health::Degraded,
-            &["node 2 has a different group under the id of group 7"],
+            &[
+                "group id conflict in group 7: node 2 hosts a separately created group with the same id",
+            ],
         ),
         (
             |it| on(it, 2).leader = None,

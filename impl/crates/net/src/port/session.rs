@@ -642,12 +642,14 @@ impl Rule {
     const fn place(self) -> &'static str {
         match self {
             Self::FromNode(_) => "from a peer",
-            Self::ToNode(_) => "on an outgoing connection with protocol version 1",
+            Self::ToNode(_) => "on an outgoing connection that uses wire protocol version 1",
             Self::FromClient | Self::FromLegacyVisitor(_) => "from a client",
             Self::FromLegacyUnidentified | Self::FromLegacy(_) => {
-                "on an incoming peer connection with protocol version 0"
+                "on an incoming peer connection that uses wire protocol version 0 (NuRaft's format)"
             }
-            Self::ToLegacy(_) => "on an outgoing connection with protocol version 0",
+            Self::ToLegacy(_) => {
+                "on an outgoing connection that uses wire protocol version 0 (NuRaft's format)"
+            }
         }
     }
 }
