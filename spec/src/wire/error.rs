@@ -56,7 +56,7 @@ pub enum WireError {
     /// The checksum does not fit the bytes.
     #[error(
         "frame checksum mismatch ({stored:08x} stored, {computed:08x} computed): the frame was \
-         damaged in transit; reconnecting"
+         damaged in transit"
     )]
     Crc {
         /// As in the frame.

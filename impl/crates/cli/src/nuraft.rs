@@ -16,7 +16,8 @@ pub(crate) enum Command {
         writer: Writer,
     },
     /// Complete the migration after NuRaft has stopped, and let the group accept client requests
-    #[command(after_help = "Example:\n  roadstead nuraft take-over --last-index 52310")]
+    #[command(after_help = "Example, if the last log index on NuRaft's leader was 52310:\n  \
+                            roadstead nuraft take-over --last-index 52310")]
     TakeOver {
         /// The value that `get_last_log_idx` returned on NuRaft's leader, after all writers had
         /// stopped

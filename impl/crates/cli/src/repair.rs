@@ -51,8 +51,8 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let report = reset_group(&args.data, group, args.yes).map_err(|error| failure(&error))?;
         let migration = is_old.then(|| {
             format!(
-                "discarding a replica migrates the directory to format {FORMAT}; the replica is \
-                 rebuilt when all members run this release\n"
+                "discarding a replica migrates the directory to format {FORMAT}, which earlier \
+                 releases cannot open; the replica is rebuilt when all members run this release\n"
             )
         });
         return output.answer(

@@ -194,11 +194,11 @@ pub enum Refusal {
     )]
     PeerIsLegacy,
     /// The hello is damaged or not where it belongs.
-    #[error("the peer's handshake is malformed ({0}); reconnecting")]
+    #[error("the peer's handshake is malformed ({0})")]
     Hello(HelloError),
     /// Flags, body and hello contradict each other: some of them are damaged, since version 0
     /// protects neither.
-    #[error("inconsistent handshake: {0}; reconnecting")]
+    #[error("inconsistent handshake: {0}")]
     Contradiction(&'static str),
     /// Bytes came before they were allowed to.
     #[error("protocol violation: the peer sent {0} bytes before the handshake completed")]

@@ -101,7 +101,7 @@ impl Flags {
             let why = match last.get(&lost.flag) {
                 Some(kept) if kept.value == lost.value => continue,
                 Some(kept) => format!("{} sets a different value; remove one of them", kept.named),
-                None => "this setting is ignored when --config-file is used; move it into the file"
+                None => "this setting would be ignored when --config-file is used; move it into the file"
                     .to_owned(),
             };
             return Err(format!("{}: {why}", lost.named));

@@ -106,7 +106,7 @@ pub(super) fn refuse_without_tls(
     urls: &str,
 ) -> Result<(), String> {
     let why =
-        format!("this setting has no effect without TLS; use https:// in --{urls}, or remove it");
+        format!("this setting cannot be used without TLS; use https:// in --{urls}, or remove it");
     settings.iter().find(|it| flags.restricts(it)).map_or(Ok(()), |it| Err(flags.refuse(it, &why)))
 }
 

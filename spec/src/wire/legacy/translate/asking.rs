@@ -392,7 +392,7 @@ fn read_index(
             check_range(&[index]).map(|()| Some(Index(index)))
         }
         _ => Err(Untranslatable::Contradiction(
-            "the response to a notification has an invalid context",
+            "the peer's response to a ReadIndex request is malformed",
         )),
     }
 }
