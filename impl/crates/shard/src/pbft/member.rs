@@ -218,7 +218,9 @@ impl Member for Replica {
         let unserved = self.clients.bundles.oldest(self.apply.released);
         self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
         if self.epoch.timer.poll_retransmit(ctx, core) {
-            self.epoch.sender.retransmit(ctx, core, &self.log);
+            let dispensable =
+                Vec::from_iter(core.others().filter(|it| self.is_dispensable(ctx, *it)));
+            self.epoch.sender.retransmit(ctx, core, &self.log, &dispensable);
         }
         let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
         let oldest = self.clients.bundles.oldest(core.committed()).into_iter().chain(change).min();

@@ -99,14 +99,22 @@ impl Sender {
         Lane::Bulk
     }
 
-    /// Sends the messages of the current view again that are still of use.
-    pub(super) fn retransmit(&mut self, ctx: &mut Context, core: &Core, log: &Log) {
+    /// Sends the messages of the current view again that are still of use. Proposals are withheld
+    /// from the `dispensable` members, as they were the first time.
+    pub(super) fn retransmit(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        log: &Log,
+        dispensable: &[NodeId],
+    ) {
         for signed in self.sent.clone().into_iter().filter(|it| it.message.view() == core.view()) {
             let is_needed = match signed.message {
                 Message::PrePrepare { prev, end, .. } if end.index > core.committed() => {
                     let entries = log.tail.range(prev.index.next(), end.index);
                     let entries = &pack(entries.into_iter().flatten());
-                    for to in retransmit_to(ctx, core, entries.len()) {
+                    let receivers = retransmit_to(ctx, core, entries.len());
+                    for to in receivers.into_iter().filter(|to| !dispensable.contains(to)) {
                         let (lane, signed) = (self.lane(core, end, entries.len()), signed.clone());
                         core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
                     }
