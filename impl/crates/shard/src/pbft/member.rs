@@ -218,10 +218,9 @@ impl Member for Replica {
         let unserved = self.clients.bundles.oldest(self.apply.released);
         self.epoch.timer.update(ctx, core, &self.peers, &self.epoch.batcher, unserved);
         if self.epoch.timer.poll_retransmit(ctx, core) {
-            let dispensable =
-                Vec::from_iter(core.others().filter(|it| self.is_dispensable(ctx, *it)));
-            self.epoch.sender.retransmit(ctx, core, &self.log, &dispensable);
+            self.retransmit(ctx);
         }
+        let core = &self.core;
         let change = self.epoch.handover.unordered(&self.log).map(|(_, since)| *since);
         let oldest = self.clients.bundles.oldest(core.committed()).into_iter().chain(change).min();
         // A primary without a quorum stays in its view, and backups refuse renewals meanwhile.

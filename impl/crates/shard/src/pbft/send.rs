@@ -1,7 +1,7 @@
 //! Signs the core's messages, once for all receivers, sends them, and retransmits those that may
 //! have been lost.
 
-use super::{batch::pack, core::Core, log::Log, signer::Statement, votes::Votes};
+use super::{Replica, batch::pack, core::Core, log::Log, signer::Statement, votes::Votes};
 use crate::context::Context;
 use bytes::Bytes;
 use roadstead_spec::{
@@ -62,33 +62,6 @@ impl Sender {
         signed
     }
 
-    /// Sends a message to one member, which may be this one. Only a proposal takes `entries` along.
-    pub(super) fn send(
-        &mut self,
-        ctx: &mut Context,
-        core: &Core,
-        to: NodeId,
-        signed: Signed,
-        entries: &[Entry],
-    ) {
-        let Message::PrePrepare { end, .. } = signed.message else {
-            if to == core.state.id {
-                if matches!(signed.message, Message::Commit { .. }) {
-                    core.learners.iter().for_each(|to| forward(ctx, core, *to, &signed));
-                }
-                return self.loopback.push_back(signed);
-            }
-            return forward(ctx, core, to, &signed);
-        };
-        if self.proposal.0 != end {
-            self.proposal = (end, pack(entries));
-        }
-        if to != core.state.id {
-            let lane = self.lane(core, end, self.proposal.1.len());
-            core.send(ctx, to, lane, &PbftBody::Signed { signed, entries: &self.proposal.1 });
-        }
-    }
-
     /// Proposals must not overtake each other: after a large one the next ones take the bulk lane
     /// too, until it is committed.
     fn lane(&mut self, core: &Core, end: Position, bytes: usize) -> Lane {
@@ -99,43 +72,79 @@ impl Sender {
         Lane::Bulk
     }
 
-    /// Sends the messages of the current view again that are still of use. Proposals are withheld
-    /// from the `dispensable` members, as they were the first time.
-    pub(super) fn retransmit(
-        &mut self,
-        ctx: &mut Context,
-        core: &Core,
-        log: &Log,
-        dispensable: &[NodeId],
-    ) {
-        for signed in self.sent.clone().into_iter().filter(|it| it.message.view() == core.view()) {
-            let is_needed = match signed.message {
-                Message::PrePrepare { prev, end, .. } if end.index > core.committed() => {
-                    let entries = log.tail.range(prev.index.next(), end.index);
-                    let entries = &pack(entries.into_iter().flatten());
-                    let receivers = retransmit_to(ctx, core, entries.len());
-                    for to in receivers.into_iter().filter(|to| !dispensable.contains(to)) {
-                        let (lane, signed) = (self.lane(core, end, entries.len()), signed.clone());
-                        core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
-                    }
-                    continue;
-                }
-                Message::Prepare { at, .. } | Message::Commit { at, .. } => {
-                    at.index > core.committed()
-                }
-                Message::ViewChange { .. } => core.state.phase == Phase::Changing,
-                _ => false,
-            };
-            if is_needed {
-                core.multicast(ctx, &PbftBody::Signed { signed, entries: &[] });
-            }
-        }
-    }
-
     /// What brings a member into the current view: its NEW-VIEW, or else this member's VIEW-CHANGE.
     pub(super) fn view_proof<'a>(&'a self, core: &Core, votes: &'a Votes) -> Option<&'a Signed> {
         let own = self.sent.iter().filter(|it| matches!(it.message, Message::ViewChange { .. }));
         votes.new_view.iter().chain(own).find(|it| it.message.view() == core.view())
+    }
+}
+
+impl Replica {
+    /// Sends a message to one member, which may be this one. Only a proposal carries `new` entries.
+    pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, new: &[Entry]) {
+        // The outbox may have held it since an earlier epoch, or key.
+        if !self.core.votes() || !self.core.counts(message.view()) {
+            return;
+        }
+        let signed = self.epoch.sender.sign(ctx, &self.core, &self.log, &self.epoch.votes, message);
+        match signed.message {
+            Message::PrePrepare { end, .. } => {
+                let sender = &mut self.epoch.sender;
+                if sender.proposal.0 != end {
+                    sender.proposal = (end, pack(new));
+                }
+                if to != self.core.state.id {
+                    let entries = sender.proposal.1.clone();
+                    self.send_proposal(ctx, to, signed, end, &entries);
+                }
+            }
+            _ if to != self.core.state.id => forward(ctx, &self.core, to, &signed),
+            _ => {
+                if matches!(signed.message, Message::Commit { .. }) {
+                    self.core.learners.iter().for_each(|to| forward(ctx, &self.core, *to, &signed));
+                }
+                self.epoch.sender.loopback.push_back(signed);
+            }
+        }
+    }
+
+    fn send_proposal(
+        &mut self,
+        ctx: &mut Context,
+        to: NodeId,
+        signed: Signed,
+        end: Position,
+        entries: &[u8],
+    ) {
+        // A laggard could not accept a proposal, and needs its bandwidth to catch up.
+        if !self.is_dispensable(ctx, to) {
+            let lane = self.epoch.sender.lane(&self.core, end, entries.len());
+            self.core.send(ctx, to, lane, &PbftBody::Signed { signed, entries });
+        }
+    }
+
+    /// Sends the messages of the current view again that are still of use.
+    pub(super) fn retransmit(&mut self, ctx: &mut Context) {
+        let (view, committed) = (self.core.view(), self.core.committed());
+        let sent = self.epoch.sender.sent.clone();
+        for signed in sent.into_iter().filter(|it| it.message.view() == view) {
+            let is_needed = match signed.message {
+                Message::PrePrepare { prev, end, .. } if end.index > committed => {
+                    let entries = self.log.tail.range(prev.index.next(), end.index);
+                    let entries = pack(entries.into_iter().flatten());
+                    for to in retransmit_to(ctx, &self.core, entries.len()) {
+                        self.send_proposal(ctx, to, signed.clone(), end, &entries);
+                    }
+                    continue;
+                }
+                Message::Prepare { at, .. } | Message::Commit { at, .. } => at.index > committed,
+                Message::ViewChange { .. } => self.core.state.phase == Phase::Changing,
+                _ => false,
+            };
+            if is_needed {
+                self.core.multicast(ctx, &PbftBody::Signed { signed, entries: &[] });
+            }
+        }
     }
 }
 

@@ -256,19 +256,6 @@ impl Replica {
         }
     }
 
-    pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, new: &[Entry]) {
-        // The outbox may have held it since an earlier epoch, or key.
-        if !self.core.votes() || !self.core.counts(message.view()) {
-            return;
-        }
-        let signed = self.epoch.sender.sign(ctx, &self.core, &self.log, &self.epoch.votes, message);
-        // A laggard could not accept a proposal, and needs its bandwidth to catch up.
-        let is_proposal = matches!(signed.message, Message::PrePrepare { .. });
-        if !(is_proposal && self.is_dispensable(ctx, to)) {
-            self.epoch.sender.send(ctx, &self.core, to, signed, new);
-        }
-    }
-
     fn write(&mut self, ctx: &mut Context, ticket: Ticket, write: Write, new: &Payload) {
         let lock = self.log.locks.pop_front().flatten();
         self.epoch.timer.disk_wait.get_or_insert(ctx.now);

@@ -12,12 +12,12 @@ use crate::{
         laggards,
         sources::Sources,
     },
-    tests::parts::{first_time, pbft_replica, take_frames},
+    tests::parts::{first_time, pbft_replica, receivers, take_frames},
     transfers::Margin,
 };
 use roadstead_spec::{
     Index, NodeId, Term,
-    pbft::{Log, Position},
+    pbft::{Log, Message, Position},
     wire::{
         Header, Lane,
         body::{FEATURE_PBFT_CONTROL, Fetch, PbftBody, Standing},
@@ -290,4 +290,15 @@ fn a_laggard_is_dispensable_while_the_others_are_a_quorum() {
     }
     ctx.peers.links.remove(&NodeId(2));
     assert!(!replica.is_dispensable(&ctx, PEER));
+}
+
+#[test]
+fn a_proposal_is_neither_sent_nor_retransmitted_to_a_dispensable_laggard() {
+    let (mut ctx, mut it) = with_laggard(1);
+    it.peers.standings.insert(PEER, Standing { last: Index(49), ..Standing::default() });
+    let proposal = Message::PrePrepare { view: it.core.view(), prev: at(50, 1), end: at(51, 1) };
+    (1..=4).for_each(|to| it.send(&mut ctx, NodeId(to), proposal.clone(), &[]));
+    assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
+    it.retransmit(&mut ctx);
+    assert_eq!(receivers(&mut ctx, "PrePrepare"), [2, 3]);
 }

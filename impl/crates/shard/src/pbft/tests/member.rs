@@ -166,11 +166,9 @@ fn a_proposal_is_retransmitted_until_it_is_committed() {
     let (mut ctx, mut it) = pbft_replica(1);
     let proposal = Message::PrePrepare { view: it.core.view(), prev: at(4, 1), end: at(5, 1) };
     it.epoch.sender.sign(&mut ctx, &it.core, &it.log, &it.epoch.votes, proposal);
-    for (committed, dispensable, expected) in
-        [(4, &[][..], &[2, 3, 4][..]), (4, &[NodeId(3)], &[2, 4]), (5, &[], &[])]
-    {
+    for (committed, expected) in [(4, &[2, 3, 4][..]), (5, &[])] {
         it.core.state.log = Log::new(at(committed, 1), Vec::new());
-        it.epoch.sender.retransmit(&mut ctx, &it.core, &it.log, dispensable);
+        it.retransmit(&mut ctx);
         assert_eq!(receivers(&mut ctx, "PrePrepare"), expected);
     }
 }
