@@ -134,14 +134,18 @@ impl ElectionTimer {
         let configured = ctx.shortest_wait();
         let is_unfit = ctx.space.is_short() || ctx.leadership.is_stopping || ctx.disk.is_slow();
         let late = if is_unfit && !core.leads() { 2 * configured } else { 0 };
-        // Each election has raised the term, and the last one is still open.
-        let lost_elections = core.state.hard.term.0.saturating_sub(self.led_in.0).saturating_sub(1);
-        let shortest = configured << lost_elections.min(DOUBLINGS_MAX);
+        let shortest = configured << self.doublings(core);
         let has_leader = core.state.leader().is_some();
         let spread =
             if has_leader { 0 } else { ctx.leadership.campaigns.leaderless / STARTS_PER_MS };
         let wait = ctx.random(shortest..=shortest + shortest.max(spread));
         self.deadline = ctx.now.plus(late + wait);
+    }
+
+    fn doublings(&self, core: &Core) -> u64 {
+        // Each election has raised the term, and the last one is still open.
+        let lost_elections = core.state.hard.term.0.saturating_sub(self.led_in.0).saturating_sub(1);
+        lost_elections.min(DOUBLINGS_MAX)
     }
 
     /// Ends the timeout now if there has never been an election, and so no leader to wait for.
@@ -169,10 +173,14 @@ impl ElectionTimer {
         })
     }
 
+    pub(super) fn is_due(&self, now: Millis) -> bool {
+        self.deadline <= now
+    }
+
     /// Whether the election timeout is to be stepped now. A member that could win queues for a
     /// permit instead; any other causes no writes, and needs none.
     pub(super) fn expires(&mut self, ctx: &mut Context, core: &Core, is_removed: bool) -> bool {
-        if self.deadline > ctx.now {
+        if !self.is_due(ctx.now) {
             return false;
         }
         ctx.leadership.campaigns.end(core.key.local.0); // the last one has failed
@@ -196,7 +204,10 @@ impl ElectionTimer {
     /// minimum timeout has ended. One that recovers needs its timeouts to ask again.
     fn defers(&self, leadership: &Leadership, core: &Core) -> bool {
         let own = if self.has_resigned { 0 } else { leadership.priorities.own.of(core.group) };
-        !priority::may_campaign(own, self.skipped)
+        // A vote resets the timer, so a candidate that never wins keeps timeouts from ending. The
+        // time of its elections counts too: 2, 4, 8... configured timeouts.
+        let in_elections = (2 << self.doublings(core)) - 2;
+        !priority::may_campaign(own, self.skipped + in_elections)
             && !matches!(core.state.role, Role::Recovering(_))
             && core.config().voters().any(|voter| voter != core.state.id)
     }

@@ -132,7 +132,7 @@ impl Replica {
             last_response: LastResponse::default(),
             rejoining: Default::default(),
             slow_leader: SlowLeader::default(),
-            preference: Preference::default(),
+            preference: Preference::new(state.hard.term),
             bridging: Default::default(),
             leader_commit: Index(0),
             lag: Lag::default(),

@@ -3,10 +3,12 @@
 //! A follower whose priority is not the default tells its leader, and says whether it is ready to
 //! lead. The leader transfers to one that outranks it. A member that loses the leadership in any
 //! other way is not ready for a while: the cause, such as a slow disk, may show only when it leads.
+//! A member on a slow link may not even win its election, and one of the default priority sends no
+//! offer. So the voters also remember which candidates committed nothing with their votes.
 //!
 //! A group sleeps through all pauses. Its rest ends when there is something to say or to transfer.
 
-use super::{Replica, leadership};
+use super::{Replica, core::Core, leadership};
 use crate::{
     Shard,
     condition::Level,
@@ -27,7 +29,7 @@ const REPEAT_TICKS: u64 = 4;
 const SETTLED_TIMEOUTS: u64 = 5;
 /// Election timeouts between two transfers, at first. One that fails stops writes for one of them.
 const RETRY_TIMEOUTS: u64 = 4;
-/// Election timeouts for which a former leader is not ready, at first.
+/// Election timeouts for which a former leader or a failed candidate is not ready, at first.
 const DEPOSED_TIMEOUTS: u64 = 60;
 /// Transfers that a node begins with one tick. Their campaigns need no permits.
 const TRANSFERS_MAX: usize = 50;
@@ -71,6 +73,30 @@ pub(super) struct Preference {
     /// The target that it has yielded to, until the outcome is known.
     target: Option<NodeId>,
     retry: Backoff,
+    /// Candidates that had its vote and committed nothing. It does not yield to them for a while.
+    failed: BTreeMap<NodeId, Backoff>,
+    /// The last term that was checked for such a candidate.
+    checked: Term,
+}
+
+impl Preference {
+    /// The commit index is not stored, so the `term` from before a restart cannot be judged.
+    pub(super) fn new(term: Term) -> Self {
+        Self { checked: term, ..Self::default() }
+    }
+
+    /// Called when an election timeout ends.
+    pub(super) fn on_timeout(&mut self, ctx: &Context, core: &Core) {
+        let state = &core.state;
+        let is_new_term = std::mem::replace(&mut self.checked, state.hard.term) < state.hard.term;
+        if let Some(candidate) = state.hard.vote.filter(|vote| *vote != state.id)
+            && is_new_term
+            && core.id_at(state.commit).term < state.hard.term
+        {
+            let pause = self.failed.entry(candidate).or_default();
+            pause.begin(ctx.now.0, DEPOSED_TIMEOUTS * ctx.election_ms());
+        }
+    }
 }
 
 impl Shard {
@@ -166,9 +192,13 @@ impl Replica {
     /// A new priority counts at once, and a transfer that has succeeded delays no further one.
     fn end_pauses(&mut self, leadership: &Leadership) {
         let (it, state) = (&mut self.preference, &self.core.state);
-        let priority = Some(leadership.priorities.own.of(self.core.group));
-        if std::mem::replace(&mut it.priority, priority) != priority {
+        let priority = leadership.priorities.own.of(self.core.group);
+        let before = it.priority.replace(priority);
+        if before != Some(priority) {
             (it.deposed, it.retry) = (Backoff::default(), Backoff::default());
+        }
+        if before.is_some_and(|before| before != priority) {
+            it.failed.clear();
         }
         let is_open = state.as_leader().is_some_and(|leader| leader.heir.is_some());
         if let Some(leader) = state.leader().filter(|_| !is_open)
@@ -229,6 +259,7 @@ impl Replica {
                 && self.membership.runs_at(&ctx.peers, core, peer)
                 && has_listened(ctx.leadership.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)
+                && self.preference.failed.get(&peer).is_none_or(|pause| pause.is_over(ctx.now.0))
         };
         priority::outranking(
             own,

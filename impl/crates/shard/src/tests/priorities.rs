@@ -187,6 +187,28 @@ fn priority_0_replaces_a_voter_that_wins_elections_and_never_commits() {
 }
 
 #[test]
+fn a_leader_does_not_yield_to_a_candidate_that_has_just_failed() {
+    let never_wins = &["RequestVoteResponse"][..];
+    let never_commits = &["AppendEntriesResponse", "HeartbeatResponse"][..];
+    for (priority, others, lost) in [(1, 0, never_wins), (1, 0, never_commits), (2, 1, never_wins)]
+    {
+        let mut group = Group::with_priorities();
+        let (sick, healthy) = (group.follower, [group.leader, group.third]);
+        group.lose(move |sent| sent.to == sick && lost.contains(&&*sent.name));
+        group.set_priority(sick, priority);
+        healthy.into_iter().for_each(|node| group.set_priority(node, others));
+        group.within(2_000, |group| !group.sent("TimeoutNow").is_empty());
+        group.pass(100);
+        group.within(45_000, |group| group.leads().is_some_and(|it| it != sick));
+        group.sent.clear();
+        group.pass(30_000);
+        assert!(group.sent("TimeoutNow").is_empty(), "{priority} {lost:?}");
+        group.lose(|_| false);
+        group.goes_to(sick, 960_000);
+    }
+}
+
+#[test]
 fn priority_0_is_no_transfer_target_until_it_is_raised() {
     let mut group = Group::with_priorities();
     let (leader, zero) = (group.leader, group.follower);

@@ -1,6 +1,6 @@
 //! The lifetime of offers, and the pauses between transfers.
 
-use super::{FEATURE_QUIET, Millis, NodeId, Offer, Offers, settled_at};
+use super::{FEATURE_QUIET, Millis, NodeId, Offer, Offers, Preference, Term, settled_at};
 use crate::{
     raft::tests::leader,
     tests::parts::{first_time, raft_replica},
@@ -69,4 +69,28 @@ fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its
         it.on_offer(&mut ctx, PEER, OFFER);
         assert_eq!(first_time(&mut ctx, |ctx| it.has_priority_work(ctx)), due);
     }
+}
+
+#[test]
+fn a_candidate_fails_once_per_term_and_not_in_the_term_before_a_restart() {
+    let (ctx, mut it) = raft_replica();
+    it.preference = Preference::new(Term(7));
+    it.core.state.hard.vote = Some(PEER);
+    for (term, paused_ms) in [(7, 0), (8, 60_000), (8, 60_000), (9, 120_000)] {
+        it.core.state.hard.term = Term(term);
+        it.preference.on_timeout(&ctx, &it.core);
+        it.end_pauses(&ctx.leadership);
+        let pause = it.preference.failed.get(&PEER).copied().unwrap_or_default();
+        assert_eq!((0..).find(|now| pause.is_over(*now)), Some(paused_ms), "term {term}");
+    }
+}
+
+#[test]
+fn a_new_priority_ends_the_pause_for_failed_candidates() {
+    let (mut ctx, mut it) = raft_replica();
+    it.end_pauses(&ctx.leadership);
+    it.preference.failed.entry(PEER).or_default().begin(0, 1);
+    ctx.leadership.priorities.own.set(None, 0);
+    it.end_pauses(&ctx.leadership);
+    assert!(it.preference.failed.is_empty());
 }
