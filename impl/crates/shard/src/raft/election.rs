@@ -173,14 +173,10 @@ impl ElectionTimer {
         })
     }
 
-    pub(super) fn is_due(&self, now: Millis) -> bool {
-        self.deadline <= now
-    }
-
     /// Whether the election timeout is to be stepped now. A member that could win queues for a
     /// permit instead; any other causes no writes, and needs none.
     pub(super) fn expires(&mut self, ctx: &mut Context, core: &Core, is_removed: bool) -> bool {
-        if !self.is_due(ctx.now) {
+        if self.deadline > ctx.now {
             return false;
         }
         ctx.leadership.campaigns.end(core.key.local.0); // the last one has failed

@@ -205,9 +205,6 @@ impl Member for Replica {
     fn on_timer(&mut self, ctx: &mut Context) {
         let minimum = self.election.minimum_timeout(ctx.now);
         self.step(ctx, minimum);
-        if self.election.is_due(ctx.now) {
-            self.preference.on_timeout(ctx, &self.core);
-        }
         if self.election.expires(ctx, &self.core, self.membership.is_removed()) {
             self.election_timeout(ctx);
         }

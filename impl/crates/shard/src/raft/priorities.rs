@@ -3,12 +3,12 @@
 //! A follower whose priority is not the default tells its leader, and says whether it is ready to
 //! lead. The leader transfers to one that outranks it. A member that loses the leadership in any
 //! other way is not ready for a while: the cause, such as a slow disk, may show only when it leads.
-//! A member on a slow link may not even win its election, and one of the default priority sends no
-//! offer. So the voters also remember which candidates committed nothing with their votes.
+//! Nor is one that has lost the election that a transfer began. A member of the default priority
+//! cannot say so, and therefore a leader of priority 0 waits if elections before its own have failed.
 //!
 //! A group sleeps through all pauses. Its rest ends when there is something to say or to transfer.
 
-use super::{Replica, core::Core, leadership};
+use super::{Replica, leadership};
 use crate::{
     Shard,
     condition::Level,
@@ -19,6 +19,7 @@ use crate::{
 use roadstead_spec::{
     GroupId, NodeId, Term,
     priority::{self, Backoff, DEFAULT, Offer, Priorities},
+    raft::{Role, State},
     wire::body::{FEATURE_DISCOVERY, FEATURE_QUIET, Members},
 };
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ const REPEAT_TICKS: u64 = 4;
 const SETTLED_TIMEOUTS: u64 = 5;
 /// Election timeouts between two transfers, at first. One that fails stops writes for one of them.
 const RETRY_TIMEOUTS: u64 = 4;
-/// Election timeouts for which a former leader or a failed candidate is not ready, at first.
+/// Election timeouts for which a member that has failed to lead is passed over, at first.
 const DEPOSED_TIMEOUTS: u64 = 60;
 /// Transfers that a node begins with one tick. Their campaigns need no permits.
 const TRANSFERS_MAX: usize = 50;
@@ -73,29 +74,22 @@ pub(super) struct Preference {
     /// The target that it has yielded to, until the outcome is known.
     target: Option<NodeId>,
     retry: Backoff,
-    /// Candidates that had its vote and committed nothing. It does not yield to them for a while.
-    failed: BTreeMap<NodeId, Backoff>,
-    /// The last term that was checked for such a candidate.
-    checked: Term,
+    /// A transfer has made it a candidate, and no leader has been known since.
+    is_taking_over: bool,
+    /// It leads with priority 0 because others have failed to, so it does not yield.
+    last_resort: Backoff,
+    /// The commit index is not stored, so terms up to this one may have had a working leader.
+    term_at_start: Term,
 }
 
 impl Preference {
-    /// The commit index is not stored, so the `term` from before a restart cannot be judged.
-    pub(super) fn new(term: Term) -> Self {
-        Self { checked: term, ..Self::default() }
+    pub(super) fn new(term_at_start: Term) -> Self {
+        Self { term_at_start, ..Self::default() }
     }
 
-    /// Called when an election timeout ends.
-    pub(super) fn on_timeout(&mut self, ctx: &Context, core: &Core) {
-        let state = &core.state;
-        let is_new_term = std::mem::replace(&mut self.checked, state.hard.term) < state.hard.term;
-        if let Some(candidate) = state.hard.vote.filter(|vote| *vote != state.id)
-            && is_new_term
-            && core.id_at(state.commit).term < state.hard.term
-        {
-            let pause = self.failed.entry(candidate).or_default();
-            pause.begin(ctx.now.0, DEPOSED_TIMEOUTS * ctx.election_ms());
-        }
+    /// Called after the core has received a TimeoutNow.
+    pub(super) fn on_timeout_now(&mut self, state: &State) {
+        self.is_taking_over |= matches!(state.role, Role::Candidate { .. });
     }
 }
 
@@ -137,7 +131,7 @@ impl Replica {
         if !ctx.leadership.priorities.are_used {
             return;
         }
-        self.end_pauses(&ctx.leadership);
+        self.update_pauses(ctx);
         let is_due = ctx.now.since(self.preference.told_at) >= REPEAT_TICKS * ctx.heartbeat_ms();
         if let Some((leader, offer)) = self.offer(ctx)
             && (is_due || self.is_new(ctx, leader, offer))
@@ -182,23 +176,41 @@ impl Replica {
     /// This member has begun to lead, or has ceased to.
     pub(super) fn leadership_changed(&mut self, ctx: &Context) {
         self.core.offers.0.clear();
-        if self.core.leads() {
-            self.preference.elected = ctx.now;
-        } else if self.preference.target.is_none() {
-            self.preference.deposed.begin(ctx.now.0, DEPOSED_TIMEOUTS * ctx.election_ms());
+        let (it, core) = (&mut self.preference, &self.core);
+        let pause = DEPOSED_TIMEOUTS * ctx.election_ms();
+        if core.leads() {
+            (it.elected, it.is_taking_over) = (ctx.now, false);
+            let last_working = core.id_at(core.state.commit).term.max(it.term_at_start);
+            if ctx.leadership.priorities.own.of(core.group) == 0
+                && core.state.hard.term > last_working.next()
+            {
+                roadstead_base::group_warn!(
+                    group = %core.group,
+                    "became leader with priority 0 after failed elections; delaying the transfer \
+                     to a voter with a higher priority"
+                );
+                it.last_resort.begin(ctx.now.0, pause);
+            }
+        } else if it.target.is_none() {
+            it.deposed.begin(ctx.now.0, pause);
         }
     }
 
     /// A new priority counts at once, and a transfer that has succeeded delays no further one.
-    fn end_pauses(&mut self, leadership: &Leadership) {
+    fn update_pauses(&mut self, ctx: &Context) {
         let (it, state) = (&mut self.preference, &self.core.state);
-        let priority = leadership.priorities.own.of(self.core.group);
-        let before = it.priority.replace(priority);
-        if before != Some(priority) {
-            (it.deposed, it.retry) = (Backoff::default(), Backoff::default());
+        let priority = Some(ctx.leadership.priorities.own.of(self.core.group));
+        if std::mem::replace(&mut it.priority, priority) != priority {
+            (it.deposed, it.retry, it.last_resort) = Default::default();
+            it.is_taking_over = false;
         }
-        if before.is_some_and(|before| before != priority) {
-            it.failed.clear();
+        if state.leader().is_some() && std::mem::take(&mut it.is_taking_over) {
+            roadstead_base::group_warn!(
+                group = %self.core.group,
+                "lost the election after a leadership transfer to this node; check the latency of \
+                 its disk and network"
+            );
+            it.deposed.begin(ctx.now.0, DEPOSED_TIMEOUTS * ctx.election_ms());
         }
         let is_open = state.as_leader().is_some_and(|leader| leader.heir.is_some());
         if let Some(leader) = state.leader().filter(|_| !is_open)
@@ -249,7 +261,8 @@ impl Replica {
             && !core.state.is_changing()
             && !ctx.leadership.is_stopping
             && has_listened(self.preference.elected)
-            && self.preference.retry.is_over(ctx.now.0);
+            && self.preference.retry.is_over(ctx.now.0)
+            && self.preference.last_resort.is_over(ctx.now.0);
         if !is_free {
             return None;
         }
@@ -259,7 +272,6 @@ impl Replica {
                 && self.membership.runs_at(&ctx.peers, core, peer)
                 && has_listened(ctx.leadership.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)
-                && self.preference.failed.get(&peer).is_none_or(|pause| pause.is_over(ctx.now.0))
         };
         priority::outranking(
             own,

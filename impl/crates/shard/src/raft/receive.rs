@@ -102,7 +102,11 @@ impl Replica {
             leadership::decline(ctx, core, from, header);
         } else if !self.transfers_for(ctx, from, &message) {
             let openings = summary.as_ref().map_or(&[][..], |it| it.history.openings());
+            let is_timeout_now = matches!(message, Message::TimeoutNow { .. });
             self.deliver(ctx, from, message, (spans, body), openings);
+            if is_timeout_now {
+                self.preference.on_timeout_now(&self.core.state);
+            }
             if is_heartbeat {
                 space::report(ctx, &self.core, from);
             }

@@ -190,7 +190,8 @@ fn priority_0_replaces_a_voter_that_wins_elections_and_never_commits() {
 fn a_leader_does_not_yield_to_a_candidate_that_has_just_failed() {
     let never_wins = &["RequestVoteResponse"][..];
     let never_commits = &["AppendEntriesResponse", "HeartbeatResponse"][..];
-    for (priority, others, lost) in [(1, 0, never_wins), (1, 0, never_commits), (2, 1, never_wins)]
+    for ((priority, others), lost) in
+        [(1, 0), (2, 0), (2, 1)].into_iter().flat_map(|it| [(it, never_wins), (it, never_commits)])
     {
         let mut group = Group::with_priorities();
         let (sick, healthy) = (group.follower, [group.leader, group.third]);
@@ -202,7 +203,7 @@ fn a_leader_does_not_yield_to_a_candidate_that_has_just_failed() {
         group.within(45_000, |group| group.leads().is_some_and(|it| it != sick));
         group.sent.clear();
         group.pass(30_000);
-        assert!(group.sent("TimeoutNow").is_empty(), "{priority} {lost:?}");
+        assert!(group.sent("TimeoutNow").is_empty(), "{priority} {others} {lost:?}");
         group.lose(|_| false);
         group.goes_to(sick, 960_000);
     }

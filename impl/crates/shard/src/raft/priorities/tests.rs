@@ -29,12 +29,12 @@ fn an_offer_ends_with_its_connection_and_is_resent_early_in_a_new_one() {
 #[test]
 fn a_deposed_leader_pauses_for_a_minute_unless_its_priority_changes() {
     let (mut ctx, mut it) = raft_replica();
-    it.end_pauses(&ctx.leadership);
+    it.update_pauses(&ctx);
     it.leadership_changed(&ctx);
-    it.end_pauses(&ctx.leadership);
+    it.update_pauses(&ctx);
     assert_eq!([59_999, 60_000].map(|now| it.preference.deposed.is_over(now)), [false, true]);
     ctx.leadership.priorities.own.set(None, 7);
-    it.end_pauses(&ctx.leadership);
+    it.update_pauses(&ctx);
     assert!(it.preference.deposed.is_over(0));
 }
 
@@ -72,25 +72,19 @@ fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its
 }
 
 #[test]
-fn a_candidate_fails_once_per_term_and_not_in_the_term_before_a_restart() {
-    let (ctx, mut it) = raft_replica();
-    it.preference = Preference::new(Term(7));
-    it.core.state.hard.vote = Some(PEER);
-    for (term, paused_ms) in [(7, 0), (8, 60_000), (8, 60_000), (9, 120_000)] {
-        it.core.state.hard.term = Term(term);
-        it.preference.on_timeout(&ctx, &it.core);
-        it.end_pauses(&ctx.leadership);
-        let pause = it.preference.failed.get(&PEER).copied().unwrap_or_default();
-        assert_eq!((0..).find(|now| pause.is_over(*now)), Some(paused_ms), "term {term}");
+fn only_priority_0_waits_after_failed_elections_and_only_until_it_is_changed() {
+    for (priority, start, term, waits) in
+        [(0, 5, 6, false), (0, 5, 7, true), (0, 6, 7, false), (1, 5, 7, false)]
+    {
+        let (mut ctx, mut it) = leader();
+        ctx.leadership.priorities.own.set(None, priority);
+        (it.preference, it.core.state.hard.term) = (Preference::new(Term(start)), Term(term));
+        it.update_pauses(&ctx);
+        it.leadership_changed(&ctx);
+        it.update_pauses(&ctx);
+        assert_eq!(it.preference.last_resort.is_over(59_999), !waits, "{priority} {start} {term}");
+        ctx.leadership.priorities.own.set(None, 7);
+        it.update_pauses(&ctx);
+        assert!(it.preference.last_resort.is_over(0));
     }
-}
-
-#[test]
-fn a_new_priority_ends_the_pause_for_failed_candidates() {
-    let (mut ctx, mut it) = raft_replica();
-    it.end_pauses(&ctx.leadership);
-    it.preference.failed.entry(PEER).or_default().begin(0, 1);
-    ctx.leadership.priorities.own.set(None, 0);
-    it.end_pauses(&ctx.leadership);
-    assert!(it.preference.failed.is_empty());
 }
