@@ -105,6 +105,13 @@ pub fn believes_removal(state: &State, at: EntryId) -> bool {
     at >= newest
 }
 
+/// Whether a message shows that a member, which was absent as of the committed entry `removed_at`,
+/// has been added again (I-J1). A delayed append, or one from a deposed leader, does not.
+pub fn is_added_again(removed_at: EntryId, message: &Message) -> bool {
+    matches!(message, Message::AppendEntries { term, slice, commit, .. }
+        if EntryId { term: *term, index: slice.last.max(*commit) } >= removed_at)
+}
+
 /// Whether the log of a member that hears no leader shows its own removal. It needs no notice then,
 /// which could only come from members that may be gone, and so accepts a leader that adds it again.
 pub fn has_left(params: &Params, state: &State) -> bool {

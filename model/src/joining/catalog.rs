@@ -76,6 +76,13 @@ const BUGS: &[Bug<Decisions>] = &[
         invariants: &["I-J4"],
         put_in: |decisions| decisions.absence = invitation::removal,
     },
+    Bug {
+        id: "B-J7",
+        mechanism: "a member that is added again still believes that it was removed",
+        source: MADE_UP,
+        invariants: &["I-J1"],
+        put_in: |decisions| decisions.is_added_again = |_, _| false,
+    },
 ];
 
 fn returning(started: u32) -> Joining {
@@ -97,9 +104,9 @@ fn truncated() -> Joining {
 pub fn register(catalog: &mut Catalog) {
     let model = catalog.model("joining", "Raft members that are invited, referred and removed");
     let words = "a voter leaves and returns, 1 late notice, 1 timeout";
-    model.search("joining-return", Tier::Quick, words, returning(3)).golden(10_818, 7);
+    model.search("joining-return", Tier::Quick, words, returning(3)).golden(10_868, 7);
     let words = "the same for a founder that never had the group";
-    model.search("joining-absent", Tier::Quick, words, returning(2)).golden(2_347, 7);
+    model.search("joining-absent", Tier::Quick, words, returning(2)).golden(2_351, 7);
     let words = "a new node replaces the leader, 1 false leader claim, 1 timeout";
     model.search("joining-replace", Tier::Quick, words, replacing()).golden(842, 5);
     let words = "an addition that the next leader may truncate, 1 late notice, 1 timeout";
@@ -107,7 +114,7 @@ pub fn register(catalog: &mut Catalog) {
     let budget = Budget { changes: 2, timeouts: 2, heartbeats: 2, notices: 1, lies: 1 };
     let wide = Joining::new(3, &[&[1, 2], &[1, 2, 3], &[2, 3, 4]], budget);
     let words = "4 nodes, 2 changes, 1 late notice, 1 false leader claim, 2 timeouts";
-    model.search("joining-wide", Tier::Ci, words, wide).golden(1_052_390, 10);
+    model.search("joining-wide", Tier::Ci, words, wide).golden(1_080_874, 10);
     bug::register(model, BUGS, |mutant, put_in| {
         for (bounds, mut model) in [
             ("as joining-return", returning(3)),

@@ -15,7 +15,7 @@ use roadstead_spec::{
     EntryId, Index, NodeId,
     invariants::Broken,
     invitation::{self, Referral, Sender},
-    raft::{self, Event, HardState, Limits, Params, State},
+    raft::{self, Event, HardState, Limits, Message, Params, State},
 };
 use serde::{Deserialize, Serialize};
 use turn::Turn;
@@ -30,6 +30,7 @@ struct Decisions {
     floor: fn(&Params, &State, NodeId) -> Option<EntryId>,
     absence: fn(&Params, &State, NodeId) -> Option<EntryId>,
     believes_removal: fn(&State, EntryId) -> bool,
+    is_added_again: fn(EntryId, &Message) -> bool,
 }
 
 impl Decisions {
@@ -40,6 +41,7 @@ impl Decisions {
         // It covers `removal`, which gives the same answer in fewer states.
         absence: invitation::absence,
         believes_removal: invitation::believes_removal,
+        is_added_again: invitation::is_added_again,
     };
 }
 
@@ -68,7 +70,7 @@ struct Joining {
 struct Member {
     state: State,
     referral: Referral,
-    is_removed: bool,
+    removed_at: Option<EntryId>,
     has_left: bool,
     /// The index of the configuration that its inviter knew to be committed.
     invited_under: Index,
@@ -160,7 +162,7 @@ impl Member {
         Self {
             state,
             referral: Referral::default(),
-            is_removed: false,
+            removed_at: None,
             has_left: false,
             invited_under,
         }
@@ -188,7 +190,7 @@ impl Model for Joining {
 
     fn actions(&self, world: &World, out: &mut Vec<Action>) {
         let Budget { changes, timeouts, heartbeats, notices, lies } = world.budget;
-        for Member { state, is_removed, .. } in world.members.iter().flatten() {
+        for Member { state, removed_at, .. } in world.members.iter().flatten() {
             let (node, leads) = (state.id.0, state.as_leader().is_some());
             let mut offer = |is_possible: bool, what, cuts: &[u32]| {
                 out.extend(cuts.iter().filter(|_| is_possible).map(|&cut| Action {
@@ -201,13 +203,13 @@ impl Model for Joining {
                 offer(leads && changes > 0, What::Change { goal }, &[0, 2, 3]);
             }
             offer(leads && heartbeats > 0, What::Heartbeat, &[0, 3]);
-            offer(!leads && !is_removed && timeouts > 0, What::Timeout, &[0, 1]);
+            offer(!leads && removed_at.is_none() && timeouts > 0, What::Timeout, &[0, 1]);
             for to in 1..=4 {
                 let is_due = (self.decisions.absence)(&self.params, state, NodeId(to)).is_some();
                 offer(is_due && to != node && notices > 0, What::SendNotice { to }, &[0]);
             }
             offer(world.notice.is_some_and(|(_, to, _)| to == state.id), What::ReceiveNotice, &[0]);
-            offer(*is_removed, What::Delete, &[0]);
+            offer(removed_at.is_some(), What::Delete, &[0]);
             offer(lies > 0, What::Lie, &[0]);
         }
     }
@@ -252,7 +254,7 @@ impl Model for Joining {
         }
         let mut step = Step::local(&format!("S{node}"), &event);
         let show = |it: &Member| {
-            let removed = if it.is_removed { " removed" } else { "" };
+            let removed = if it.removed_at.is_some() { " removed" } else { "" };
             format!("S{} last={}{removed}", it.state.id, it.state.log.last())
         };
         for (was, is) in before.members.iter().zip(&after.members) {

@@ -44,7 +44,7 @@ impl<'a> Turn<'a> {
     pub(super) fn take(&mut self, id: NodeId, what: What) -> Result<(), Broken> {
         let Joining { params, decisions, goals, .. } = self.model;
         let World { budget, members, seats, notice } = &mut *self.world;
-        let Member { state, referral, is_removed, has_left, .. } =
+        let Member { state, referral, removed_at, has_left, .. } =
             members[place(id)].as_mut().expect("only members act");
         match what {
             What::Change { goal } => {
@@ -72,9 +72,11 @@ impl<'a> Turn<'a> {
             What::ReceiveNotice => {
                 let (from, _, at) = notice.take().expect("one is in flight");
                 if (decisions.trusts)(referral, params, state, sender(from)) {
-                    *is_removed |= (decisions.believes_removal)(state, at);
+                    if (decisions.believes_removal)(state, at) {
+                        removed_at.get_or_insert(at);
+                    }
                     let votes = params.config(&state.log).is_voter(id);
-                    self.seen.note_if(LATE_NOTICE, votes && !*is_removed);
+                    self.seen.note_if(LATE_NOTICE, votes && removed_at.is_none());
                 }
             }
             What::Delete => {
@@ -136,7 +138,7 @@ impl<'a> Turn<'a> {
         else {
             return;
         };
-        let Some(Member { state, referral, is_removed, has_left, .. }) = target else {
+        let Some(Member { state, referral, removed_at, has_left, .. }) = target else {
             // A founder that has lost nothing declines, until the members have changed.
             let floor = (decisions.floor)(params, &source.state, to);
             if let Some(floor) = floor.filter(|it| *it != HardState::UNKNOWN) {
@@ -153,11 +155,12 @@ impl<'a> Turn<'a> {
         }
         let is_trusted = (decisions.trusts)(referral, params, state, sender(from));
         if is_trusted && matches!(message, Message::AppendEntries { .. }) {
-            (*is_removed, *has_left) = (false, false);
+            removed_at.take_if(|at| (decisions.is_added_again)(*at, &message));
+            *has_left = false;
             let needs_none = (decisions.trusts)(&Default::default(), params, state, sender(from));
             self.seen.note_if(REFERRED, !needs_none);
         }
-        if is_trusted || *is_removed || *has_left {
+        if is_trusted || removed_at.is_some() || *has_left {
             self.step(to, Event::Receive { from, message });
         }
     }
@@ -176,9 +179,9 @@ impl<'a> Turn<'a> {
         let is_settled = newest.as_leader().is_some()
             && newest.commit == newest.log.last()
             && members().all(|it| it.state.hard.term <= newest.hard.term);
-        for member @ Member { state, referral, is_removed, .. } in members() {
+        for member @ Member { state, referral, removed_at, .. } in members() {
             let id = state.id;
-            if *is_removed && config.is_voter(id) {
+            if removed_at.is_some() && config.is_voter(id) {
                 return broken(
                     "I-J1",
                     format!("S{id} may delete its data; the members are {config}"),

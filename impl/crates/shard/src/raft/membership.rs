@@ -89,6 +89,8 @@ pub enum NotChanged {
 #[derive(Clone, Copy, Debug)]
 struct Removed {
     since: Millis,
+    /// The committed entry as of which it is not a member.
+    at: EntryId,
     /// A member that stays.
     successor: Option<NodeId>,
 }
@@ -289,7 +291,7 @@ impl Membership {
     pub(super) fn after_advance(&mut self, ctx: &mut Context, core: &Core, intake: &mut Intake) {
         if !core.leads() && core.config().part(core.state.id).is_none() {
             let successor = core.config().voters().find(|id| self.runs_at(&ctx.peers, core, *id));
-            self.become_removed(ctx, core, intake, successor);
+            self.become_removed(ctx, core, intake, core.id_at(core.state.commit), successor);
         }
     }
 
@@ -309,9 +311,10 @@ impl Membership {
         }
         self.mark_present(from);
         match message {
-            // It was added again. If the message is only late, the next timeout finds that out.
             Message::AppendEntries { .. } if self.trusts(ctx, core, from) => {
-                (self.removed, self.has_left) = (None, false);
+                self.removed.take_if(|it| invitation::is_added_again(it.at, message));
+                // If the message is only late, the next timeout sets this again.
+                self.has_left = false;
             }
             _ if message.is_recovery_request() => self.mark_out_of_order(from),
             _ => {}
@@ -339,7 +342,7 @@ impl Membership {
         at: EntryId,
     ) {
         if invitation::believes_removal(&core.state, at) {
-            self.become_removed(ctx, core, intake, Some(from));
+            self.become_removed(ctx, core, intake, at, Some(from));
         }
     }
 
@@ -384,7 +387,7 @@ impl Membership {
     /// What a removed member answers. Only for a short time it names another node: later that one
     /// may be gone, too, and clients would go round in a circle.
     pub(super) fn rejection_if_removed(&self, ctx: &Context, asker: ReplyTo) -> Option<Rejection> {
-        let Removed { since, successor } = self.removed?;
+        let Removed { since, successor, .. } = self.removed?;
         let is_recent = ctx.now.since(since) < ctx.election_ms();
         Some(match asker {
             ReplyTo::Peer { .. } => Rejection::NotLeader { leader: None },
@@ -398,6 +401,7 @@ impl Membership {
         ctx: &mut Context,
         core: &Core,
         intake: &mut Intake,
+        at: EntryId,
         successor: Option<NodeId>,
     ) {
         if self.removed.is_some() {
@@ -408,7 +412,7 @@ impl Membership {
             "this node is no longer a member of the group; its replica will be deleted after \
              timers.removed_keep_ms"
         );
-        self.removed = Some(Removed { since: ctx.now, successor });
+        self.removed = Some(Removed { since: ctx.now, at, successor });
         ctx.out.lifecycle.push(Lifecycle::Removed(core.group));
         intake.reject_reads(ctx, &Rejection::NotLeader { leader: successor });
     }

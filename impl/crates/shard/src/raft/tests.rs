@@ -10,8 +10,9 @@ use crate::{
     tests::parts::{LOCAL, context, first_time, raft_replica},
 };
 use roadstead_spec::{
-    Index, NodeId, Term,
-    raft::{Event, Message},
+    EntryId, Index, NodeId, Term,
+    raft::{Event, Message, Round, Slice},
+    wire::body::Members,
 };
 
 fn leading(groups: u64) -> Context {
@@ -120,4 +121,28 @@ pub(super) fn leader() -> (Context, Replica) {
     }
     assert!(it.core.leads());
     (ctx, it)
+}
+
+#[test]
+fn only_an_append_that_is_newer_than_its_removal_brings_a_member_back() {
+    let id = |term, index| EntryId { term: Term(term), index: Index(index) };
+    for (term, last, commit, is_back) in [
+        (7, 60, 48, false),
+        (8, 53, 52, false),
+        (8, 0, 54, true),
+        (8, 55, 53, true),
+        (9, 0, 0, true),
+    ] {
+        let (mut ctx, mut it) = raft_replica();
+        it.on_members(&mut ctx, NodeId(2), Members::Removed(id(8, 54)));
+        assert!(it.membership.is_removed());
+        let append = Message::AppendEntries {
+            term: Term(term),
+            slice: Slice::empty(id(term, last)),
+            commit: Index(commit),
+            round: Round(0),
+        };
+        assert!(it.membership.accepts(&mut ctx, &it.core, NodeId(2), &append));
+        assert_eq!(!it.membership.is_removed(), is_back, "{append:?}");
+    }
 }
