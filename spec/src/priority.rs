@@ -3,7 +3,7 @@
 //! A priority only delays a campaign or begins a transfer. The core allows both at any moment, so
 //! members need not agree on priorities, and nothing here can harm safety.
 
-use crate::{GroupId, NodeId};
+use crate::{GroupId, NodeId, Term};
 use alloc::collections::BTreeMap;
 use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,19 @@ pub const fn may_campaign(priority: u8, skipped: u8) -> bool {
     priority > 0 || skipped >= SKIPPED_TIMEOUTS
 }
 
+/// How many configured timeouts have passed in `failed` elections, each twice as long as the one
+/// before: 2, 4, 8... They count as skipped for [`may_campaign`]. A vote resets the voter's timer,
+/// so a candidate that never wins would otherwise keep it waiting.
+pub fn timeouts_in_elections(failed: u64) -> u8 {
+    u8::try_from((2_u64 << failed.min(8)) - 2).unwrap_or(u8::MAX)
+}
+
+/// Whether the leader of `term` was elected only because other voters have failed to lead since
+/// `last_working`, the last term that may have committed an entry. It should not yield at once.
+pub fn is_last_resort(priority: u8, term: Term, last_working: Term) -> bool {
+    priority == 0 && term > last_working.next()
+}
+
 /// Who takes over from a leader that must go. Of equal candidates it is the first.
 pub fn successor(candidates: impl Iterator<Item = Candidate>) -> Option<NodeId> {
     let willing = candidates.filter(|it| it.offer.priority > 0);
@@ -146,6 +159,12 @@ mod tests {
     fn priority_0_campaigns_late() {
         assert!(may_campaign(DEFAULT, 0));
         assert_eq!((0..=u8::MAX).find(|skipped| may_campaign(0, *skipped)), Some(5));
+    }
+
+    #[test]
+    fn each_failed_election_counts_twice_as_much_as_the_one_before() {
+        let counted = [0, 1, 2, 3, 7, 8, u64::MAX].map(timeouts_in_elections);
+        assert_eq!(counted, [0, 2, 6, 14, 254, 255, 255]);
     }
 
     #[test]

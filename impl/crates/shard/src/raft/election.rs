@@ -200,9 +200,7 @@ impl ElectionTimer {
     /// minimum timeout has ended. One that recovers needs its timeouts to ask again.
     fn defers(&self, leadership: &Leadership, core: &Core) -> bool {
         let own = if self.has_resigned { 0 } else { leadership.priorities.own.of(core.group) };
-        // A vote resets the timer, so a candidate that never wins keeps timeouts from ending. The
-        // time of its elections counts too: 2, 4, 8... configured timeouts.
-        let in_elections = (2 << self.doublings(core)) - 2;
+        let in_elections = priority::timeouts_in_elections(self.doublings(core));
         !priority::may_campaign(own, self.skipped + in_elections)
             && !matches!(core.state.role, Role::Recovering(_))
             && core.config().voters().any(|voter| voter != core.state.id)

@@ -150,10 +150,7 @@ impl Shard {
                 && let Some(place) = places.next()
             {
                 self.with_raft(Local(place as u32), |replica, ctx| {
-                    if preferred(ctx, &replica.core) == Some(peer) {
-                        begun += 1;
-                        replica.step(ctx, transfer(&replica.core, peer));
-                    }
+                    begun += usize::from(replica.hand_back(ctx, peer));
                 });
             }
             if places.start < self.slots.len() {
@@ -197,6 +194,15 @@ impl Shard {
 }
 
 impl Replica {
+    /// Transfers to a peer that has come back, if it should lead. Returns whether that has begun.
+    pub(super) fn hand_back(&mut self, ctx: &mut Context, peer: NodeId) -> bool {
+        let is_due = self.preference.may_yield(ctx.now) && preferred(ctx, &self.core) == Some(peer);
+        if is_due {
+            self.step(ctx, transfer(&self.core, peer));
+        }
+        is_due
+    }
+
     fn pass_on(&mut self, ctx: &mut Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Some(event) = transfer_to(ctx, &self.core, to)? else { return Ok(()) };
         self.step(ctx, event);

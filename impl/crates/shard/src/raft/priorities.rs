@@ -87,6 +87,11 @@ impl Preference {
         Self { term_at_start, ..Self::default() }
     }
 
+    /// Whether no backoff keeps this leader from transferring to a voter that is merely preferred.
+    pub(super) fn may_yield(&self, now: Millis) -> bool {
+        self.retry.is_over(now.0) && self.last_resort.is_over(now.0)
+    }
+
     /// Called after the core has received a TimeoutNow.
     pub(super) fn on_timeout_now(&mut self, state: &State) {
         self.is_taking_over |= matches!(state.role, Role::Candidate { .. });
@@ -181,9 +186,8 @@ impl Replica {
         if core.leads() {
             (it.elected, it.is_taking_over) = (ctx.now, false);
             let last_working = core.id_at(core.state.commit).term.max(it.term_at_start);
-            if ctx.leadership.priorities.own.of(core.group) == 0
-                && core.state.hard.term > last_working.next()
-            {
+            let own = ctx.leadership.priorities.own.of(core.group);
+            if priority::is_last_resort(own, core.state.hard.term, last_working) {
                 roadstead_base::group_warn!(
                     group = %core.group,
                     "became leader with priority 0 after failed elections; delaying the transfer \
@@ -261,8 +265,7 @@ impl Replica {
             && !core.state.is_changing()
             && !ctx.leadership.is_stopping
             && has_listened(self.preference.elected)
-            && self.preference.retry.is_over(ctx.now.0)
-            && self.preference.last_resort.is_over(ctx.now.0);
+            && self.preference.may_yield(ctx.now);
         if !is_free {
             return None;
         }

@@ -1,6 +1,6 @@
 //! The lifetime of offers, and the pauses between transfers.
 
-use super::{FEATURE_QUIET, Millis, NodeId, Offer, Offers, Preference, Term, settled_at};
+use super::{Backoff, FEATURE_QUIET, Millis, NodeId, Offer, Offers, Preference, Term, settled_at};
 use crate::{
     raft::tests::leader,
     tests::parts::{first_time, raft_replica},
@@ -86,5 +86,24 @@ fn only_priority_0_waits_after_failed_elections_and_only_until_it_is_changed() {
         ctx.leadership.priorities.own.set(None, 7);
         it.update_pauses(&ctx);
         assert!(it.preference.last_resort.is_over(0));
+    }
+}
+
+#[test]
+fn a_peer_that_reconnects_does_not_end_a_backoff() {
+    let backoffs: [fn(&mut Preference) -> &mut Backoff; 2] =
+        [|it| &mut it.retry, |it| &mut it.last_resort];
+    for backoff in backoffs {
+        let (mut ctx, mut it) = leader();
+        ctx.leadership.priorities.own.set(None, 0);
+        ctx.peers.features.announced = [(PEER, !FEATURE_QUIET)].into();
+        it.on_offer(&mut ctx, PEER, OFFER);
+        backoff(&mut it.preference).begin(0, 60_000);
+        for (now, transfers) in [(59_999, false), (60_000, true)] {
+            ctx.now = Millis(now);
+            assert_eq!(it.hand_back(&mut ctx, PEER), transfers);
+            let target = it.core.state.as_leader().and_then(|leader| leader.heir);
+            assert_eq!(target, transfers.then_some(PEER));
+        }
     }
 }
