@@ -96,7 +96,10 @@ pub enum Refusal {
     )]
     NotInvited,
     /// An invitation names no cluster, so it may be another one's.
-    #[error("NuRaft tried to add a group that has followed before; {BEGIN_AGAIN}")]
+    #[error(
+        "NuRaft invited this node to join, but the group already holds data from an earlier \
+         migration; {BEGIN_AGAIN}"
+    )]
     NotBlank,
     /// NuRaft's configurations count from their commit, and ours from their append.
     #[error(

@@ -294,7 +294,7 @@ async fn a_learner_names_what_it_does_not_take_from_nuraft() {
     assert_eq!(leader.append([2, 2, 2, 3], &[(2, "1")]).await, None);
     leader.assert_problem("differs").await;
     assert_eq!(leader.replay(1).await, None);
-    leader.assert_problem("has followed before").await;
+    leader.assert_problem("from an earlier migration").await;
     assert_eq!(leader.replay(35).await, Some((true, 3)));
     leader.assert_problem("has removed").await;
     assert!(leader.take_over(2).await.unwrap_err().contains("the log ends at 3"));

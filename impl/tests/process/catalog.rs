@@ -205,7 +205,9 @@ fn a_catalog_from_an_old_backup_reports_newer_groups() {
     cluster.does(&format!("group remove {catalog} --yes"));
     cluster.does(&format!("backup restore {file} --generation 2"));
     wait_until_paused(&cluster);
-    until("the report", || cluster.does("group show 2").contains("does not list it").then_some(()));
+    until("the report", || {
+        cluster.does("group show 2").contains("may have been deleted").then_some(())
+    });
     cluster.refuses("group add 3 --replicas 1", "the catalog was restored");
     assert_eq!(value(&cluster, "cluster adopt --yes")["groups"], json!([2]));
     cluster.does("cluster resume");

@@ -106,7 +106,10 @@ pub enum Wait {
          the change, or run `roadstead node remove` for a dead member"
     )]
     Approval,
-    #[error("the catalog does not list it; run `roadstead cluster adopt --yes`")]
+    #[error(
+        "the catalog does not list this group, which may have been deleted; to keep the group, run \
+         `roadstead cluster adopt --yes`"
+    )]
     Unlisted,
     #[error("its tenant's settings are being applied")]
     Policy,

@@ -111,7 +111,10 @@ pub enum NotPassedOn {
     )]
     NoMember(NodeId),
     /// The node is not connected.
-    #[error("node {0} is not connected to the leader; start it, or choose another member")]
+    #[error(
+        "node {0} is not connected to the leader; start it or, if it is the transfer's target, \
+         choose another member"
+    )]
     Away(NodeId),
     /// The node runs a release that does not support leadership transfer.
     #[error("node {0} runs a release that does not support leadership transfer; upgrade it")]
