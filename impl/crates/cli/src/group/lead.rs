@@ -3,15 +3,12 @@
 use crate::{
     endpoints::Writer,
     failure::Failure,
-    members::{Nodes, Seen, is_transient, pause},
+    members::{ELECTION_MAX, Nodes, Seen, is_transient, pause},
     output::Output,
 };
 use roadstead_base::api_types::{GroupStatus, Led, NextLeader, Role};
 use roadstead_command::{ids::Ids, nodes::pick};
-use tokio::time::{Duration, Instant};
-
-/// How long a transfer that has failed looks for other leaders.
-const ELECTION_MAX: Duration = Duration::from_secs(10);
+use tokio::time::Instant;
 
 pub(super) const HELP: &str = "\
 The leader stops accepting writes, brings the other member's log up to date, and lets it campaign \

@@ -3,6 +3,7 @@
 pub(super) mod approvals;
 pub(super) mod batch;
 pub(super) mod group;
+mod late;
 pub(super) mod moves;
 pub(crate) mod node;
 pub(super) mod recover;
@@ -32,6 +33,8 @@ pub(super) const REPORT: Duration = Duration::from_secs(1);
 
 /// How long a new member may lack its group before a command stops waiting for it.
 pub(super) const JOIN: Duration = Duration::from_secs(15);
+/// How long a command waits for a group's next leader after a transfer seems to have failed.
+pub(super) const ELECTION_MAX: Duration = Duration::from_secs(10);
 
 /// Groups that are copied side by side: as many snapshots as one leader sends at once.
 pub(super) const COPIES_MAX: usize = 8;

@@ -1,7 +1,7 @@
 //! `roadstead group balance`, `node remove`, `node replace` and `node drain`: state a request, and
 //! print what moves.
 
-use super::{COPIES_MAX, Nodes, Seen, all_done, batch::Batch};
+use super::{COPIES_MAX, ELECTION_MAX, Nodes, Seen, all_done, batch::Batch, late::LateTransfers};
 use crate::{
     endpoints::Writer,
     failure::Failure,
@@ -126,6 +126,8 @@ async fn follow(
     let mut ids = BTreeSet::from_iter(unfinished.map(|it| it.0).chain(&job.groups).copied());
     ids.retain(|id| !dry_run || before.contains_key(&id.get()));
     let batch = Batch::new(output, "moving", moves.map_or(COPIES_MAX, usize::from));
+    let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });
+    let late = LateTransfers::new(ELECTION_MAX);
     let work = async |id: GroupId| {
         if dry_run {
             let (mut seen, record) = (before[&id.get()].clone(), &job.intent.groups()[&id]);
@@ -138,8 +140,12 @@ async fn follow(
         let old =
             planned.and_then(|to| before.get(&id.get())?.status.leader.filter(|it| *it != to));
         let has_moved = |it: &Seen| !is_pending(it) && (old.is_none() || it.status.leader != old);
-        let seen = Some(job.follow(id, &batch).await?).filter(has_moved);
-        seen.ok_or_else(|| {
+        let mut seen = job.follow(id, &batch).await?;
+        if catalog.is_some() && shows_leaders {
+            let is_done = |it: &Seen| has_moved(it) && it.status.leader.is_some();
+            seen = late.wait(seen, is_done, async || nodes.group(id.get()).await).await?;
+        }
+        Some(seen).filter(has_moved).ok_or_else(|| {
             Failure::unavailable(
                 "the move of a replica or leader did not complete",
                 "run `roadstead status` to see the cause",
@@ -147,7 +153,6 @@ async fn follow(
         })
     };
     let (moved, leads) = if dry_run { ("would move", "would lead") } else { ("moved", "leads") };
-    let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });
     let mut has_new_leader = false;
     let show = |seen: Seen| {
         let (id, to) = (seen.status.id, &seen.status.members);
