@@ -295,3 +295,20 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
         assert_eq!(requests(), 1, "{line}");
     }
 }
+
+#[test]
+fn the_advice_after_a_replacement_by_a_missing_node_works() {
+    for mut cluster in [start(&[1]), adopted().0] {
+        let new = cluster.add_node("");
+        let address = cluster.endpoint(new).to_owned();
+        cluster
+            .refuses(&format!("node replace 3 66 --addr {address}"), "`roadstead node remove 66`");
+        cluster.does("node remove 66");
+        let replace = format!("node replace 3 {new} --addr {address}");
+        cluster.refuses(&replace, "start it and run this command again");
+        cluster.node(new).start();
+        cluster.node(new).wait_until_up();
+        cluster.does(&replace);
+        assert!(cluster.does("group members 1").starts_with("group 1: 1, 2, 4"));
+    }
+}

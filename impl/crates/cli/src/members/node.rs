@@ -212,9 +212,17 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
                 if addr.is_some() {
                     set_address(Nodes::find(writer).await?, *new, addr.as_ref(), output).await?;
                 }
-                replace(&Nodes::find(writer).await?, [*old, *new], output).await
+                replace(&Nodes::find(writer).await?, [*old, *new], addr.as_ref(), output).await
             }
         }
+    })
+}
+
+fn address_of(nodes: &Nodes, node: u32) -> Result<&HostPort, Failure> {
+    nodes.addresses.get(&node).ok_or_else(|| {
+        Failure::refused(format!(
+            "node {node} does not respond; start it, or check its id with `roadstead status`"
+        ))
     })
 }
 
@@ -224,9 +232,7 @@ async fn set_priority(
     body: NodePriority,
     output: Output,
 ) -> Result<(), Failure> {
-    let Some(address) = nodes.addresses.get(&node) else {
-        return Err(Failure::refused(format!("node {node} does not respond")));
-    };
+    let address = address_of(nodes, node)?;
     nodes.admin.post::<NodePriority>(address, "/v1/priority", &body).await?;
     let scope = body.group.map_or(String::new(), |id| format!(" in group {id}"));
     output.value(&body, |body| {
@@ -236,9 +242,7 @@ async fn set_priority(
 
 async fn clear_alarm(writer: &Writer, node: u32, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(writer).await?;
-    let Some(address) = nodes.addresses.get(&node) else {
-        return Err(Failure::refused(format!("node {node} does not respond")));
-    };
+    let address = address_of(&nodes, node)?;
     let cleared: AlarmsCleared = nodes.admin.post(address, "/v1/alarms/clear", &()).await?;
     output.value(&cleared, |cleared| {
         if cleared.groups.is_empty() {
@@ -334,11 +338,22 @@ fn in_pbft_groups(nodes: &Nodes, mut these: Vec<u32>) -> Vec<u32> {
     these
 }
 
-async fn replace(nodes: &Nodes, [old, new]: [u32; 2], output: Output) -> Result<(), Failure> {
+async fn replace(
+    nodes: &Nodes,
+    [old, new]: [u32; 2],
+    addr: Option<&HostPort>,
+    output: Output,
+) -> Result<(), Failure> {
     // It comes first, because no node can join while the catalog has no quorum.
     warn_of_lost_quorums(nodes, old, output);
     if !nodes.addresses.contains_key(&new) {
-        let hint = "start the new node, and pass its address with --addr";
+        let hint = match addr {
+            Some(addr) => format!(
+                "node {new} is now registered at {addr}; start it and run this command again, or \
+                 remove it with `roadstead node remove {new}` if its id or address is wrong"
+            ),
+            None => "start the new node, and pass its address with --addr".to_owned(),
+        };
         return Err(Failure::unavailable(format!("node {new} does not respond"), hint));
     }
     let consequence =
