@@ -166,6 +166,7 @@ fn a_refused_join_changes_nothing() {
     assert!(!site.join(2, "--data two").unwrap().contains("joined"), "a restart needs no token");
     site.refuses(3, "", "pass the admin token");
     site.refuses(3, "--token-file wrong.token", "pass the admin token");
+    site.refuses(3, "--token-file missing.token", "--token-file: admin.token_file: ");
     site.refuses(3, &format!("{TOKEN} --id 1"), "node id 1 is in use");
     site.refuses(3, &format!("{TOKEN} --id 2"), "node id 2 is in use");
     site.refuses(2, &format!("{TOKEN} --id 9"), "is in use by node 2");

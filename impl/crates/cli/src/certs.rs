@@ -17,7 +17,7 @@ use roadstead_net::tls::authority::{self, Authority, InitError, Plan};
 /// How this machine's own clients dial its nodes.
 pub(super) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// Generate TLS certificates for testing
+/// Generate a certificate authority (CA) and TLS certificates
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {
@@ -34,14 +34,14 @@ enum Command {
 const AFTER_HELP: &str = "\
 Writes ca.pem, client.pem, and node-1.pem, node-2.pem and so on, each with its private key, such \
 as node-1-key.pem. Existing files are never overwritten. The CA's private key is stored in the \
-same directory. In production, have your own CA issue certificates with the same names \
+same directory; keep it offline. Your own CA can issue the certificates instead \
 (docs/operate/tls.md).
 
 Examples:
   roadstead certs init tls
   roadstead certs init tls --nodes 5 --host node1.example --host 10.0.0.1 --client ada";
 
-/// Generate a test CA, a certificate for each node, and a client certificate
+/// Generate a CA, a certificate for each node, and a client certificate
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 struct Init {
@@ -62,13 +62,15 @@ struct Init {
 }
 
 const ADD_HELP: &str = "\
-Writes node-ID.pem or NAME.pem, and its private key. Existing files are never overwritten.
+Writes node-ID.pem or NAME.pem, and its private key. Existing files are never overwritten. If the \
+cluster has a tenant domain, a node's certificate also needs that domain's wildcard.
 
 Examples:
   roadstead certs add tls --node 4 --host 10.0.0.4
+  roadstead certs add tls --node 4 --host 10.0.0.4 --host '*.db.example'
   roadstead certs add tls --client ada";
 
-/// Issue another certificate from an existing test CA
+/// Issue another certificate from an existing CA
 #[derive(ClapArgs, Debug)]
 #[command(after_help = ADD_HELP, group = clap::ArgGroup::new("owner").required(true))]
 struct Add {

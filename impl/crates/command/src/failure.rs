@@ -121,7 +121,15 @@ impl From<io::Error> for Failure {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::Usage(error.to_string())
+        Self::Usage(match &error {
+            // A value from a flag has no line number.
+            ConfigError::Invalid { file, invalid, .. }
+                if file.to_str().is_some_and(|it| it.starts_with("--")) =>
+            {
+                format!("{}: {invalid}", file.display())
+            }
+            _ => error.to_string(),
+        })
     }
 }
 

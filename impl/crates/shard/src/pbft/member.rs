@@ -296,8 +296,8 @@ impl Member for Replica {
             roadstead_base::group_warn!(
                 group = %self.core.group,
                 %peer,
-                "the peer is a member, but does not have this group; add the group on that node, \
-                 with the same generation and members"
+                "the peer is a member, but does not have this group; if the cluster has no \
+                 catalog, add the group on that node, with the same generation and members"
             );
         }
     }

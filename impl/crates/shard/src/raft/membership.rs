@@ -138,8 +138,8 @@ impl Membership {
             roadstead_base::group_warn!(
                 group = %core.group,
                 %peer,
-                "the peer is a member, but does not have this group; add the group on that node, \
-                 with the same generation and members"
+                "the peer is a member, but does not have this group; if the cluster has no \
+                 catalog, add the group on that node, with the same generation and members"
             );
         }
     }
