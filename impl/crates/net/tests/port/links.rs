@@ -12,7 +12,7 @@ use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::Policy;
 use roadstead_spec::wire::{
     ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, Frames, Header, Lane, LegacyRequest,
-    MessageType, StoreId, Version, WireError,
+    MessageType, Start, StoreId, Version, WireError,
 };
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -274,6 +274,21 @@ fn each_connection_decides_whether_it_carries_batches() {
             }
             second.port.shutdown(Duration::from_secs(10)).await;
         }
+    });
+}
+
+/// These ports have no watermarks, so only the remembered start reveals the copy.
+#[test]
+fn a_peer_that_has_forgotten_a_start_stays_out() {
+    run(async {
+        let (mut one, two) = pair();
+        one.peers[0].store = Some(store_of(2));
+        one.peers[0].start = Some(Start { boot: two.local.boot + 1, number: 9 });
+        let (one, _two) = (Node::start(one), Node::start(two));
+        one.closed("refused", 2).await;
+        let status = one.port.status().peers[0].clone();
+        assert_eq!((status.links, status.traffic.frames_in), (0, 0));
+        assert!(status.last_error.is_some_and(|error| error.contains("older copy")));
     });
 }
 

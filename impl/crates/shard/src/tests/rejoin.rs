@@ -1,7 +1,10 @@
 //! Raft members that lost their disks recover beside a quorum, whatever the others do.
 
-use super::group::{GROUP, Group, Kind};
-use crate::Lifecycle;
+use super::{
+    group::{GROUP, Group, Kind},
+    host::Host,
+};
+use crate::{Lifecycle, Millis};
 use roadstead_base::{api_types::GroupState, settings::Limits};
 use roadstead_spec::{
     Index, NodeId,
@@ -153,14 +156,26 @@ fn former_voters_do_not_vouch_for_a_member_that_has_become_the_only_voter() {
 
 #[test]
 fn a_restored_follower_does_not_take_the_response_to_its_former_process() {
+    ignores_the_response_to_its_former_process(|host, now| {
+        host.restart_as(now, host.shard.ctx.options.boot, u64::MAX);
+    });
+}
+
+/// Both processes count their requests from the same number, so only the boot count differs.
+#[test]
+fn a_restarted_follower_does_not_take_the_response_to_its_former_process() {
+    ignores_the_response_to_its_former_process(Host::restart);
+}
+
+fn ignores_the_response_to_its_former_process(restart: impl FnOnce(&mut Host, Millis)) {
     let mut group = Group::new(Kind::Raft);
     let (leader, follower) = (group.leader, group.follower);
     group.host(leader).applier_stalls = true;
     group.write(follower, "lost with its client");
     group.pass(50);
     group.disconnect(follower);
-    let (now, boot) = (group.now, group.host(follower).shard.ctx.options.boot);
-    group.host(follower).restart_as(now, boot, u64::MAX);
+    let now = group.now;
+    restart(group.host(follower), now);
     group.pass(20);
     group.connect(follower);
     group.within(1_000, |it| it.status(follower).leader.is_some());

@@ -556,13 +556,25 @@ fn a_command_waits_until_every_member_has_been_met_with_a_release_that_knows_it(
 
 #[test]
 fn a_member_that_turns_out_to_run_0_2_gets_no_command_of_0_3() {
+    is_withheld_from_0_2(Operation::Write("users".into()));
+}
+
+#[test]
+fn a_member_that_turns_out_to_run_0_2_gets_no_numbered_command_of_0_3() {
+    use roadstead_spec::sessions::{Client, Stamp};
+    let stamp = Stamp { client: Client::Drawn(1), slot: 0, number: 1, floor: Index(0) };
+    let numbered = body::Numbered { stamp, signature: None, command: b"users" };
+    is_withheld_from_0_2(Operation::Numbered(numbered.to_bytes().into()));
+}
+
+fn is_withheld_from_0_2(write: Operation) {
     let mut group = Group::new(Kind::Raft);
     let (leader, peer) = (group.leader, group.third);
     group.announce(body::FEATURE_USERS);
     group.disconnect(peer);
     group.pass(5);
     group.host(leader).shard.ctx.peers.features.announced.remove(&peer);
-    let write = group.write(leader, "users");
+    let write = group.ask(leader, write);
     assert!(group.answer(write, 80).answer().is_ok());
 
     group.connect(peer);
