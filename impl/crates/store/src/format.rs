@@ -121,9 +121,9 @@ pub enum FormatError {
     },
     /// The identity file is corrupt.
     #[error(
-        "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. If you \
-         cannot read ID from that file, start the node once with an empty directory: its peers \
-         reject it, and log the ID",
+        "{} is damaged or was edited; restore the original file. Otherwise, {REPLACE}. To find ID \
+         without the `identity` file, start the node once with an empty directory: its peers \
+         reject it, and log the store id that they expect",
         path.display()
     )]
     Damaged {
@@ -133,8 +133,8 @@ pub enum FormatError {
     /// The directory contains data but no identity file.
     #[error(
         "data directory {} contains data but no file `identity`; restore that file. Otherwise, \
-         {REPLACE}. If you cannot read ID from that file, start the node once with an empty \
-         directory: its peers reject it, and log the ID",
+         {REPLACE}. To find ID without the `identity` file, start the node once with an empty \
+         directory: its peers reject it, and log the store id that they expect",
         dir.display()
     )]
     Missing {

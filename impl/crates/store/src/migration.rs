@@ -65,7 +65,8 @@ pub(crate) fn migrate(dir: &Path, old: Identity, witness: &Witness) -> Result<Id
         check_free_space(&log, contents.bytes)?;
         tracing::warn!(
             folder = %dir.display(), from = old.format, to = FORMAT, bytes = contents.bytes,
-            "migrating the data directory; the release that wrote it cannot open it afterwards"
+            "migrating the data directory to a newer format; the release that wrote it cannot \
+             open it afterwards"
         );
         let copied = copy(&*source, &log).and_then(|()| verify_copy(&log, contents));
         // Returns the space. If this fails too, the next attempt repeats it.

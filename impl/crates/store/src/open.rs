@@ -74,9 +74,9 @@ pub enum OpenError {
     },
     /// A lost disk cannot be replaced, because the directory already holds another store.
     #[error(
-        "cannot replace a lost disk: the data directory already holds a different store, \
-         {found:032x}; move the directory away first, or omit `--replaces` \
-         (library: `LauncherBuilder::replaces`) to start with its data"
+        "cannot replace a lost disk: the data directory already exists with a different store id, \
+         {found:032x}; move the directory away first, or omit `--replaces` (library: \
+         `LauncherBuilder::replaces`) to start with its data"
     )]
     InTheWay {
         /// The store id of the data directory.
@@ -84,8 +84,8 @@ pub enum OpenError {
     },
     /// The log database belongs to another data directory.
     #[error(
-        "the log database belongs to store {found:032x}, but the data directory belongs to store \
-         {expected:032x}; restore this directory's original log database"
+        "the log database comes from another data directory (store id {found:032x}, expected \
+         {expected:032x}); restore this directory's original log database"
     )]
     OtherDatabase {
         /// The store id of the data directory.

@@ -258,8 +258,9 @@ pub enum RegistryError {
     Exists(GroupId),
     /// This incarnation of the group was removed from this node.
     #[error(
-        "group {group} with this generation and these members was removed from this node and may \
-         not vote again; to create a new group with this id, raise `generation` on all members"
+        "group {group} with this generation and these members was removed from this node, so this \
+         node may not vote in it again; to create a new group with this id, raise `generation` on \
+         all members"
     )]
     Removed {
         /// The group.
@@ -304,8 +305,8 @@ pub enum RegistryError {
     #[error(
         "the inviting member knows node {node} by store id {told:032x}, but this node knows it by \
          {known:032x}, so node {node} may have lost its disk and forgotten votes; remove node \
-         {node} from the group first, with `roadstead group members GROUP cancel` and `remove \
-         {node}` (library: `Handle::change_members`)"
+         {node} from the group first, with `roadstead group members GROUP cancel` and `roadstead \
+         group members GROUP remove {node}` (library: `Handle::change_members`)"
     )]
     Disputed {
         /// The member.
@@ -317,8 +318,8 @@ pub enum RegistryError {
     },
     /// An invitation lists more unknown nodes than this node can track.
     #[error(
-        "joining the group would exceed this node's limit of {TOLD_MAX} known nodes that have \
-         never connected to it"
+        "cannot join the group: the invitation lists nodes that have never connected to this \
+         node, which can track at most {TOLD_MAX} such nodes"
     )]
     TooManyNodes,
     /// Storage key prefixes overlap.

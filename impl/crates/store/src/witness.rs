@@ -62,7 +62,10 @@ pub struct Mark {
 #[derive(Debug, thiserror::Error)]
 pub enum WitnessError {
     /// Reading or writing failed.
-    #[error("the witness file cannot be read or written: {0}; check the disk, then start again")]
+    #[error(
+        "the witness file, which records the last fsynced write, cannot be read or written: {0}; \
+         check the disk, then start again"
+    )]
     Io(#[from] io::Error),
     /// Both slots of the file are corrupt.
     #[error(
@@ -72,8 +75,9 @@ pub enum WitnessError {
     Damaged,
     /// The file belongs to another data directory.
     #[error(
-        "the witness file belongs to store {found:032x}, but the data directory belongs to store \
-         {expected:032x}; restore this directory's original witness file"
+        "the witness file, which records the last fsynced write, comes from another data \
+         directory (store id {found:032x}, expected {expected:032x}); restore this directory's \
+         original witness file"
     )]
     OtherStore {
         /// The store id of the data directory.

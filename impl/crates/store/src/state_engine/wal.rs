@@ -52,8 +52,9 @@ impl Wal {
                 file = %path.display(),
                 offset,
                 bytes = rest.len(),
-                "moved the torn or damaged end of a journal to {LAST_CUT}; groups apply those \
-                 entries again, or stop if their logs no longer have them"
+                "moved the torn or damaged end of a journal to {LAST_CUT}; groups reapply the \
+                 lost changes from their logs, and a group stops if its log no longer has those \
+                 entries"
             );
         }
         file.sync_all()?;
