@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use roadstead_command::failure::Failure;
 
-/// The choices of a run; what is absent has the default that its text names.
+/// The options of a run. Each help text names the default of its option.
 #[derive(ClapArgs, Clone, Debug, Default)]
 pub(super) struct Options {
     /// Number of concurrent clients, each with one request in flight (closed loop); a list gives
@@ -112,7 +112,7 @@ pub(super) struct Options {
     pub(super) pids: Option<Vec<u32>>,
 }
 
-/// When requests of an open loop begin.
+/// The distribution of request start times in an open loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Arrivals {
@@ -122,7 +122,7 @@ pub(super) enum Arrivals {
     Poisson,
 }
 
-/// Which endpoints of an etcd target take the requests.
+/// Which endpoints of an etcd target receive the requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum EndpointMode {
@@ -134,7 +134,7 @@ pub(super) enum EndpointMode {
     First,
 }
 
-/// What a read promises.
+/// The consistency level of reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ReadConsistency {
@@ -144,7 +144,7 @@ pub(super) enum ReadConsistency {
     Serializable,
 }
 
-/// Options that a target's address holds, read as if they stood on the command line.
+/// The options in a target's address, parsed like command-line flags.
 #[derive(Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true, disable_version_flag = true)]
 struct Overrides {

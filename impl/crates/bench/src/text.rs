@@ -89,7 +89,7 @@ pub(super) fn outcome(run: &Run) -> String {
         let example = result.example_failure.as_deref().unwrap_or("no reason");
         let _ = writeln!(
             text,
-            "  FAILED {}, with unknown outcome {}: {kinds}; first error: {example}",
+            "  FAILED {} requests ({} with unknown outcome): {kinds}; first error: {example}",
             result.failed, result.unknown
         );
     }

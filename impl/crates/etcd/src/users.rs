@@ -80,8 +80,9 @@ impl Etcd {
     ) -> Result<Option<pb::ResponseHeader>, Status> {
         if self.0.first_group().is_ok_and(|first| first == group) {
             return Err(Status::invalid_argument(format!(
-                "roadstead: group {group} controls authentication for all routed groups; to \
-                 disable it for all of them, remove roadstead-group from the request metadata"
+                "roadstead: group {group} controls authentication for all groups that keys are \
+                 routed to; to disable it for all of them, remove roadstead-group from the \
+                 request metadata"
             )));
         }
         let list = Request::Auth(AuthRequest::ListUsers);

@@ -74,7 +74,9 @@ pub enum Refusal {
     )]
     TooManyLeases,
     /// A login must wait for [`SetTokenKey`](crate::NodeRequest::SetTokenKey).
-    #[error("the tenant was restored, and cannot sign tokens yet; try again")]
+    #[error(
+        "the tenant was restored from a backup, and has no key to sign auth tokens yet; try again"
+    )]
     NoTokenKey,
 }
 

@@ -36,8 +36,8 @@ impl Shard {
         if !had_jumped && time < reading.wall {
             tracing::warn!(
                 seconds = (reading.wall - time) / 1_000,
-                "the wall clock jumped ahead; block timestamps ignore the jump for {} minutes, or \
-                 until this node restarts",
+                "the wall clock jumped ahead; the block timestamps of contract groups ignore the \
+                 jump for {} minutes, or until this node restarts",
                 SETTLE_MS / 60_000
             );
         }

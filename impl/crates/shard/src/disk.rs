@@ -100,7 +100,9 @@ impl Context {
                 "the disk is slow or stalled; transferring leadership of all groups to other \
                  nodes"
             ),
-            (true, false) => tracing::info!("this node accepts leadership again"),
+            (true, false) => {
+                tracing::info!("the disk has recovered; this node accepts leadership again");
+            }
             _ => {}
         }
     }

@@ -29,9 +29,10 @@ pub const fn of_refusal(peer: NodeId, boot: u64, reason: &CloseReason) -> Option
 pub(super) fn explain(reason: &CloseReason) -> String {
     match reason {
         CloseReason::Refused(Refusal::OlderCopy { node, met, boot }) => format!(
-            "the data directory of node {node} replaces a lost one, is an older copy, or two \
-             copies are running (in boot {boot}, it lacks data that it had in boot {met}); the node \
-             rejoins automatically once it has recovered from the other members of its groups"
+            "the data directory of node {node} (boot {boot}) lacks data that it had in boot \
+             {met}: the directory replaces a lost one or is an older copy, or two copies are \
+             running; the node rejoins automatically once it has recovered from the other members \
+             of its groups"
         ),
         CloseReason::Refused(Refusal::Outdated { .. }) => {
             format!("{reason}, or replaces a lost one; this is expected after a disk replacement")

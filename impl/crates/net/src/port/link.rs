@@ -217,7 +217,11 @@ impl Task {
         let demands = slot.terms.demands;
         match remote {
             Remote::Client if slot.terms.is_for_status || slot.terms.is_http_only => {
-                Err(CloseReason::Io("native clients must use --listen-client-urls".to_owned()))
+                Err(CloseReason::Io(
+                    "this address is for HTTP requests; native clients must use \
+                     an address in --listen-client-urls"
+                        .to_owned(),
+                ))
             }
             Remote::Client => proof.suffices("clients", demands.clients),
             Remote::Node { peer, .. } => proof.may_be(*peer, demands.peers),

@@ -126,8 +126,9 @@ pub enum NotPassedOn {
     /// limits the rate of transfers, and requires that the target has caught up.
     #[error(
         "the leader was just elected, or a leadership transfer is already in progress; try again \
-         in a second (a pbft group also needs a target that has caught up, and after 5 transfers \
-         in a row allows one per 60 election timeouts)"
+         in a second (in a pbft group, the transfer target must also have caught up, no \
+         checkpoint may be overdue, and transfers are rate-limited: after 5 in a row, at most one \
+         per 60 election timeouts)"
     )]
     TooEarly,
     /// The transfer target did not take over in time.

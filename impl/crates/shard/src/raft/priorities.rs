@@ -190,8 +190,8 @@ impl Replica {
             if priority::is_last_resort(own, core.state.hard.term, last_working) {
                 roadstead_base::group_warn!(
                     group = %core.group,
-                    "became leader with priority 0 after failed elections; delaying the transfer \
-                     to a voter with a higher priority"
+                    "this node became leader despite its priority 0, after failed elections; \
+                     delaying the leadership transfer to a voter with a higher priority"
                 );
                 it.last_resort.begin(ctx.now.0, pause);
             }

@@ -50,8 +50,8 @@ impl Trend {
 
 fn explain(peer: NodeId, bytes_per_second: u64) -> String {
     format!(
-        "node {peer} cannot catch up: its link or its disk is slower than the writes, by at least \
-         {:.2} MB/s; reduce the write rate, or give the node a faster link or disk",
+        "node {peer} cannot catch up: its network link or its disk is slower than the write rate, \
+         by at least {:.2} MB/s; reduce the write rate, or give the node a faster link or disk",
         bytes_per_second as f64 / 1e6
     )
 }
