@@ -106,7 +106,7 @@ fn compare(digests: &Digests) -> Result<(), Failure> {
     // a node may need such a read to authorize this very request.
     if !all(digests, |a, b| a.sha256 == b.sha256) {
         return Err(Failure::unavailable(
-            "cannot compare the digests, because the members have applied different entries",
+            "cannot compare the digests, because the members are at different applied indexes",
             "retry while no client is writing",
         ));
     }
@@ -129,7 +129,7 @@ mod tests {
         };
         assert_eq!(judged([(7, "a"), (7, "a"), (7, "a")]), "Ok(())");
         assert_eq!(judged([(7, "a"), (9, "a"), (7, "a")]), "Ok(())");
-        assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different entries"));
+        assert!(judged([(7, "a"), (8, "b"), (7, "a")]).contains("different applied"));
         assert!(judged([(7, "a"), (8, "b"), (7, "c")]).contains("have diverged"));
     }
 }

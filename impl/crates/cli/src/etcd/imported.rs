@@ -36,8 +36,8 @@ pub(super) fn founders(
     let urls = stored.members.iter().filter_map(|it| it.peer_urls.first());
     let listed = Vec::from_iter((1..).zip(urls).map(|(n, url)| format!("m{n}={url}"))).join(",");
     Err(format!(
-        "the snapshot's member list {doubt}. It has {listed:?}. Compare the URLs with \
-         `etcdctl member list`, and {REPEAT}"
+        "the snapshot's member list {doubt}. It lists {listed:?}. Compare the URLs with `etcdctl \
+         member list`, and {REPEAT}"
     ))
 }
 

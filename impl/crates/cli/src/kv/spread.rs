@@ -48,7 +48,7 @@ async fn read_parts(
         if at.is_left_behind(&range, group).await {
             at.output.warn(&format!(
                 "group {DEFAULT_GROUP} holds keys that the nodes route to group {group}; they are \
-                 listed, but a command for one of them needs --group {DEFAULT_GROUP}"
+                 included here, but to read or change one by itself, add --group {DEFAULT_GROUP}"
             ));
         }
         reads.push((group, range));

@@ -209,7 +209,7 @@ pub(super) fn pending(id: i32, seen: &Approvals, code: Option<&str>) -> Result<A
 /// The keys of the members, and of each change that waits.
 pub(super) fn describe(seen: &Approvals) -> String {
     let line = |(node, key): (&u32, &String)| format!("\n  node {node}  {key}");
-    let mut text = format!("epoch {}", seen.epoch);
+    let mut text = format!("PBFT epoch {}", seen.epoch);
     text.extend(seen.members.iter().map(line));
     if seen.members.get(&seen.node).is_some_and(|key| *key != seen.key) {
         text += &format!("\nthe new key of node {} is {}", seen.node, seen.key);

@@ -98,14 +98,14 @@ async fn recover(args: &Args, nodes: &Nodes, id: i32, output: Output) -> Result<
     }
     output.value(&plan, |Plan { id, from, last, uncommitted, survivors, done }| {
         let end = if *done {
-            "done; the voters are"
+            "done; the group now runs on node"
         } else {
-            "nothing was changed; with --yes the voters become"
+            "nothing was changed; with --yes the group restarts on node"
         };
         format!(
             "group {id}: node {from} has the newest log, through entry {last}; {uncommitted} of \
-             its entries may never have been acknowledged\nlater writes, which only lost members \
-             can have held, are lost\n{end} {}",
+             its entries may never have been acknowledged\nany later writes were stored only on \
+             the lost members, and are lost\n{end} {}",
             list(survivors)
         )
     })
