@@ -106,7 +106,7 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
         assert!(on(node, &format!("approve --change {code}")).starts_with("group 1: 1, 2, 3, "));
     }
     until("the change", || {
-        on(5, "--own").starts_with("group 1: 1, 2, 3, 5\nepoch 1\n").then_some(())
+        on(5, "--own").starts_with("group 1: 1, 2, 3, 5\nPBFT epoch 1\n").then_some(())
     });
     until("node 1 to forget node 4", || {
         let forget = ["node", "forget", "4", "--own", "--endpoints", cluster.endpoint(1)];

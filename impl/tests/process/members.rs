@@ -559,7 +559,7 @@ fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
         let why = cluster.node(3).group(1)?["unavailable"].as_str()?.to_owned();
         (why.matches("not participating").count() == 2).then_some(())
     });
-    assert!(cluster.does("group recover 1 --yes").ends_with("the voters are 1, 2, 3\n"));
+    assert!(cluster.does("group recover 1 --yes").ends_with("runs on node 1, 2, 3\n"));
     cluster.node(3).kill();
     assert!(cluster.does("kv get kept").contains("yes"));
 }

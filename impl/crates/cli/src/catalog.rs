@@ -24,12 +24,14 @@ pub(crate) enum Command {
         writer: Writer,
     },
     /// Stop the controller from moving replicas and leaders
-    #[command(after_help = "Example:\n  roadstead cluster pause")]
+    #[command(after_help = "The controller runs on the leader of the catalog (cluster metadata). \
+        It creates, moves and repairs replicas. Moves in progress still finish after a \
+        pause.\n\nExample:\n  roadstead cluster pause")]
     Pause(Writer),
     /// Let the controller move replicas and leaders again
     #[command(after_help = "Example:\n  roadstead cluster resume")]
     Resume(Writer),
-    /// Change the controller's settings
+    /// Set when a dead node's replicas are rebuilt, and how many groups move at once
     #[command(after_help = "Example:\n  roadstead cluster set --replace-after 10m --moves 16")]
     Set {
         /// How long a node must be down before its replicas are rebuilt on other nodes

@@ -26,7 +26,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     output.line(String::from_utf8_lossy(&script).trim_end())
 }
 
-/// Write the manual pages of all commands, for a package
+/// Generate the man pages of all commands, for packaging
 #[derive(ClapArgs, Debug)]
 pub(super) struct Man {
     /// Output directory

@@ -78,7 +78,7 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  roadstead contract duplicates error --group 2")]
     Duplicates {
         /// `error` rejects a duplicate, as geth does; `hash` returns its hash, so two identical
-        /// payments may both appear to succeed
+        /// payments may both appear to succeed although only one is executed
         #[arg(value_parser = ["error", "hash"])]
         response: Option<String>,
         /// Group id

@@ -30,8 +30,8 @@ const AFTER_HELP: &str = "\
 Writes DIR/n1, DIR/n2 and so on. Each directory contains everything that its node needs: \
 node.toml, its signing key, \
 its data directory, and its certificate or the admin token. Group 1 has all nodes as members, \
-and serves etcd's clients. Use each data directory once: after a lost disk, start the node with \
-an empty one, and it recovers from its peers.
+and serves etcd's clients. Never install a generated data directory a second time: after a lost \
+disk, start the node with an empty one, and it recovers from its peers.
 With --tls, DIR/tls contains the CA and a client certificate; do not copy it to the nodes. \
 Nothing is overwritten.
 
@@ -67,7 +67,8 @@ pub(crate) struct Init {
     /// Generate a CA and certificates, and reject plaintext connections
     #[arg(long)]
     tls: bool,
-    /// The host name NAME.DOMAIN selects a tenant; node certificates also cover *.DOMAIN
+    /// Let clients reach tenant NAME at the host name NAME.DOMAIN; node certificates also cover
+    /// *.DOMAIN
     #[arg(long, value_name = "DOMAIN")]
     tenant_domain: Option<Domain>,
     /// Validity of the certificates, in days

@@ -93,10 +93,10 @@ enum Command {
     Node(node::Args),
     #[cfg(feature = "etcd")]
     Etcd(etcd::Args),
-    /// Prepare the nodes of a cluster, and manage its catalog
+    /// Prepare the nodes of a cluster, and manage its catalog (cluster metadata)
     #[command(subcommand)]
     Cluster(catalog::Command),
-    /// Manage the operators in the catalog
+    /// Manage operators (cluster administrators)
     #[command(subcommand)]
     Operator(operator::Command),
     /// Check a node's configuration
@@ -109,20 +109,20 @@ enum Command {
     Tenant(tenant::Command),
     Group(group::Args),
     Kv(kv::Args),
-    /// Deploy and call contracts of a group
+    /// Deploy and call EVM smart contracts in a group that runs the contract service
     #[cfg(feature = "evm")]
     #[command(subcommand)]
     Contract(contract::Command),
-    /// Transfer the coins of a group
+    /// Transfer coins in a group that runs the utxo service
     #[command(subcommand)]
     Utxo(ledger::Utxo),
-    /// Create and transfer assets of a group
+    /// Create and transfer assets in a group that runs the ledger service
     #[command(subcommand)]
     Ledger(ledger::Ledger),
     /// Save all groups of a cluster to a file, and restore them
     #[command(subcommand)]
     Backup(backup::Command),
-    /// Move a NuRaft cluster into a group
+    /// Migrate a NuRaft cluster to a Roadstead group
     #[command(subcommand)]
     Nuraft(nuraft::Command),
     Log(log::Args),

@@ -53,8 +53,8 @@ pub(super) struct Args {
     /// Record an execution trace in this directory, one file per start, for `roadstead trace check`
     #[arg(long, value_name = "DIR")]
     trace: Option<PathBuf>,
-    /// Start with an empty data directory in place of the lost one that had this store id (shown by
-    /// `roadstead status`), and recover the node's groups from their other members
+    /// After a lost disk, start with an empty data directory, and recover the node's groups from
+    /// their other members; ID is the lost directory's store id, which `roadstead status` shows
     #[arg(long, value_name = "ID", value_parser = store_id)]
     replaces: Option<u128>,
     /// Exit when stdin is closed, so that the node stops if its supervisor dies

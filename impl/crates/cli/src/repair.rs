@@ -20,7 +20,7 @@ The node must be stopped. Without --yes, this is a dry run.
 The command truncates a damaged tail of the write-ahead log, and saves the removed bytes in the \
 data directory. It only truncates after the last write that the witness file records as durable, \
 and refuses if the node may have acknowledged the damaged data. In that case, start the node with \
-an empty data directory and --replaces.
+an empty data directory, using `roadstead node --replaces`.
 
 With --group, it discards this node's replica of that group, whether damaged or not. The replica \
 is then rebuilt from the other members, which need a quorum and a leader.

@@ -20,9 +20,10 @@ const RETRY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum When {
-    /// Restore the catalog, but keep what a cluster in use has recorded since the backup
+    /// Restore the catalog, except with --in-place; keep the current operators and settings if the
+    /// cluster has removed a group, or has a group that is not in the backup
     Auto,
-    /// Restore the catalog even if that overrides newer settings
+    /// Restore the catalog even with --in-place, and even if that overrides newer settings
     Always,
     /// Restore only the data
     Never,

@@ -28,7 +28,7 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// A directory, or s3://BUCKET/PREFIX [default: the directory of the schedule in --config]
+    /// A directory, or s3://BUCKET/PREFIX [default: the scheduled backups' directory in --config]
     #[arg(required_unless_present = "config")]
     dir: Option<PathBuf>,
     /// Read the files, newest first, and print the first intact backup of the whole cluster

@@ -62,7 +62,7 @@ pub(crate) struct NewGroups {
     pub(super) generation: Option<u64>,
 }
 
-/// The option that allows to give up an unfinished restore.
+/// The option to abandon an unfinished restore.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub(crate) struct Unfinished {
     /// Abandon an unfinished restore of another file, or repeat a finished in-place restore

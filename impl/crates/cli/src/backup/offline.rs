@@ -35,7 +35,8 @@ pub(super) struct Args {
     /// Id of the node to restore offline, if its configuration does not set one
     #[arg(long, value_name = "ID", requires = "offline", value_parser = clap::value_parser!(u32).range(1..1 << 31))]
     id: Option<u32>,
-    /// Unique token, the same on all nodes; needed if this backup was restored offline before
+    /// Token that makes the restored cluster's id unique; pass a new one, the same on all nodes, if
+    /// this backup was restored offline before
     #[arg(long, value_name = "TEXT", requires = "offline")]
     cluster_token: Option<String>,
 }

@@ -61,7 +61,7 @@ pub(crate) struct Args {
     /// Confirm --in-place
     #[arg(long, requires = "in_place")]
     pub(super) yes: bool,
-    /// Whether to restore the catalog's operators, settings and placement rules
+    /// Whether to restore the catalog (cluster metadata): operators, settings and placement rules
     #[arg(long, value_name = "WHEN", value_enum, default_value_t = intent::When::Auto)]
     pub(super) catalog: intent::When,
     #[command(flatten)]

@@ -42,7 +42,7 @@ Examples:
   roadstead backup save all.backup
   roadstead backup save - | gzip > all.backup.gz
   roadstead backup save orders.backup --group 3
-  roadstead backup save all.backup --without-node 2     node 2 is down, and has no group of its own
+  roadstead backup save all.backup --without-node 2     node 2 is down; no group exists only on it
   roadstead backup save last.backup --consistency stale --without-node 2,3
                                                         only one node of three is left
   roadstead backup save node1.backup --data-dir data    the node is stopped";

@@ -24,7 +24,8 @@ use roadstead_config::{GroupDraft, Protocol, read_genesis};
 pub(super) const HELP: &str = "\
 With --replicas, the members of each group are put into different zones, and on the nodes that have \
 the fewest replicas.
-With a catalog, interrupting the command cancels nothing. Without one, run it again.
+If the cluster has a catalog, the groups are created even if you interrupt the command. Otherwise, \
+run the command again to resume it.
 
 Examples:
   roadstead group add 1..1000 --replicas 3
@@ -57,8 +58,8 @@ pub(super) struct Args {
     /// Generation of the group; increase it to reuse the id of a removed group
     #[arg(long, default_value_t = 1)]
     generation: u64,
-    /// Require no login even when authentication is enabled, unless the group has its own users; in
-    /// a cluster without a catalog, this is the default
+    /// Let clients use the group without logging in even when authentication is enabled, unless the
+    /// group has its own users; in a cluster without a catalog, this is the default
     #[arg(long)]
     pub(super) public: bool,
     #[command(flatten)]

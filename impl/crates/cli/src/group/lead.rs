@@ -11,10 +11,10 @@ use roadstead_command::{ids::Ids, nodes::pick};
 use tokio::time::Instant;
 
 pub(super) const HELP: &str = "\
-The leader stops accepting writes, brings the other member's log up to date, and lets it campaign \
-at once: clients wait for some milliseconds. The command
-exits with 0 if the node becomes or already is the leader, and with 1 if the transfer fails; the \
-old leader then continues.
+The leader stops accepting writes, brings the target's log up to date, and tells it to start an \
+election at once. Clients wait for some milliseconds.
+The command exits with 0 if the node becomes or already is the leader, and with 1 if the transfer \
+fails; the old leader then continues.
 
 Examples:
   roadstead group lead 7 --to 2

@@ -31,7 +31,7 @@ enum Command {
     List(Writer),
     Show(list::Show),
     Set(set::Args),
-    /// Add groups on all their members
+    /// Create a group, or a range of groups, on their member nodes
     #[command(after_help = add::HELP)]
     Add(add::Args),
     /// Remove a group, with its data, from all its members

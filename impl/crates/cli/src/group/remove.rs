@@ -45,12 +45,12 @@ pub(super) struct Args {
     /// Confirm deleting the group's data on every member
     #[arg(long)]
     yes: bool,
-    /// Remove a group that has stopped on some members even if the others are healthy or
-    /// unreachable
+    /// Remove a group whose replicas have failed on some members, even though this also deletes
+    /// replicas that are or may be healthy
     #[arg(long)]
     even_healthy: bool,
-    /// Delete only the unused replica on NODE, which then cannot rejoin this incarnation of the
-    /// group
+    /// Delete only the replica that is left on NODE, a former member, which then cannot rejoin this
+    /// incarnation of the group
     #[arg(long, value_name = "NODE")]
     only_on: Option<u32>,
     #[command(flatten)]

@@ -17,7 +17,8 @@ pub(super) struct Args {
     /// Do not move or replace the members automatically, even if they are down
     #[arg(long, conflicts_with = "replicas")]
     pin: bool,
-    /// Require no login even when authentication is enabled, unless the group has its own users
+    /// Let clients use the group without logging in even when authentication is enabled, unless the
+    /// group has its own users
     #[arg(long)]
     public: bool,
     /// Undo --public

@@ -12,8 +12,8 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-Every write keeps what it replaced readable as an older revision, which takes memory and disk \
-until it is compacted.
+Overwritten and deleted values stay readable at their old revisions, and use memory and disk space \
+until they are compacted.
 
 Examples:
   roadstead kv compact                         only the newest revision stays readable

@@ -61,14 +61,14 @@ enum Command {
 /// Options of every command: which group of which cluster, and how keys and values are written.
 #[derive(ClapArgs, Clone, Debug)]
 struct Target {
-    /// Group id [default: the group that the keys are routed to, as for etcd clients, else 1]
+    /// Group id [default: the group to which the nodes route etcd requests for these keys, else 1]
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
     /// Keys and values are hexadecimal, in arguments and output
     #[arg(long)]
     hex: bool,
-    /// Accept only responses signed by enough members of a PBFT group, whose addresses and keys are
-    /// read from this node configuration
+    /// Accept only responses signed by f + 1 members of a PBFT group that tolerates f faults; read
+    /// the members' addresses and keys from this node configuration file
     #[arg(long, value_name = "FILE", requires = "group")]
     verify: Option<PathBuf>,
     #[command(flatten)]

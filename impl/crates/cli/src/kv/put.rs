@@ -15,7 +15,7 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-Prints OK when the write is on a quorum of disks.
+Prints OK once a quorum of the members has stored the write durably.
 
 Examples:
   roadstead kv put hello world

@@ -12,7 +12,7 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-A range that the routes spread over several groups is read from each of them, one after the other.
+If the keys in the range are routed to several groups, those groups are read one after the other.
 
 Examples:
   roadstead kv range                           everything

@@ -50,7 +50,7 @@ enum SortBy {
     Value,
 }
 
-/// What an answer must hold.
+/// Read consistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Freshness {
     Linearizable,

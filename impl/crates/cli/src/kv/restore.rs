@@ -12,8 +12,8 @@ use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
 FILE comes from `roadstead kv save` or `etcdctl snapshot save`. Each group in it is restored to \
-the group with the same id, which must exist and be unused (never written to); the keys of an \
-etcd snapshot follow the nodes' routes.
+the group with the same id, which must exist and be unused (never written to). Without --group, \
+each key of an etcd snapshot is restored to the group that the nodes route it to.
 A group rejects clients until it has all its data. If the command is interrupted, run it again.
 
 Examples:

@@ -47,7 +47,7 @@ Examples:
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
-    /// The file, or s3://BUCKET/KEY; - is standard output
+    /// Output path or s3://BUCKET/KEY; `-` writes to standard output
     file: PathBuf,
     /// A linearizable backup has every acknowledged write; a stale one has the endpoint's local
     /// state

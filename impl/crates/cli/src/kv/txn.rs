@@ -16,7 +16,8 @@ use super::{
     txn_text::from_text,
 };
 
-const AFTER_HELP: &str = r#"The text has three parts with a blank line between them: comparisons, what to do if all hold, what to do otherwise.
+const AFTER_HELP: &str = r#"As text, a transaction has three parts, separated by blank lines:
+the comparisons, the operations to run if all of them succeed, and the operations to run otherwise.
 
   value("account") = "100"         also version, create, mod, lease; =, !=, <, >
                                    (blank line)

@@ -10,14 +10,14 @@ use roadstead_base::keys::SecretKey;
 use roadstead_services::ledger::Owner;
 use std::path::{Path, PathBuf};
 
-/// What both services have.
+/// The commands that the utxo and ledger services share.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Utxo {
     Transfer(write::Transfer),
     Wallet(read::Wallet),
     List(read::List),
     Transaction(read::One),
-    /// Print the public key for a private key, which identifies its owner, or generate a key
+    /// Print the public key (the owner's identity) for a private key, or generate a key
     #[command(after_help = "Examples:\n  \
                             roadstead utxo keys carol.key --new\n  \
                             roadstead ledger keys carol.key")]

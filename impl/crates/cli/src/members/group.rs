@@ -46,8 +46,8 @@ pub(crate) struct Args {
     /// Wait until the change is complete
     #[arg(long)]
     wait: bool,
-    /// For pbft: contact only your own nodes, listed in --endpoints, as `approve` does; they must
-    /// all be running
+    /// For a pbft group whose nodes have different operators: contact only the nodes in
+    /// --endpoints, which must all be running; `approve` always does this
     #[arg(long)]
     own: bool,
     /// For pbft: public key of a new or rekeyed member [default: the key that the node reports]

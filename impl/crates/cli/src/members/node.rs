@@ -30,10 +30,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
 
 const REMOVE_HELP: &str = "\
-Moves each of the node's replicas to another node, chosen by zone and load. Every group needs a \
-running node that is not yet one of its voters. The node is then removed from the cluster, and \
-must be stopped. This also works if it is already down. Clients can keep writing through the other \
-nodes.
+Moves each of the node's replicas to another node, chosen by zone and load. For each group, the \
+destination must be a running node that is not yet one of its voters. NODE is then removed from \
+the cluster, and you must stop it. This also works if NODE is already down. Clients can keep \
+writing through the other nodes.
 
 If the cluster has a catalog, the operation continues even if you interrupt the command. \
 Otherwise, run the command again to resume it.
@@ -43,10 +43,11 @@ Examples:
   roadstead node remove 5";
 
 const REPLACE_HELP: &str = "\
-Start the new node first, with `roadstead node --join`. If the cluster has no catalog, give it a \
-new id, an empty data directory, the other nodes as [[peer]] entries, and no [[group]] entries \
-instead. The old node may be down; otherwise, stop it afterwards. Clients can keep writing while \
-the data is copied, at a rate limited by each leader's copy_bytes_per_second.
+Start the new node first, with `roadstead node --join`. If the cluster has no catalog, start the \
+new node without --join: give it a new id, an empty data directory, a [[peer]] entry for each \
+other node, and no [[group]] entries. The old node may be down; otherwise, stop it afterwards. \
+Clients can keep writing while the data is copied, at a rate limited by each leader's \
+copy_bytes_per_second.
 
 If the cluster has a catalog, the operation continues even if you interrupt the command. \
 Otherwise, run the command again to resume it.
@@ -63,10 +64,10 @@ Example:
   roadstead node rekey 3";
 
 const FORGET_HELP: &str = "\
-The cluster no longer sends anything to a forgotten node. If the node comes back, it keeps its \
-replicas, and members that `group recover` declared lost can continue as a second group (split \
-brain). Only forget nodes that cannot come back with their data. To undo this, run `roadstead \
-node address`.
+The cluster no longer sends anything to a forgotten node. If the node comes back, it is not told \
+about its removal, and keeps its replicas. Members that `group recover` declared lost can then \
+continue as a second group (split brain). Only forget nodes that cannot come back with their data. \
+To undo this, run `roadstead node address`.
 
 Example:
   roadstead node forget 3";
@@ -288,8 +289,8 @@ async fn set_address(
     for (other, address) in nodes.addresses.iter().filter(|(other, _)| **other != node) {
         if outdated.contains(other) {
             output.warn(&format!(
-                "skipped node {other}, which has missed its own removal from a group; stop it if \
-                 it is no longer needed"
+                "skipped node {other}, which has missed its own removal from a group, and still \
+                 lists node {node} as a member of it; stop node {other} if it is no longer needed"
             ));
             continue;
         }

@@ -23,7 +23,7 @@ Example:
 
 const ADD_HELP: &str = "\
 The certificate needs the subject alternative name URI:roadstead://tenant/NAME. Its common name is \
-the user. Only its fingerprint, user and expiry are sent.
+the user name. Only its fingerprint, user name and expiry are sent to the cluster.
 
 Example:
   roadstead tenant cert add acme app.pem";

@@ -11,6 +11,8 @@ use std::{
 
 const AFTER_HELP: &str = "\
 Each line begins with the record's number in its file. 7@2 is the entry with index 7 and term 2.
+A node writes a dump (*.ring) of its most recent records when a group halts or the event loop \
+panics. The command replays the steps of a dump.
 Exit codes: 0 success, 1 replaying a dump does not reproduce its recorded states, 2 unreadable \
 input.
 
