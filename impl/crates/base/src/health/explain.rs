@@ -92,17 +92,17 @@ impl<'a> Explainer<'a> {
         let name = self.tenant(first)?;
         Some(match cause {
             Cause::TenantChangePending => say!(
-                "a change is not in effect yet for {tenants}",
+                "the latest configuration change is not in effect yet for {tenants}",
                 "the previous state, limits and certificates may still apply; the change \
                  completes once the tenant and the catalog have a quorum",
             ),
             Cause::TenantNoSpace => say!(
-                "the NOSPACE alarm rejects the writes of {tenants}",
+                "the NOSPACE alarm is active for {tenants}, so writes are rejected",
                 "run `roadstead tenant set {name} --quota SIZE`, or have the tenant delete keys, \
                  compact, defragment and run `etcdctl alarm disarm`",
             ),
             Cause::TenantThrottled => say!(
-                "limits reject requests of {tenants}",
+                "requests from {tenants} were recently rejected for exceeding a limit",
                 "see `roadstead tenant show {name}`; `roadstead tenant set` changes limits",
             ),
             Cause::TenantNearLimit => say!(
@@ -157,8 +157,9 @@ impl<'a> Explainer<'a> {
                 let advice = match self.survey.catalog {
                     Some(_) => format!(
                         "start it; after `replace_after` (default 10m), its Raft replicas are \
-                         rebuilt on spare nodes, unless they are pinned to it; if it is lost, \
-                         `roadstead node remove {id}` moves all its replicas now"
+                         rebuilt on spare nodes, except in pinned groups (whose members only an \
+                         operator changes); if it is lost, `roadstead node remove {id}` moves all \
+                         its replicas now"
                     ),
                     None => format!(
                         "start it; if it is lost, `roadstead node remove {id}` moves its replicas \
@@ -225,7 +226,8 @@ impl<'a> Explainer<'a> {
                  adopt --rebuild`",
             ),
             Cause::CatalogDegraded => say!(
-                "the catalog works, but with reduced fault tolerance",
+                "the catalog (the cluster's metadata group) works, but with reduced fault \
+                 tolerance",
                 "a replica is missing or unhealthy, or the quorum depends on one zone; if this \
                  persists, check `/v1/groups/{id}` on the catalog's voters",
             ),
@@ -235,11 +237,12 @@ impl<'a> Explainer<'a> {
                  and starts within seconds of an election; if this persists, see that node's log",
             ),
             Cause::Restored => say!(
-                "the catalog was restored and may be outdated, so nothing is repaired",
+                "the catalog was restored and its cluster metadata may be outdated, so automatic \
+                 repair of replicas is paused",
                 "check `roadstead node list` and `group list`, then run `roadstead cluster resume`",
             ),
             Cause::Paused => say!(
-                "replica moves are paused, so nothing is repaired",
+                "replica moves are paused, so lost replicas are not rebuilt",
                 "`roadstead cluster resume` starts them again",
             ),
             _ => return None,
@@ -294,10 +297,13 @@ impl<'a> Explainer<'a> {
                  network",
             ),
             Cause::Closed(Fault::NoSpace) => {
-                say!("full disks stop the writes of {groups}", "free space on the members' disks")
+                say!(
+                    "writes are rejected in {groups} because disks are full",
+                    "free up space on the members' disks"
+                )
             }
             Cause::Closed(Fault::Restoring) => say!(
-                "an unfinished restore blocks the clients of {groups}",
+                "clients cannot use {groups} until a restore finishes",
                 "wait for it, or retry `roadstead {restores} restore` if it was interrupted",
             ),
             Cause::Closed(Fault::FollowsNuRaft) => say!(
@@ -373,12 +379,12 @@ impl<'a> Explainer<'a> {
         };
         Some(match cause {
             Cause::RouteWithoutGroup => say!(
-                "keys are routed to {groups}, which no node has",
-                "requests for them fail; run `roadstead group add {first} --replicas COUNT`, or \
-                 correct [etcd] in the configuration",
+                "keys are routed to {groups}, which no node hosts",
+                "requests for those keys fail; run `roadstead group add {first} --replicas COUNT`, \
+                 or correct [etcd] in the configuration",
             ),
             Cause::UnderReplicated => say!(
-                "replicas are missing in {groups}",
+                "there are too few voters in {groups}",
                 "{unless_automatic}run `roadstead group members {first} add NODE`",
             ),
             Cause::QuorumInOneZone => say!(
@@ -391,16 +397,18 @@ impl<'a> Explainer<'a> {
                 let advice =
                     error.unwrap_or("check that the new members are running and catching up");
                 say!(
-                    "a change is stuck in {groups}",
+                    "a membership change or controller task is stuck in {groups}",
                     "{advice}; see `roadstead group show {first}`"
                 )
             }
-            Cause::Blocked(wait @ Wait::Unlisted) => say!("found unlisted {groups}", "{wait}"),
+            Cause::Blocked(wait @ Wait::Unlisted) => {
+                say!("found {groups} missing from the catalog (cluster metadata)", "{wait}")
+            }
             Cause::Blocked(wait) => say!("a repair or move is blocked in {groups}", "{wait}"),
             Cause::Pinned(node) => say!(
                 "dead node {node} is a pinned member of {groups}",
-                "replicas that are pinned to a node are not rebuilt automatically; start the node, \
-                 or run `roadstead node remove {node}`",
+                "only an operator changes a pinned group's members, so its replicas are not \
+                 rebuilt automatically; start the node, or run `roadstead node remove {node}`",
             ),
             Cause::Evacuating(node) => say!(
                 "{groups} left to move off node {node}",
@@ -413,7 +421,7 @@ impl<'a> Explainer<'a> {
                  public ones; see docs/operate/users.md",
             ),
             Cause::Open => say!(
-                "authentication is enabled, but leaves {groups} open",
+                "authentication is enabled, but does not protect {groups}",
                 "any client can read and write there, unless the group has users of its own; see \
                  docs/operate/users.md",
             ),

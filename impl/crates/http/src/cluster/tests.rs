@@ -57,7 +57,7 @@ fn each_fault_has_its_health_and_is_reported_once() {
         (
             |it| on(it, 1).lacks_space = true,
             Health::Unavailable,
-            &["full disks stop the writes of group 7"],
+            &["writes are rejected in group 7 because disks are full"],
         ),
         (
             |it| on(it, 2).trouble = Some(Trouble::Lag),
