@@ -175,7 +175,7 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     restart(&mut cluster);
     cluster.leader(1);
     assert!(cluster.nodes[0].group(9).is_none());
-    assert!(cluster.nodes[0].log().contains("raise its `generation` there to make a new group"));
+    assert!(cluster.nodes[0].log().contains("increase its `generation` there"));
     for node in &cluster.nodes {
         let text = std::fs::read_to_string(node.config()).unwrap();
         std::fs::write(node.config(), text.replace("id = 9\n", "id = 9\ngeneration = 2\n"))

@@ -119,22 +119,22 @@ pub enum CloseReason {
     /// Requests of a peer with the legacy header, which means group 0, and group 0 does not run
     /// here.
     #[error(
-        "a peer uses the legacy header, which supports only group 0, but group 0 does not run on \
-         this node; `roadstead status` shows whether group 0 has failed; if it has not, add it to \
-         this node, or set `header = \"auto\"` on the peer"
+        "a peer uses the legacy header (NuRaft's frame format), which supports only group 0, but \
+         group 0 does not run on this node; `roadstead status` shows whether group 0 has failed; \
+         if it has not, add it to this node, or set `header = \"auto\"` on the peer"
     )]
     NoGroupZero,
     /// A request with the legacy header that got no answer.
     #[error(
-        "a request with the legacy header got no response for {0:?}; the peer is stuck or cannot \
-         serve group 0; check the peer's log"
+        "a request with the legacy header (NuRaft's frame format) got no response for {0:?}; the \
+         peer is stuck or cannot serve group 0; check the peer's log"
     )]
     LegacySilent(Duration),
     /// A request with the legacy header whose answer got lost within this node: later answers would
     /// be taken for it.
     #[error(
-        "dropped a response with the legacy header because too many responses are waiting for the \
-         disk; reconnecting"
+        "dropped a response to a peer that uses the legacy header (NuRaft's frame format), because \
+         too many responses are waiting for the disk; reconnecting"
     )]
     LegacyDropped,
     /// A request of a NuRaft server that its learner does not take.

@@ -22,7 +22,7 @@ pub fn read_text(file: &Path) -> io::Result<String> {
 pub fn text(from: impl Read) -> io::Result<String> {
     let mut bytes = Vec::new();
     if from.take(TEXT_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > TEXT_BYTES_MAX {
-        return Err(invalid(format!("the file has more than {} MiB", TEXT_BYTES_MAX >> 20)));
+        return Err(invalid(format!("the file is larger than {} MiB", TEXT_BYTES_MAX >> 20)));
     }
     let text = match &bytes[..] {
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes)?,

@@ -202,7 +202,8 @@ impl Genesis<'_> {
         if self.text.is_empty() {
             Ok(())
         } else {
-            Err("this service does not use a genesis; remove the setting".to_owned())
+            Err("this service does not use a genesis (initial state); remove the setting"
+                .to_owned())
         }
     }
 }

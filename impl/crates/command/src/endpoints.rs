@@ -116,7 +116,7 @@ impl Writer {
     }
 }
 
-/// What makes an operator where the nodes have `[admin] token`.
+/// The admin token, for nodes that are configured with `[admin] token`.
 #[derive(Args, Clone)]
 pub struct AdminToken {
     /// Admin token (`[admin] token` in the nodes' configuration); admin requests use it instead of

@@ -82,7 +82,7 @@ impl From<Refusal> for ApiError {
         let forbidden = |why: &str, hint| Self::new(ErrorCode::Forbidden, why).with_hint(hint);
         match refusal {
             Refusal::NoGrpcMethod(path) => {
-                Self::new(ErrorCode::NotFound, format!("no such method: {path}"))
+                Self::new(ErrorCode::NotFound, format!("no such gRPC method: {path}"))
             }
             Refusal::NoPath => Self::new(ErrorCode::NotFound, "no such path").with_hint(
                 "valid paths include /ui, /v1/status, /v1/groups, /metrics, /livez and /readyz",

@@ -69,8 +69,8 @@ impl Conditions {
             .or_else(|| {
                 let group = self.routed.first().filter(|_| self.groups.is_empty())?;
                 Some(format!(
-                    "this node is not a member of group {group} yet; add it as one with `roadstead \
-                     group members {group} add NODE`"
+                    "this node is not a member of group {group} yet; add it with `roadstead group \
+                     members {group} add NODE`"
                 ))
             })
     }

@@ -58,9 +58,10 @@ impl FenceHandler<'_> {
         {
             tracing::error!(
                 %peer,
-                "the peer knows this node by a different data directory; restore that directory, \
-                 or if it is lost, stop this node, move the current directory away, and start \
-                 with the library's `LauncherBuilder::replaces(0x{id})` or with `--replaces {id}`"
+                "this node had a different data directory when the peer last saw it; restore that \
+                 directory, or if it is lost, stop this node, move the current directory away, and \
+                 start with the library's `LauncherBuilder::replaces(0x{id})` or with `--replaces \
+                 {id}`"
             );
         }
         let fence = if is_refusal {

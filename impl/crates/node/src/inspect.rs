@@ -95,8 +95,9 @@ impl ReadHandler<'_> {
         let digest = move || {
             let digest = match export {
                 Some(export) if !export.is_canonical => {
-                    let reason = "its members have databases of their own without canonical \
-                                  snapshots, so their digests would differ";
+                    let reason = "the group uses a custom `Database` without canonical snapshots \
+                                  (byte-identical for equal data), so the members' digests would \
+                                  differ";
                     return Err(GroupError::Members { group, reason: reason.to_owned() });
                 }
                 Some(export) => {

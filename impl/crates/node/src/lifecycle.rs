@@ -112,7 +112,7 @@ impl GroupHandler<'_> {
         if let Some(who) = self.legacy_member(&options) {
             return drop(reply.send(Err(GroupError::PeerIsLegacy {
                 group: options.group,
-                who: format!("switch node {who}"),
+                who: format!("switch node {who} to `header = \"auto\"`"),
             })));
         }
         match plan::plan_group(self.options, self.registry, &options) {

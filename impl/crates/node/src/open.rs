@@ -116,7 +116,7 @@ pub async fn open_probed(
     }
     let watermarks = store.storage.watermarks().clone();
     let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
-        StartError::System { what: "to list set-aside/ in the data directory", source }
+        StartError::System { what: "list set-aside/ in the data directory", source }
     })?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
@@ -139,24 +139,26 @@ pub async fn open_probed(
         })
     });
     let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
-        what: "the thread that reclaims disk space",
+        what: "start the thread that reclaims disk space",
         source,
     })?;
 
     let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
     let flushes = flushes
         .transpose()
-        .map_err(|source| StartError::System { what: "the thread that watches flushes", source })?;
+        .map_err(|source| StartError::System { what: "start the flush monitor thread", source })?;
 
     let threads = resources.threads.min(POOL_THREADS_MAX);
     let applier = Applier::new(Arc::clone(&store.state)).reading_chunks_once();
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (
-            Durability::on_disk(store.storage, internal_sender.clone())
-                .map_err(|source| StartError::System { what: "the storage thread", source })?,
-            Applying::on_threads(applier, threads, &internal_sender)
-                .map_err(|source| StartError::System { what: "the applier thread", source })?,
+            Durability::on_disk(store.storage, internal_sender.clone()).map_err(|source| {
+                StartError::System { what: "start the storage thread", source }
+            })?,
+            Applying::on_threads(applier, threads, &internal_sender).map_err(|source| {
+                StartError::System { what: "start the applier thread", source }
+            })?,
         ),
         Data::Memory => (Durability::in_memory(store.storage), Applying::inline(applier)),
     };
@@ -168,18 +170,20 @@ pub async fn open_probed(
         })
     });
     let space = watch.transpose().map_err(|source| StartError::System {
-        what: "the thread that watches the disk",
+        what: "start the disk space monitor thread",
         source,
     })?;
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
-        .map_err(|source| StartError::System { what: "the thread that reads the logs", source })?;
+        .map_err(|source| StartError::System { what: "start the log reader thread", source })?;
     let signature_threads = if options.keys.is_some() { threads } else { 0 };
     let signatures = Signatures::start(signature_threads, &internal_sender)
-        .map_err(|source| StartError::System { what: "a thread for signatures", source })?;
+        .map_err(|source| StartError::System { what: "start a thread for signatures", source })?;
     let background = |name| {
-        Background::start(name)
-            .map_err(|source| StartError::System { what: "a thread for background jobs", source })
+        Background::start(name).map_err(|source| StartError::System {
+            what: "start a thread for background jobs",
+            source,
+        })
     };
     let (background, digests) = (background("background")?, background("digests")?);
 
@@ -300,7 +304,7 @@ fn port_channels() -> (Outlets, PortInboxes) {
 fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
     let Data::Folder(folder) = &options.data else { return Ok(None) };
     let disk = Disk::of(folder).map_err(|source| StartError::System {
-        what: "to report the data directory's free space",
+        what: "get the data directory's free space",
         source,
     })?;
     let short = |source| StartError::Space { folder: options.data.to_string(), source };

@@ -147,9 +147,9 @@ fn warn_about(group: GroupId, silent: &[NodeId], warned: &mut Instant) {
         *warned = Instant::now();
         tracing::warn!(
             %group, peers = ?Vec::from_iter(silent.iter().map(|it| it.0)),
-            "waiting for these peers before creating the group, to rule out that they have a \
-             different group with this id, or that this node has lost its data; start them, with \
-             release 0.4 or later"
+            "waiting for these peers before creating the group, to check that they have no other \
+             group with this id and that this node has not lost its data; make sure that they are \
+             running release 0.4 or later"
         );
     }
 }
@@ -267,9 +267,9 @@ impl EventLoop {
                  nodes, including nodes that join later"
             )),
             Decision::WrongStore(peer, store) => refuse(format!(
-                "node {peer} knows this node by a different data directory; restore that \
-                 directory, or if it is lost, stop this node, move the current directory away, \
-                 and start with `LauncherBuilder::replaces(0x{store})`"
+                "this node had a different data directory when node {peer} last saw it; restore \
+                 that directory, or if it is lost, stop this node, move the current directory \
+                 away, and start with `LauncherBuilder::replaces(0x{store})`"
             )),
             // The caller's `is_new` cannot be true at every start.
             Decision::Create { is_new } => {

@@ -358,7 +358,7 @@ pub enum StartError {
     #[error(transparent)]
     Group(#[from] GroupError),
     /// An operating system call failed, such as spawning a thread.
-    #[error("the operating system refused {what}: {source}")]
+    #[error("failed to {what}: {source}")]
     System {
         /// What the node requested.
         what: &'static str,

@@ -148,9 +148,9 @@ impl PeerHandler<'_> {
             if is_unknown && self.peers.found.len() < FOUND_MAX && self.peers.found.insert(peer) {
                 tracing::warn!(
                     %peer,
-                    "a node that is not a configured peer claims to know this node; if it belongs \
-                     to this cluster, run `roadstead node address {peer} {host_port}` on this \
-                     node (library: `Handle::set_address`)"
+                    "a node that is not a configured peer claims to have been connected to this \
+                     node before; if it belongs to this cluster, run `roadstead node address \
+                     {peer} {host_port}` on this node (library: `Handle::set_address`)"
                 );
             }
         } else if address.version > 0 {

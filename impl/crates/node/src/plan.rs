@@ -36,8 +36,8 @@ pub(super) fn plan_groups(
             roadstead_base::group_warn!(
                 group = %group.group, generation = group.generation,
                 "this group was permanently removed from this node, but the configuration still \
-                 names it; delete its [[group]] from the files of all members, or raise its \
-                 `generation` there to make a new group"
+                 lists it; delete its [[group]] section from the configuration of every member, or \
+                 increase its `generation` there to create a new group with this id"
             );
             continue;
         }

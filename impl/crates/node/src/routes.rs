@@ -65,8 +65,8 @@ impl RouteBoard {
         match &reason {
             Some(reason) => tracing::error!("alarm {}: {reason}", NamedAlarm::ROUTES),
             None => tracing::info!(
-                "alarm routes cleared: this node no longer rejects keys because of changed or \
-                 conflicting routes"
+                "the `routes` alarm is cleared: this node no longer rejects keys because of \
+                 changed or conflicting key routes"
             ),
         }
         let since = alarm.as_ref().map_or_else(Instant::now, |(since, _)| *since);

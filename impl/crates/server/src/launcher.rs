@@ -391,8 +391,8 @@ impl LauncherBuilder {
         let span = tracing::info_span!(parent: None, "node", node = options.node.0);
         let main = move || run(Self { options, ..self }, opened);
         let spawned = span.in_scope(|| Executor::new("node").with_sockets().spawn(main));
-        let (thread, ended) =
-            spawned.map_err(|source| StartError::System { what: "the node's thread", source })?;
+        let (thread, ended) = spawned
+            .map_err(|source| StartError::System { what: "start the node's thread", source })?;
         let stopped = || StartError::Stopped("the node's thread exited unexpectedly".into());
         let (handle, local_addr, store_id) = opening.await.map_err(|_| stopped())??;
         let (ended, thread) = (Some(ended), Some(thread));
@@ -446,6 +446,6 @@ async fn open(
     let (node, handle) =
         node::open_probed(probe, options, &listeners, resources, nuraft, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
-    started.map_err(|source| StartError::System { what: "the thread for backups", source })?;
+    started.map_err(|source| StartError::System { what: "start the backup thread", source })?;
     Ok((handle, node.local_addr(), node.store_id(), node.run()))
 }

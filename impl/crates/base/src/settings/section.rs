@@ -46,8 +46,8 @@ impl Source<'_> {
         let written = self.text.lines().nth(line.saturating_sub(1)).filter(|_| file == self.file);
         if let Some(odd) = written.and_then(|it| it.chars().find(is_odd)) {
             message += &format!(
-                "; the line has the character U+{:04X}: type it again, with plain spaces and \
-                 quotes",
+                "; the line contains the non-ASCII character U+{:04X}: retype the line with plain \
+                 spaces and quotes",
                 u32::from(odd)
             );
         }

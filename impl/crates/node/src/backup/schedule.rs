@@ -62,7 +62,7 @@ pub fn keep_schedule(
         io::Error::new(error.kind(), format!("{}: {error}", plan.folder.display()))
     };
     made.map_err(|error| StartError::System {
-        what: "the [backup] directory",
+        what: "create the [backup] directory",
         source: named(error),
     })?;
     let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
@@ -240,8 +240,9 @@ impl Schedule {
             tracing::warn!(
                 folder = %self.directory,
                 files = preserved,
-                "some backups may hold data that this node no longer has, so `keep` does not apply \
-                 to them; delete them when you no longer need them"
+                "some old backups may hold data that this node no longer has (for example, from \
+                 before its data directory was replaced), so `keep` does not prune them; delete \
+                 them yourself when you no longer need them"
             );
         }
         self.retention.expired(self.plan.keep).for_each(|name| self.remove(name));

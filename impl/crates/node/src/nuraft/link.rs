@@ -65,7 +65,8 @@ impl Link {
         let (jobs, inbox) = mpsc::channel(JOBS_MAX);
         let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
         let (learner, report) = Learner::new(options.node, handle.clone(), copier);
-        let system = |source| StartError::System { what: "the NuRaft replication thread", source };
+        let system =
+            |source| StartError::System { what: "start the NuRaft replication thread", source };
         Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
         for (&node, address) in &servers {
             let address = address.to_string();

@@ -102,7 +102,8 @@ impl Layout {
             && self.groups().all(|it| !it.voters.contains(&node.node))
         {
             return refuse(format!(
-                "the backup has no group for node {}; correct the node's id, or pass --members",
+                "node {} is not a member of any group in the backup; correct the node's id, or \
+                 pass --members",
                 node.node
             ));
         }

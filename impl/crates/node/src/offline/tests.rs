@@ -73,7 +73,7 @@ fn placement_follows_the_backup_unless_all_nodes_override_it() {
         (node(&[3], &[text(&[1, 3])]), onto(&[1]), Err("[[group]] differs")),
         (node(&[], &[GroupOptions { generation: 4, ..text(&[1]) }]), onto(&[1]), Ok((&[1], &[1]))),
         (node(&[], &[]), onto(&[1]), Ok((&[1], &[1]))),
-        (node(&[], &[]), plain(), Err("no group for node 1")),
+        (node(&[], &[]), plain(), Err("node 1 is not a member")),
         (node(&[2], &[]), plain(), Err("node 3, which has no address")),
         (node(&[2], &[]), RestoreOptions { has_joined: true, ..plain() }, moved),
         (node(&[2, 3], &other), plain(), Err("group 2 is in the configuration")),
