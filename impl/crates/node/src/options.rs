@@ -360,7 +360,7 @@ pub enum StartError {
     /// An operating system call failed, such as spawning a thread.
     #[error("failed to {what}: {source}")]
     System {
-        /// What the node requested.
+        /// The operation that failed.
         what: &'static str,
         /// The cause.
         #[source]

@@ -270,7 +270,7 @@ pub(crate) fn write_identity(dir: &Path, identity: &Identity) -> Result<(), Form
     let body = toml::to_string(&IdentityFile::new(identity)).map_err(io::Error::other);
     let body = body.map_err(FormatError::io("write", &path))?;
     let text = format!(
-        "# Whose data folder this is. Do not edit, and do not copy it to another node.\n{body}"
+        "# Identifies this data directory. Do not edit it, or copy it to another node.\n{body}"
     );
     fs::replace(dir, IDENTITY, text.as_bytes()).map_err(FormatError::io("write", &path))
 }

@@ -46,7 +46,8 @@ pub(super) struct Args {
     #[arg(long)]
     yes: bool,
     /// Remove a group whose replicas have failed on some members, even though this also deletes
-    /// replicas that are or may be healthy
+    /// replicas that are or may be healthy; with --only-on, delete the replica even if NODE is
+    /// still a member
     #[arg(long)]
     even_healthy: bool,
     /// Delete only the replica that is left on NODE, a former member, which then cannot rejoin this
