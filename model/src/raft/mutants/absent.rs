@@ -1,43 +1,66 @@
-//! Rows of the list of bugs that this model cannot put back today, each with what it waits for.
+//! Known bugs of other systems that this model cannot inject.
 
-/// A row and what it waits for.
+/// Each kind of bug, and why the model cannot inject it.
 pub const ABSENT: &[(&str, &str)] = &[
     (
-        "E09, E11 as races of threads",
-        "steps are atomic, so nothing runs between a check and its use; the outcomes of these \
-         races are injected instead",
-    ),
-    ("E22", "settings that differ between members: PreVote and CheckQuorum cannot be disabled"),
-    ("E24, F36", "needs real time: covered by the simulation of `impl`"),
-    (
-        "C13",
-        "several completions in flight: tickets complete in order, and one mark covers the earlier \
-         ones",
+        "races between threads, such as two votes that are granted concurrently",
+        "Steps are atomic, so nothing runs between a check and its use. The outcomes of these \
+         races are injected instead.",
     ),
     (
-        "C15",
-        "a message that names the compacted entry 0: `LogShape::slice` creates none below its \
-         base, and is not a rule that a mutant can replace",
-    ),
-    ("C17", "a stored commit index: there is none"),
-    (
-        "C18, S08, S09, F34, Q08",
-        "counters, buffers, streams and threads of the driver: the simulation of `impl` and its \
-         crash tests",
+        "members that disagree about whether PreVote or CheckQuorum is enabled",
+        "Neither can be disabled.",
     ),
     (
-        "F21",
-        "the model represents entries by their ids, so an entry cannot be separated from its term; \
-         see DUTY-4",
+        "election timeouts that are too short for the network",
+        "The model has no real time. The simulation covers timeouts.",
     ),
-    ("C25, F24, F25", "responses of the state machine; the client table has a model of its own"),
-    ("Q01 to Q07", "quiet groups, which have a model of their own"),
-    ("R10, R12", "leases, handover between groups"),
-    ("S12, S13, F10, F32, F33", "files and keys: the model of the store"),
-    ("F30", "affects only performance: the negative control `B-0-one-step-back` covers it"),
     (
-        "P5, P8 to P12, P15, P16, P18, P20 to P22, X8 to X23",
-        "the runtime around PBFT's core: `conformance/bugs.toml` names the test that kills each",
+        "disk writes that complete out of order",
+        "Writes complete in order, and the completion of one implies that of all earlier ones.",
     ),
-    ("O09, O10, O12, O14, O15", "options, client redirects and build settings of another system"),
+    (
+        "an append that refers to a compacted entry as if it were entry 0",
+        "`LogShape::slice` creates no append below the compacted index, and is not a rule that a \
+         mutant can replace.",
+    ),
+    ("a stored commit index that goes backwards", "The commit index is not stored."),
+    (
+        "leaked flow-control counters, snapshot transfers that keep restarting, and one group \
+         blocking the others",
+        "These are bugs of the runtime. The simulation and its crash tests cover them.",
+    ),
+    (
+        "an entry that is sent with the wrong term",
+        "The model represents entries by their ids, so an entry cannot be separated from its \
+         term. See DUTY-4.",
+    ),
+    (
+        "lost responses of the state machine, and retries that are applied twice",
+        "The client table has a model of its own.",
+    ),
+    (
+        "idle groups that stop their timers and miss a failure",
+        "Quiet groups have a model of their own.",
+    ),
+    (
+        "stale reads under a leader lease, or while groups merge",
+        "Reads do not use leader leases, and groups do not merge.",
+    ),
+    (
+        "missing fsyncs, interrupted rewrites of the log, and keys that collide between groups",
+        "The model of the store covers files and keys.",
+    ),
+    (
+        "a leader that backs up by only one entry after each rejected append",
+        "This affects only performance. The negative control `B-0-one-step-back` covers it.",
+    ),
+    (
+        "missing signature checks or retransmissions in PBFT",
+        "These are bugs of the runtime. `conformance/bugs.toml` names the test that detects each.",
+    ),
+    (
+        "bugs in the options, client redirects or build settings of another system",
+        "The model does not include these.",
+    ),
 ];

@@ -4,7 +4,7 @@
 //! A mutant is killed by an invariant. Where an invariant of single steps would catch it before it
 //! does harm, the hunt under invariants of whole histories
 //! ([`Checker::History`](super::Checker::History)) shows the harm itself. Those that no search
-//! finds have a script. What cannot be put back today is listed in [`absent`].
+//! finds have a script. [`absent`] lists the bugs that cannot be injected.
 
 pub mod absent;
 mod controls;
