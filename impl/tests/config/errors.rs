@@ -240,7 +240,7 @@ fn settings_must_fit_each_other() {
     append(
         "[limits]\napply_queue_bytes = 1048576\n",
         "folder/n1.toml:21: limits.apply_queue_bytes: 1048576 conflicts with another setting: it must be at least \
-         max_entry_bytes (8388608), or the largest entry would always be rejected",
+         max_entry_bytes (8388608), or the largest entry would not fit",
     );
 }
 

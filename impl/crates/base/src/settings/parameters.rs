@@ -311,7 +311,7 @@ impl Limits {
                     bytes,
                     format!(
                         "it must be at least max_entry_bytes ({largest}), or the largest entry \
-                         would always be rejected"
+                         would not fit"
                     ),
                 );
             }
