@@ -35,7 +35,7 @@ async fn a_full_tenant_is_a_notice_and_an_unavailable_one_is_a_problem() {
     let usage = &view["tenants"][0]["usage"];
     assert_eq!([&usage["data"]["keys"], &usage["peak"]["connections"]], [1, 1]);
     assert_eq!(fixture.json("status")["tenants"][0]["usage"]["data"], usage["data"]);
-    let notices = ["writes of tenant zeta", "certificate of tenant acme", "and use group 1:"];
+    let notices = ["active for tenant zeta", "certificate of tenant acme", "and use group 1:"];
     assert_has(&fixture.does("status"), &notices);
     assert_has(
         &fixture.does("top --groups 1"),
