@@ -9,7 +9,7 @@ use roadstead_spec::tenant::{TenantName, TenantState};
 pub(crate) fn section(tenants: &[TenantRow], count: usize) -> String {
     let heading = match tenants.len() {
         0 => return String::new(),
-        all if all > count => format!("the worst {count} of {all} tenants"),
+        all if all > count => format!("{count} of {all} tenants, those with problems first"),
         _ => "tenants".to_owned(),
     };
     let rows = text(&tenants[..count.min(tenants.len())]);
