@@ -84,9 +84,17 @@ async fn folders_shrink_after_a_compaction(protocol: Protocol) {
     for key in 0..24 {
         kv.put(put(&format!("k{key}"), &value)).await.unwrap();
     }
+    // A burst of writes bypasses the state database's journal, and reaches its files only with the
+    // next flush.
+    for node in cluster.ids() {
+        for database in ["log", "state"] {
+            let directory = cluster.data(node).join(database);
+            let has_values = || async { (disk_usage(&directory) > 11 * MIB).then_some(()) };
+            until(&format!("the values in {}", directory.display()), has_values).await;
+        }
+    }
     let revision =
         kv.delete_range(delete_all()).await.unwrap().into_inner().header.unwrap().revision;
-    assert!(disk_usage(&cluster.data(NodeId(1))) > 20 * MIB);
     kv.compact(pb::CompactionRequest { revision, physical: false }).await.unwrap();
     for node in cluster.ids() {
         let folder = cluster.data(node);
