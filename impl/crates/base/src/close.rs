@@ -171,7 +171,7 @@ pub enum CloseReason {
     #[error("too many TLS handshakes at once; retry, and make clients reuse their connections")]
     TooManyHandshakes,
     /// A connection without TLS, where `[tls]` asks for it.
-    #[error("rejected a plaintext connection because `[tls] {0}` requires TLS; connect with TLS")]
+    #[error("rejected a plaintext connection because `[tls]` requires TLS for {0}; use TLS")]
     PlainText(&'static str),
     /// TLS without a certificate, where `[tls]` asks for one.
     #[error("no certificate was presented; `[tls] {0}` requires one signed by a CA in `[tls] ca`")]

@@ -79,8 +79,9 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (catalog, count) = (catalog.filter(|_| !ids.is_empty() && args.yes), ids.len());
     let is_missing = count == 1 && nodes.all().all(|it| !ids.contains(&it.status.id));
     if !args.yes && (args.id.single().is_none() || is_missing) {
+        let groups = if count == 1 { "group and all its" } else { "groups and all their" };
         return Err(Failure::Usage(format!(
-            "this deletes {count} groups and all their data; add --yes if that is what you want"
+            "this deletes {count} {groups} data; add --yes if that is what you want"
         )));
     }
     if let Some(catalog) = &catalog {
