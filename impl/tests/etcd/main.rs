@@ -40,6 +40,7 @@ mod sessions;
 mod support;
 mod tenant_cluster;
 mod tenants;
+mod transport;
 mod users;
 mod valve;
 mod watch;

@@ -106,6 +106,8 @@ impl Cluster {
         let timers = Timers {
             request_timeout,
             read_timeout: READ_TIMEOUT,
+            keepalive_interval: READ_TIMEOUT,
+            keepalive_timeout: READ_TIMEOUT,
             election_timeout: Timers::default().election_timeout,
             ..Timers::fast()
         };

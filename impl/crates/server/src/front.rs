@@ -4,7 +4,9 @@
 mod audit;
 mod cork;
 mod exclusion;
+mod flow;
 mod glue;
+mod http2;
 mod pool;
 mod preface;
 #[cfg(feature = "etcd")]
@@ -20,10 +22,13 @@ use axum::{
 };
 use cork::Corked;
 use exclusion::Exclusion;
+use flow::Flow;
 use glue::{LocalExecutor, Timer};
 use hyper::{body::Incoming, server::conn::http1, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
-use roadstead_base::{env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX};
+use roadstead_base::{
+    env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX, settings::Timers,
+};
 use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
@@ -55,19 +60,11 @@ use tokio::sync::watch;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 /// How long a connection may take for which there was only the place of a probe.
 const PROBE_TIME: Duration = Duration::from_secs(3);
-/// Streams of one HTTP/2 connection. More than the waiting calls that its share of memory holds, so
-/// that these never keep out the call that would end their wait; and fewer than the unread frames
-/// that h2 tolerates (see below).
-const STREAMS_MAX: u32 = 20_000;
-/// Of them, requests other than gRPC's that are served at once.
+/// Bytes that wait in an HTTP/2 connection's socket before they are sent. By default these are
+/// megabytes, which would hide a slow client's progress, and delay each ping behind them.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
+/// Requests other than gRPC's that one HTTP/2 connection is served at once.
 const REQUESTS_MAX: u32 = 1024;
-/// Bytes that a client may have sent and the node not read, per stream and per connection.
-///
-/// h2 counts each unread frame as 256 bytes, and closes a connection on which they make half of its
-/// window. A keep-alive has 7 bytes or more, and clients send thousands at once. With this ratio
-/// the stream's window is full first, and the client waits.
-const STREAM_WINDOW: u32 = 128 << 10;
-const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
 
 /// Serves HTTP connections of the shared port, and logins of native clients.
 pub(crate) fn serve(
@@ -91,36 +88,17 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, threads, options.timers.read_timeout), logins, hosts)
+    (http(front, threads, options.timers), logins, hosts)
 }
 
-fn http(front: Front, threads: usize, read_timeout: Duration) -> HttpHandler {
-    let mut builder = auto::Builder::new(LocalExecutor);
-    builder.http1().timer(Timer).header_read_timeout(read_timeout).max_buf_size(HEAD_BYTES_MAX);
-    builder
-        .http2()
-        .timer(Timer)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_concurrent_streams(if cfg!(feature = "etcd") { STREAMS_MAX } else { REQUESTS_MAX })
-        .max_header_list_size(HEAD_BYTES_MAX as u32);
-    // A client that stalls keeps its answers in memory; one that does not even answer a ping is
-    // gone.
-    builder.http2().keep_alive_interval(read_timeout).keep_alive_timeout(read_timeout);
-    // As in etcd, gRPC responses have no date. `with_date` adds it to the others.
-    builder.http2().auto_date_header(false);
-    let builder = Arc::new(builder);
+fn http(front: Front, threads: usize, timers: Timers) -> HttpHandler {
     pool::handler(threads, front.node.clone(), move |connection| {
-        serve_connection(Arc::clone(&builder), front.clone(), connection, read_timeout)
+        serve_connection(front.clone(), connection, timers)
     })
 }
 
-async fn serve_connection(
-    builder: Arc<auto::Builder<LocalExecutor>>,
-    front: Front,
-    connection: HttpConnection,
-    read_timeout: Duration,
-) {
+async fn serve_connection(front: Front, connection: HttpConnection, timers: Timers) {
+    let read_timeout = timers.read_timeout;
     let HttpConnection { mut stream, remote, proof, selectors, slot, mut leaving } = connection;
     let mut exclusion = front.exclusion.clone();
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
@@ -159,24 +137,30 @@ async fn serve_connection(
         Ok(opening) => opening,
         Err(error) => return tracing::debug!(%remote, %error, "an HTTP connection ended early"),
     };
-    let (stream, is_http2) = (Corked::new(stream), opening.is_http2());
+    let (flow, is_http2) = (Flow::new(), opening.is_http2());
+    if is_http2 && let Err(error) = stream.limit_unsent(UNSENT_BYTES_MAX) {
+        tracing::debug!(%remote, %error, "failed to limit a socket's unsent bytes");
+    }
+    let mut builder = auto::Builder::new(LocalExecutor);
+    builder.http1().timer(Timer).header_read_timeout(read_timeout).max_buf_size(HEAD_BYTES_MAX);
+    http2::configure(&mut builder, &flow, &timers);
+    let stream = Corked::new(flow.meter(stream, opening.frame_counter()));
     let io = TokioIo::new(tokio::io::join(opening.chain(stream.clone()), stream.clone()));
     let mut serving = pin!(builder.serve_connection_with_upgrades(io, service));
-    let ended = tokio::select! {
-        biased;
-        ended = stream.drive(serving.as_mut(), is_http2) => Some(ended),
-        // The client finds another node before this one refuses its requests.
-        () = shutdown(&mut leaving) => None,
-        () = exclusion.next(), if is_http2 => None,
-        () = visited.dismissal.notified() => None,
-    };
-    let ended = match ended {
-        Some(ended) => ended,
-        None => {
-            serving.as_mut().graceful_shutdown();
-            stream.drive(serving, is_http2).await
+    let serve = async {
+        tokio::select! {
+            biased;
+            ended = stream.drive(serving.as_mut(), is_http2) => return ended,
+            // The client finds another node before this one refuses its requests.
+            () = shutdown(&mut leaving) => {}
+            () = exclusion.next(), if is_http2 => {}
+            () = visited.dismissal.notified() => {}
         }
+        serving.as_mut().graceful_shutdown();
+        stream.drive(serving.as_mut(), is_http2).await
     };
+    let stall = timers.keepalive_interval + timers.keepalive_timeout;
+    let ended = if is_http2 { flow.drive(serve, stall).await } else { serve.await };
     if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }

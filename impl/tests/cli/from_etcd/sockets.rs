@@ -71,6 +71,35 @@ fn a_cluster_grows_and_restarts_on_unix_sockets() {
     }
 }
 
+/// The member is in a network namespace, because it listens on every address.
+#[test]
+#[ignore = "needs namespaces and curl"]
+fn a_wildcard_url_listens_on_every_family_that_the_host_has() {
+    require(Tool::Networks);
+    require(Tool::TlsClients);
+    let without_ipv6 = "echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6";
+    for (setup, wildcard, hosts) in [
+        ("true", "0.0.0.0", "127.0.0.1 [::1]"),
+        ("echo 1 > /proc/sys/net/ipv6/bindv6only", "[::]", "127.0.0.1 [::1]"),
+        (without_ipv6, "0.0.0.0", "127.0.0.1"),
+    ] {
+        let script = format!(
+            "set -ef; ip link set lo up; {setup}
+             \"$0\" etcd --listen-client-urls http://{wildcard}:2379 \
+                 --listen-peer-urls http://{wildcard}:2380 &
+             trap 'kill -KILL $!' EXIT
+             for host in {hosts}; do for port in 2379 2380; do
+                 curl -gfsS --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused \
+                     http://$host:$port/livez
+             done; done"
+        );
+        let (dir, mut shell) = (TempDir::new().unwrap(), Command::new("unshare"));
+        shell.args(["-rn", "sh", "-c", &script, env!("CARGO_BIN_EXE_roadstead")]);
+        let ended = shell.current_dir(&dir).output().unwrap();
+        assert!(ended.status.success(), "{setup}: {}", String::from_utf8_lossy(&ended.stderr));
+    }
+}
+
 #[test]
 fn a_socket_replaces_neither_a_file_nor_a_live_socket() {
     let dir = TempDir::new().unwrap();

@@ -144,6 +144,11 @@ parameters! {
         /// A connection is closed if a partly received frame or request makes no progress for this
         /// long.
         read_timeout: Duration = "read_timeout_ms", 10_000, fast 5_000, 50 => 600_000;
+        /// Time without traffic before an HTTP/2 client is pinged.
+        keepalive_interval: Duration = "keepalive_interval_ms",
+            10_000, fast 5_000, 50 => 86_400_000;
+        /// How long a pinged client may neither send nor read before it is disconnected.
+        keepalive_timeout: Duration = "keepalive_timeout_ms", 20_000, fast 5_000, 50 => 86_400_000;
         /// Initial backoff before reconnecting to a peer; doubles after each failure, with jitter.
         reconnect_min: Duration = "reconnect_min_ms", 50, fast 20, 1 => 60_000;
         /// Maximum backoff before reconnecting to a peer.

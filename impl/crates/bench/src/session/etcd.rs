@@ -114,8 +114,11 @@ pub(super) async fn connect(
     tls: Option<&ClientTls>,
 ) -> Result<Channel, Failure> {
     // Also with TLS: that is the connector's, and tonic knows nothing of it.
-    let channel = Endpoint::from_shared(format!("http://{endpoint}"))
-        .map(|endpoint| endpoint.connect_timeout(timeout));
+    let channel = Endpoint::from_shared(format!("http://{endpoint}")).map(|endpoint| {
+        // h2 counts each late response to a call that has timed out, and would close the
+        // connection of an overloaded server after 1,024 of them.
+        endpoint.connect_timeout(timeout).http2_max_local_error_reset_streams(None)
+    });
     let channel = channel.map_err(|error| Failure::Usage(format!("{endpoint}: {error}")))?;
     let connector = Connector::http2(timeout, tls.cloned());
     channel.connect_with_connector(connector).await.map_err(|error| {

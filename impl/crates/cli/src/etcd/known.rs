@@ -20,7 +20,7 @@ const USED: &str = "replaces \
                     initial-cluster-token auto-compaction-mode auto-compaction-retention \
                     quota-backend-bytes max-request-bytes max-txn-ops heartbeat-interval \
                     election-timeout log-level log-format force-new-cluster \
-                    self-signed-cert-validity \
+                    self-signed-cert-validity grpc-keepalive-interval grpc-keepalive-timeout \
                     watch-progress-notify-interval experimental-watch-progress-notify-interval";
 
 /// Also used. A contradiction about one of these stops the start. etcd has `client-cert-allowed-cn`
@@ -41,7 +41,7 @@ const UNUSED: &str = "wal-dir snapshot-count snapshot-catchup-entries max-snapsh
                       initial-election-tick-advance pre-vote strict-reconfig-check \
                       backend-batch-interval backend-batch-limit backend-bbolt-freelist-type \
                       max-concurrent-streams max-learners grpc-keepalive-min-time \
-                      grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
+                      raft-read-timeout \
                       raft-write-timeout socket-reuse-port socket-reuse-address \
                       enable-pprof metrics logger log-outputs log-output \
                       log-package-levels debug enable-log-rotation log-rotation-config-json \

@@ -181,8 +181,11 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
     };
     let usual = Timers::default();
     let heartbeat = time("heartbeat-interval")?.unwrap_or(usual.heartbeat);
+    let (keepalive_interval, keepalive_timeout) = keepalive(flags, &usual)?;
     let timers = Timers {
         heartbeat,
+        keepalive_interval,
+        keepalive_timeout,
         election_timeout: time("election-timeout")?.unwrap_or(usual.election_timeout),
         ..usual
     };
@@ -190,6 +193,21 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
         .check()
         .map(|()| timers)
         .map_err(|why| format!("--heartbeat-interval and --election-timeout: {why}"))
+}
+
+/// The interval and the timeout of pings.
+fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), String> {
+    const SECOND: Duration = Duration::from_secs(1);
+    const DAY: Duration = Duration::from_secs(86_400);
+    let time =
+        |flag| flags.parsed(flag, "a duration such as 20s", |it| input::duration(it, SECOND));
+    let interval = time("grpc-keepalive-interval")?.unwrap_or(usual.keepalive_interval);
+    let timeout = time("grpc-keepalive-timeout")?.unwrap_or(usual.keepalive_timeout);
+    // If either is zero, etcd passes neither to grpc-go, which then uses its own defaults.
+    if interval.is_zero() || timeout.is_zero() {
+        return Ok((Duration::from_secs(7200), Duration::from_secs(20)));
+    }
+    Ok((interval.clamp(SECOND, DAY), timeout.clamp(SECOND, DAY)))
 }
 
 /// How keys are kept and served.
@@ -392,6 +410,19 @@ mod tests {
         let (config, extras) =
             configured("--auto-compaction-mode revision --auto-compaction-retention 1000").unwrap();
         assert_eq!((config.etcd.history, extras.etcd.history_revisions), (None, Some(1000)));
+    }
+
+    #[test]
+    fn keepalive_flags_set_the_timers() {
+        for (arguments, seconds) in [
+            ("--grpc-keepalive-interval 1m --grpc-keepalive-timeout 5s", (60, 5)),
+            ("--grpc-keepalive-interval 1ms --grpc-keepalive-timeout 100h", (1, 86_400)),
+            ("--grpc-keepalive-interval 0 --grpc-keepalive-timeout 5s", (7200, 20)),
+        ] {
+            let timers = configured(arguments).unwrap().0.timers;
+            let found = (timers.keepalive_interval.as_secs(), timers.keepalive_timeout.as_secs());
+            assert_eq!(found, seconds, "{arguments}");
+        }
     }
 
     #[test]

@@ -28,10 +28,15 @@ impl<'a> Url<'a> {
 
     pub(super) fn bind_address(self) -> Option<BindAddress> {
         if self.is_unix {
-            Some(BindAddress::Unix(self.address.into()))
-        } else {
-            socket_address(self.address).map(BindAddress::Tcp)
+            return Some(BindAddress::Unix(self.address.into()));
         }
+        // Go listens on both families for `0.0.0.0`, for `[::]` and without a host.
+        let address = socket_address(self.address)?;
+        Some(if address.ip().is_unspecified() {
+            BindAddress::Everywhere(address.port())
+        } else {
+            BindAddress::Tcp(address)
+        })
     }
 
     /// The name that a client expects in the certificate. For a socket, etcd's client takes it from

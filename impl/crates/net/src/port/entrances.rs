@@ -3,7 +3,11 @@
 
 use crate::tls::{Demands, NodeTls, Policy, TlsError, TlsOptions};
 use roadstead_spec::NodeId;
-use std::{fmt, net::SocketAddr, path::PathBuf};
+use std::{
+    fmt,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    path::PathBuf,
+};
 
 /// What an address asks of those who connect to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +36,8 @@ pub struct Terms {
 pub enum BindAddress {
     /// An IP address and a port.
     Tcp(SocketAddr),
+    /// A port on all addresses of both families.
+    Everywhere(u16),
     /// The path of a Unix socket.
     Unix(PathBuf),
 }
@@ -41,6 +47,7 @@ impl BindAddress {
     pub const fn socket_addr(&self) -> SocketAddr {
         match self {
             Self::Tcp(address) => *address,
+            Self::Everywhere(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), *port),
             Self::Unix(_) => roadstead_rt::unix::ADDRESS,
         }
     }
@@ -49,7 +56,7 @@ impl BindAddress {
 impl fmt::Display for BindAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Tcp(address) => address.fmt(f),
+            Self::Tcp(_) | Self::Everywhere(_) => self.socket_addr().fmt(f),
             Self::Unix(path) => path.display().fmt(f),
         }
     }

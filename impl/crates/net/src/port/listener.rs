@@ -45,7 +45,11 @@ pub(crate) fn listen(at: &BindAddress) -> Result<TcpListener, BindError> {
             BindError::Io { address, source }
         });
     }
-    tcp::listen(address).map_err(|source: io::Error| match source.kind() {
+    let listening = match at {
+        BindAddress::Everywhere(port) => tcp::listen_everywhere(*port),
+        _ => tcp::listen(address),
+    };
+    listening.map_err(|source: io::Error| match source.kind() {
         io::ErrorKind::AddrInUse => BindError::InUse { address },
         _ => BindError::Io { address, source },
     })

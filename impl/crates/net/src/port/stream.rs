@@ -60,6 +60,14 @@ impl Stream {
         &*self.tcp
     }
 
+    /// See [`Socket::limit_unsent`].
+    ///
+    /// # Errors
+    /// When the operating system refuses it.
+    pub fn limit_unsent(&self, bytes: u32) -> io::Result<()> {
+        self.tcp.limit_unsent(bytes)
+    }
+
     /// From now on all bytes are encrypted by this session, whose handshake is over.
     pub fn encrypted(self, cipher: Box<dyn Cipher>) -> Self {
         Self { cipher: Some(cipher), ..self }

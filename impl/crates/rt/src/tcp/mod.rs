@@ -9,7 +9,7 @@ use super::simulator;
 use std::{
     fmt::Debug,
     io::{self, IoSlice},
-    net::{SocketAddr, ToSocketAddrs},
+    net::{Ipv4Addr, SocketAddr, ToSocketAddrs},
     task::{Context, Poll},
 };
 use tokio::io::ReadBuf;
@@ -32,6 +32,11 @@ pub trait Socket: Debug + Send + Sync {
     fn shutdown_write(&self) -> io::Result<()>;
     /// Sends small writes at once, and probes an idle connection.
     fn tune(&self) -> io::Result<()>;
+    /// Makes writes wait while this many bytes have not been sent yet, where the system can. It does
+    /// not limit the bytes in flight.
+    fn limit_unsent(&self, _bytes: u32) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// A listening socket.
@@ -48,6 +53,19 @@ pub trait Listener {
 /// Opens a listening socket.
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     simulator().map_or_else(|| system::listen(address), |it| it.listen(address))
+}
+
+/// Listens on all addresses of both families, or on those of IPv4 if the host has no IPv6.
+pub fn listen_everywhere(port: u16) -> io::Result<TcpListener> {
+    let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
+    if simulator().is_some() {
+        return listen(ipv4);
+    }
+    // If the port is taken in one family, clients must not reach another program there.
+    system::listen_dual_stack(port).or_else(|error| match error.kind() {
+        io::ErrorKind::AddrInUse => Err(error),
+        _ => listen(ipv4),
+    })
 }
 
 /// Resolves `HOST:PORT`. This may block for a long time, so it needs a worker of its own.

@@ -4,7 +4,7 @@ use super::{Listener, Socket, TcpListener, TcpStream};
 use socket2::{SockRef, TcpKeepalive};
 use std::{
     io::{self, IoSlice},
-    net::{Shutdown, SocketAddr},
+    net::{Ipv6Addr, Shutdown, SocketAddr},
     task::{Context, Poll},
     time::Duration,
 };
@@ -20,6 +20,16 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    bind(socket, address)
+}
+
+pub(super) fn listen_dual_stack(port: u16) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    SockRef::from(&socket).set_only_v6(false)?;
+    bind(socket, (Ipv6Addr::UNSPECIFIED, port).into())
+}
+
+fn bind(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
     // A restarted node must not wait until its old connections have left TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
@@ -28,7 +38,11 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 
 impl Listener for net::TcpListener {
     fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
-        self.poll_accept(cx).map_ok(|(stream, remote)| (stream.into(), remote))
+        self.poll_accept(cx).map_ok(|(stream, mut remote)| {
+            // A socket of both families shows an IPv4 client as `::ffff:a.b.c.d`.
+            remote.set_ip(remote.ip().to_canonical());
+            (stream.into(), remote)
+        })
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -73,5 +87,11 @@ impl Socket for net::TcpStream {
         let probes =
             TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
         SockRef::from(self).set_tcp_keepalive(&probes)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn limit_unsent(&self, bytes: u32) -> io::Result<()> {
+        let socket = SockRef::from(self);
+        if socket.local_addr()?.is_unix() { Ok(()) } else { socket.set_tcp_notsent_lowat(bytes) }
     }
 }

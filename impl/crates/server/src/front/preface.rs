@@ -28,6 +28,13 @@ impl Opening {
         self.0.starts_with(PREFACE)
     }
 
+    /// Returns a counter for the input that follows, if that is HTTP/2.
+    pub(super) fn frame_counter(&self) -> Option<FrameCounter> {
+        let mut counter = FrameCounter::default();
+        counter.count(self.0.strip_prefix(PREFACE)?);
+        Some(counter)
+    }
+
     /// Reads until an HTTP/2 client begins a request.
     pub(super) async fn read_until_request(
         &mut self,
@@ -55,6 +62,33 @@ impl Opening {
             }
         }
         Ok(())
+    }
+}
+
+/// Counts the frames in input that arrives in arbitrary pieces.
+#[derive(Default)]
+pub(super) struct FrameCounter {
+    /// Bytes up to the next frame.
+    skip: usize,
+    /// That frame's length, as far as it has arrived, and how many of its three bytes have.
+    length: usize,
+    digits: u8,
+}
+
+impl FrameCounter {
+    pub(super) fn count(&mut self, mut input: &[u8]) -> usize {
+        let mut frames = 0;
+        while let Some((&digit, rest)) = input.get(self.skip..).and_then(<[u8]>::split_first) {
+            (input, self.skip) = (rest, 0);
+            (self.length, self.digits) = (self.length << 8 | usize::from(digit), self.digits + 1);
+            if self.digits == 3 {
+                // The type, the flags and the stream precede the payload.
+                *self = Self { skip: 6 + self.length, ..Self::default() };
+                frames += 1;
+            }
+        }
+        self.skip -= input.len();
+        frames
     }
 }
 
@@ -101,6 +135,18 @@ mod tests {
                 input.read_to_end(&mut read).await.unwrap();
                 assert_eq!(read, bytes);
             }
+        }
+    }
+
+    #[test]
+    fn frames_are_counted_however_they_are_split() {
+        let frame = |length: u16| {
+            [&[0][..], &length.to_be_bytes(), &vec![1; 6 + usize::from(length)]].concat()
+        };
+        let input = [0, 300, 1, 0].map(frame).concat();
+        for size in 1..=input.len() {
+            let mut counter = FrameCounter::default();
+            assert_eq!(input.chunks(size).map(|it| counter.count(it)).sum::<usize>(), 4);
         }
     }
 
