@@ -2,6 +2,7 @@
 
 use super::{
     error::ApiError,
+    refusal::Refusal,
     routes::{Admin, Answer},
 };
 use axum::{
@@ -44,6 +45,10 @@ impl std::ops::Deref for Caller {
         &self.0
     }
 }
+
+/// Marks the request of a caller that would also be accepted if the cluster had tenants.
+#[derive(Clone, Copy, Debug)]
+pub struct Insider;
 
 /// Restricts a response to some groups.
 #[derive(Deserialize)]
@@ -97,9 +102,14 @@ pub(super) async fn progress(
 pub(super) async fn change(
     State(admin): State<Admin>,
     Extension(caller): Extension<Caller>,
+    insider: Option<Extension<Insider>>,
     request: Result<Json<Request>, JsonRejection>,
 ) -> Answer<Applied> {
     Ok(Json(match request.map_err(|it| bad(it.body_text()))?.0 {
+        // A listed operator keeps its rights when the first tenant comes.
+        Request::SetOperator { .. } if insider.is_none() => {
+            return Err(Refusal::Stranger { is_browser: false }.into());
+        }
         Request::Adopt => admin.handle.adopt_cluster(&caller, false).await?,
         request => admin.handle.change_cluster(&caller, request).await?,
     }))

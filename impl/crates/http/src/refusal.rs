@@ -56,7 +56,8 @@ pub enum Refusal {
     GroupOfTenant,
     /// The connection belongs to a tenant that the request does not select.
     OtherTenant,
-    /// The cluster has tenants or the request is about them, and the caller may be a tenant.
+    /// The cluster has tenants, or the request is about them or about operators, and the caller may
+    /// be a tenant or an application.
     Stranger {
         /// It can ask its user for a password.
         is_browser: bool,
@@ -178,12 +179,15 @@ impl From<Refusal> for ApiError {
                 "open a separate connection for each host name",
             ),
             Refusal::Stranger { .. } => forbidden(
-                "this request requires operator credentials, because it manages tenants or the \
-                 cluster may have tenants",
-                "present a certificate signed by a CA in `[tls] ca` (--cert and --key), the admin \
-                 token (--token; in a browser, as the password), or the login of an operator from \
-                 `roadstead operator add` (--user); without TLS, you can also use the node's \
-                 loopback address. Root's password is accepted only together with one of these",
+                "this request requires operator credentials, because it manages tenants or \
+                 operators, or the cluster may have tenants",
+                "present a node's certificate or one with the common name `client` or `root` \
+                 (--cert and --key), the admin token (--token; in a browser, as the password), or \
+                 the credentials of an operator from `roadstead operator add`; without TLS, you \
+                 can also use the node's loopback address. The root role is accepted only together \
+                 with one of these. Other certificates of the cluster's CA can read the status, \
+                 and become operators when one runs `roadstead operator add COMMON_NAME \
+                 --certificate`",
             ),
             Refusal::Busy => Self::new(
                 ErrorCode::Busy,

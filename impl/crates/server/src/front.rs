@@ -408,7 +408,8 @@ impl Visited {
         let (call, visited) = (self.front.node.begin_call(), Rc::clone(self));
         Box::pin(async move {
             let _call = call;
-            let name = match visited.front.access.authorize(&claim).await {
+            let name = match visited.front.access.authorize(&claim, request.extensions_mut()).await
+            {
                 Ok(name) => name,
                 Err(refusal) => return Ok(interface.refuse(refusal)),
             };

@@ -1,12 +1,15 @@
 //! The whole table, for tenants and for anonymous clients beside them.
 
 use super::{
-    ADMIN_TOKEN, Answer, Caller, PASSWORD, Site, base64, rows, turn_users_on,
+    ADMIN_TOKEN, Answer, Caller, GROUP, PASSWORD, Site, base64,
+    operators::basic,
+    rows, turn_users_on,
     walk::{answers, json_paths, methods, path_of},
 };
 use crate::{http::config_showing, support::frame};
 use roadstead::{
     GroupId,
+    client::{Client, ClientOptions, KvClient},
     config::Token,
     port::Stream,
     tls::{ClientTls, Demands, Protection, TenantCertificate, authority::Signed},
@@ -15,7 +18,7 @@ use roadstead_spec::{
     cluster::{Certificate, TenantChange, TenantRequest, TenantSettings},
     wire::{Direction, MessageType},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -168,6 +171,89 @@ async fn the_table_holds_for_anonymous_clients_beside_tenants() {
     turn_users_on(&nobody).await;
     let root = site.logged_in("root").await;
     walk((&root, &root), &secrets, is_welcome).await;
+}
+
+/// What an application may ask beside tenants: the status, and whatever concerns the default group.
+fn is_for_applications(rule: &str) -> bool {
+    ["probe", "status", "client", "user", "keys", "root"].contains(&rule)
+}
+
+#[tokio::test]
+async fn an_applications_certificate_is_no_operator_beside_tenants_even_as_root() {
+    let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
+    let (shop, data) = (site.caller(Some("shop")).await, &secrets[1..2]);
+    walk((&shop, &shop), data, |rule, _| Some(is_for_applications(rule))).await;
+    turn_users_on(&shop).await;
+    let login = json!({"name": "root", "password": PASSWORD});
+    let token = shop.etcd("auth/authenticate", login).await["token"].take();
+    let root = shop.with("authorization", token.as_str().unwrap());
+    walk((&root, &root), data, |rule, _| Some(is_for_applications(rule))).await;
+}
+
+#[tokio::test]
+async fn an_applications_certificate_cannot_name_a_tenants_group() {
+    let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
+    let (shop, group) = (site.caller(Some("shop")).await, &secrets[2]);
+    for route in ["GET backup", "GET log", "GET export", "POST restore", "POST members"] {
+        let answer = shop.ask(&route.replace(' ', &format!(" /v1/groups/{group}/"))).await;
+        assert!([403, 404].contains(&answer.status), "{route}: {answer:?}");
+    }
+    let query = json!({"query": r#"{ get(key: "mine/k") { value } }"#});
+    let answer = shop.http("POST", &format!("/v1/groups/{group}/graphql"), &query).await;
+    assert!(answer.status >= 400, "{answer:?}");
+    let there = shop.with("roadstead-group", group);
+    for path in ["kv/range", "kv/put", "kv/deleterange", "maintenance/snapshot"] {
+        let key = json!({"key": base64("mine/k")});
+        let answer = there.http("POST", &format!("/v3/{path}"), &key).await;
+        assert!(answer.status >= 400, "{path}: {answer:?}");
+    }
+    let signed = site.certificates.authority.client("shop", 1).unwrap();
+    let (cert, key) = site.certificates.write("shop", &signed);
+    let tls = ClientTls::load(&site.certificates.ca(), Some((&cert, &key))).ok();
+    let client =
+        Client::new(ClientOptions { tls, ..ClientOptions::of([site.address.to_string()]) });
+    let kv = |group| KvClient::new(client.group(group));
+    assert!(kv(GROUP).get("mine/k").await.is_ok());
+    assert!(kv(GroupId::new(group.parse().unwrap()).unwrap()).get("mine/k").await.is_err());
+}
+
+fn add_operator(name: &str) -> Value {
+    json!({"set_operator": {"name": name, "operator": "certificate"}})
+}
+
+#[tokio::test]
+async fn operators_keep_their_rights_beside_tenants_and_can_list_other_certificates() {
+    let (site, secrets) = Site::with_neighbour(Demands::STRICT).await;
+    let save = format!("GET /v1/groups/{}/backup", secrets[2]);
+    for name in ["client", "root", "olga"] {
+        assert_eq!(site.caller(Some(name)).await.ask(&save).await.status, 200, "{name}");
+    }
+    let (ada, client) = (site.caller(Some("ada")).await, site.caller(Some("client")).await);
+    assert!(ada.ask(&save).await.text.contains("roadstead operator add COMMON_NAME"));
+    assert_eq!(client.http("POST", "/v1/catalog", &add_operator("ada")).await.status, 200);
+    assert_eq!(ada.ask(&save).await.status, 200);
+}
+
+#[tokio::test]
+async fn an_application_cannot_become_an_operator_before_the_first_tenant() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
+    let (shop, nobody) = (site.caller(Some("shop")).await, site.caller(None).await);
+    let catalog = site.node.handle().with_catalog(|it| it.head.lineage.group).unwrap();
+    let prepares = async |caller: &Caller| {
+        let added = caller.http("POST", "/v1/catalog", &add_operator("shop")).await;
+        let restored = caller.ask(&format!("POST /v1/groups/{catalog}/restore")).await;
+        [added, restored].map(|it| !it.is_refusal())
+    };
+    assert_eq!(shop.ask("POST /v1/groups/1/snapshot").await.status, 200);
+    assert_eq!(prepares(&shop).await, [false; 2]);
+    turn_users_on(&shop).await;
+    let with = |it: &Caller, name| it.with("authorization", &basic(name, PASSWORD));
+    for root in [with(&shop, "root"), with(&nobody, "root")] {
+        assert_eq!(prepares(&root).await, [false; 2]);
+    }
+    for operator in [with(&site.caller(Some("client")).await, "root"), with(&nobody, "otto")] {
+        assert_eq!(prepares(&operator).await, [true; 2]);
+    }
 }
 
 #[tokio::test]

@@ -7,12 +7,13 @@ mod users;
 pub(super) use self::{browser::share_with, users::Users};
 
 use self::users::{Identity, Standing};
-use axum::http::{HeaderMap, HeaderValue, Method, Request, Version, header};
+use axum::http::{Extensions, HeaderMap, HeaderValue, Method, Request, Version, header};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use roadstead_base::{api_types::ErrorCode, settings::Token};
 use roadstead_config::Browsers;
 use roadstead_http::{
-    error::ApiError, health::Terse, hosts::Hosts, refusal::Refusal, routes::group_id,
+    catalog::Insider, error::ApiError, health::Terse, hosts::Hosts, refusal::Refusal,
+    routes::group_id,
 };
 use roadstead_net::{
     access::{Credentials, METHODS, ROUTES, Rule},
@@ -20,8 +21,12 @@ use roadstead_net::{
     tls::{Demands, Proof, Protection, Selectors},
 };
 use roadstead_node::Handle;
-use roadstead_spec::{GroupId, NodeId, tenant::TENANT};
+use roadstead_spec::{GroupId, NodeId, cluster::Operator, tenant::TENANT};
 use std::{net::SocketAddr, sync::Arc};
+
+/// The common names that need no entry in the catalog to count as an operator's: that of the
+/// certificate which comes with a new CA, and root's.
+const OPERATOR_NAMES: [&str; 2] = ["client", roadstead_kv::ROOT];
 
 /// Where a connection comes from, and what it has proven.
 #[derive(Debug)]
@@ -74,6 +79,8 @@ pub(super) struct Claim {
     /// From this machine, to a node that asks for no TLS or accepts no certificates.
     is_near: bool,
     has_certificate: bool,
+    /// The catalog lists the certificate, or it has one of [`OPERATOR_NAMES`].
+    has_operator_certificate: bool,
     /// The certificate names the user `root`.
     has_root_certificate: bool,
     /// The address asks for TLS.
@@ -82,15 +89,20 @@ pub(super) struct Claim {
     /// to 127.0.0.1.
     is_rebound: bool,
     is_browser: bool,
-    /// The cluster has tenants, or the request is about them.
+    /// The cluster has tenants, or the request is about them or replaces the catalog.
     needs_insider: bool,
 }
 
 impl Claim {
-    /// Whether it shows something that a tenant cannot get by leaving out its certificate. The
-    /// password of root does not count: whoever reaches an open default group can set it.
+    /// Whether it shows something that neither a tenant nor an application has. The root role does
+    /// not count: whoever reaches an open default group can take it.
     const fn is_insider(&self) -> bool {
-        self.is_admin || self.has_certificate || self.is_near
+        self.is_admin || self.has_operator_certificate || self.is_near
+    }
+
+    /// The status holds no data, so monitoring needs no operator's certificate.
+    const fn may_see_status(&self) -> bool {
+        self.is_insider() || self.has_certificate
     }
 }
 
@@ -119,7 +131,7 @@ impl Access {
         let (key, demanded) = match rule {
             Rule::Probe => {
                 if self.handle.has_tenants()
-                    && !self.claim(rule, None, remote, request).is_insider()
+                    && !self.claim(rule, None, remote, request).may_see_status()
                 {
                     request.extensions_mut().insert(Terse);
                 }
@@ -141,7 +153,7 @@ impl Access {
         }
         if rule == Rule::Status {
             let claim = self.claim(rule, None, remote, request);
-            return Ok((claim.needs_insider && !claim.is_insider()).then(|| Box::new(claim)));
+            return Ok((claim.needs_insider && !claim.may_see_status()).then(|| Box::new(claim)));
         }
         if !matches!(rule, Rule::Log | Rule::Operator | Rule::Owner | Rule::Backup | Rule::Members)
         {
@@ -240,8 +252,13 @@ impl Access {
         // Nobody may lock themselves out by creating the first tenant.
         let is_about_tenants =
             request.uri().path().starts_with("/v1/tenants") && self.handle.has_catalog();
+        // A restored catalog could list any operator for the tenants to come.
+        let restores_catalog = rule == Rule::Backup
+            && request.method() == Method::POST
+            && self.handle.with_catalog(|it| Some(it.head.lineage.group) == group) == Some(true);
+        let name = proof.client.as_ref().map(ToString::to_string);
         Claim {
-            needs_insider: is_about_tenants || self.handle.has_tenants(),
+            needs_insider: is_about_tenants || restores_catalog || self.handle.has_tenants(),
             proven,
             rule,
             needs_tls,
@@ -255,18 +272,26 @@ impl Access {
             is_near: is_local && (!needs_tls || remote.terms.trusts_loopback),
             has_certificate: proof.protection == Protection::Certificate,
             is_rebound,
-            has_root_certificate: proof
-                .client
-                .as_ref()
-                .is_some_and(|it| it.to_string() == roadstead_kv::ROOT),
+            has_operator_certificate: name.as_deref().is_some_and(|name| {
+                OPERATOR_NAMES.contains(&name)
+                    || self.users.listed(name) == Some(Operator::Certificate)
+            }),
+            has_root_certificate: name.as_deref() == Some(roadstead_kv::ROOT),
         }
     }
 
     /// Whether the caller is an operator; for the log, also whether its data is open to all. Returns
-    /// its name for the audit log.
-    pub(super) async fn authorize(&self, claim: &Claim) -> Result<String, Refusal> {
+    /// its name for the audit log. The request may get the extension [`Insider`].
+    pub(super) async fn authorize(
+        &self,
+        claim: &Claim,
+        extensions: &mut Extensions,
+    ) -> Result<String, Refusal> {
         if claim.rule == Rule::Owner && !claim.is_owner {
             return Err(Refusal::NotOwner);
+        }
+        if claim.is_insider() {
+            extensions.insert(Insider);
         }
         if claim.is_admin {
             return Ok(claim.proven.clone());
@@ -275,6 +300,7 @@ impl Access {
             |kind| format!("{kind} {}", self.users.name(&claim.identity).unwrap_or_default());
         // Any member of a PBFT group can add an operator, so that must not help to approve.
         if claim.rule != Rule::Owner && self.users.is_operator(&claim.identity).await? {
+            extensions.insert(Insider);
             return Ok(named("operator"));
         }
         let is_tenant_log = self.is_tenant_log(claim).await;

@@ -356,12 +356,14 @@ impl Users {
         Ok(is_right.then_some((login.token, revision)).ok_or(AuthError::Failed))
     }
 
+    /// The operator of this name in the local copy of the catalog.
+    pub(super) fn listed(&self, name: &str) -> Option<Operator> {
+        self.handle.with_catalog(|it| it.intent.operators().get(name).cloned())?
+    }
+
     /// Whether the local copy of the catalog lists the caller as an operator. No group is asked.
     pub(super) async fn is_operator(&self, identity: &Identity) -> Result<bool, Refusal> {
-        let listed = |name: String| {
-            self.handle.with_catalog(|it| it.intent.operators().get(&name).cloned())?
-        };
-        match (identity, self.name(identity).and_then(listed)) {
+        match (identity, self.name(identity).and_then(|name| self.listed(&name))) {
             (Identity::Certificate(_), Some(Operator::Certificate)) => Ok(true),
             (Identity::Password(given), Some(Operator::Password(hash))) => {
                 match self.verify(&given.password, hash).await {
