@@ -38,6 +38,7 @@ mod pause;
 mod pbft;
 mod placement;
 mod priorities;
+mod rewrites;
 mod rollbacks;
 mod rolling;
 #[cfg(feature = "s3")]

@@ -28,7 +28,7 @@ impl SmallDisks {
         Self(Mounts::hold(cluster, &script))
     }
 
-    fn filler(&self, data: &Path) -> PathBuf {
+    pub(crate) fn filler(&self, data: &Path) -> PathBuf {
         // As the holder sees it: the mounts are in no other namespace.
         let inside = data.strip_prefix("/").expect("an absolute path");
         Path::new(&format!("/proc/{}/root", self.0.pid())).join(inside).join("filler")

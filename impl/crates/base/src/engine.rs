@@ -151,6 +151,11 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     fn flush_wait(&self) -> Duration {
         Duration::ZERO
     }
+    /// The bytes committed since the start, and how many bytes are not on the disk yet. It must not
+    /// block. Wrappers must forward this call.
+    fn written(&self) -> (u64, u64) {
+        (0, 0)
+    }
     /// A consistent view that later commits do not change.
     fn snapshot(&self) -> Box<dyn Read + Send + Sync>;
 }

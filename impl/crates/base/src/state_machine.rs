@@ -22,7 +22,7 @@ use bytes::Bytes;
 use roadstead_spec::{EntryId, Incarnation};
 use sha2::{Digest, Sha256};
 use std::{
-    ops::{ControlFlow, Range},
+    ops::{Add, ControlFlow, Range},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -127,6 +127,34 @@ impl Default for Timed {
     }
 }
 
+/// Upper bounds on the stored bytes that a command writes again. See [`StateMachine::rewrites`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rewrites {
+    /// Of the values that it copies.
+    pub values: u64,
+    /// Of the tombstones for keys that it deletes without naming them.
+    pub keys: u64,
+}
+
+impl Add for Rewrites {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self { values: self.values + other.values, keys: self.keys + other.keys }
+    }
+}
+
+/// Upper bounds on a state machine's data, in bytes, from which it computes [`Rewrites`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoredSizes {
+    /// The largest value.
+    pub largest_value: u64,
+    /// The largest tombstone that deleting one key writes.
+    pub largest_key: u64,
+    /// The tombstones that deleting all keys writes.
+    pub all_keys: u64,
+}
+
 /// The size of a state machine's data. The state machine sets it, and the node reads it at any
 /// time. Clones share the same values.
 #[derive(Clone, Debug, Default)]
@@ -137,6 +165,9 @@ struct Size {
     keys: AtomicU64,
     bytes: AtomicU64,
     leases: AtomicU64,
+    largest_value: AtomicU64,
+    largest_key: AtomicU64,
+    all_keys: AtomicU64,
     is_out_of_space: AtomicBool,
 }
 
@@ -155,6 +186,22 @@ impl SizeGauge {
     /// The size in bytes, as last set.
     pub fn bytes(&self) -> u64 {
         self.0.bytes.load(Relaxed)
+    }
+
+    /// Sets what [`StateMachine::rewrites`] needs to know.
+    pub fn set_stored_sizes(&self, sizes: StoredSizes) {
+        self.0.largest_value.store(sizes.largest_value, Relaxed);
+        self.0.largest_key.store(sizes.largest_key, Relaxed);
+        self.0.all_keys.store(sizes.all_keys, Relaxed);
+    }
+
+    /// The stored sizes, as last set.
+    pub fn stored_sizes(&self) -> StoredSizes {
+        StoredSizes {
+            largest_value: self.0.largest_value.load(Relaxed),
+            largest_key: self.0.largest_key.load(Relaxed),
+            all_keys: self.0.all_keys.load(Relaxed),
+        }
     }
 
     /// For the key-value service.
@@ -300,6 +347,14 @@ pub trait StateMachine: Send + 'static {
     /// While the disk is nearly full they may use the node's reserve, and all others are refused.
     fn makes_room(&self) -> Predicate {
         |_| false
+    }
+
+    /// Returns a function for commands that write far more than their own size. It gets the
+    /// command and the sizes from [`StateMachine::size`], and runs on the event loop. A node rejects
+    /// such a command unless its disk has space for the result, and delays applying it likewise. By
+    /// default a command writes about its own size.
+    fn rewrites(&self) -> fn(&[u8], StoredSizes) -> Rewrites {
+        |_, _| Rewrites::default()
     }
 
     /// Returns a predicate for small commands that renew something that

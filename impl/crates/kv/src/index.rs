@@ -17,7 +17,8 @@ mod tree;
 use std::{collections::VecDeque, ops::Bound};
 use tree::{Tally, Tree, Visit};
 
-use super::item::Revision;
+use super::{item::Revision, rewrites::TOMBSTONE_BYTES};
+use roadstead_base::state_machine::StoredSizes;
 
 /// What a removal costs, in keys looked at: it goes to the store and frees memory that no cache
 /// holds.
@@ -205,6 +206,8 @@ pub(super) struct Index {
     /// Of the key and the value of each change.
     bytes: u64,
     revisions: u64,
+    /// The largest key and value are never lowered: that would take a scan.
+    sizes: StoredSizes,
 }
 
 impl Index {
@@ -218,6 +221,21 @@ impl Index {
         self.revisions
     }
 
+    pub(super) const fn sizes(&self) -> StoredSizes {
+        self.sizes
+    }
+
+    /// Accounts for a change of a key.
+    fn count(&mut self, key: &[u8], value_bytes: u32, was_live: bool, is_live: bool) {
+        self.bytes += key.len() as u64 + u64::from(value_bytes);
+        self.revisions += 1;
+        let (sizes, tombstone) = (&mut self.sizes, TOMBSTONE_BYTES + key.len() as u64);
+        sizes.largest_value = sizes.largest_value.max(value_bytes.into());
+        sizes.largest_key = sizes.largest_key.max(tombstone);
+        sizes.all_keys += tombstone * u64::from(is_live);
+        sizes.all_keys -= tombstone * u64::from(was_live);
+    }
+
     /// How many keys exist.
     pub(super) const fn live_keys(&self) -> u64 {
         self.keys.live() as u64
@@ -225,15 +243,16 @@ impl Index {
 
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
-        self.bytes += key.len() as u64 + u64::from(value_bytes);
-        self.revisions += 1;
+        let mut was_live = false;
         let mut generation = Generation { create: revision.main, version: 1 };
         self.keys.add(key, |history| {
             if let Some((_, last)) = history.and_then(History::live) {
+                was_live = true;
                 generation = Generation { version: last.version + 1, ..last };
             }
             History::new(revision, value_bytes, Some(generation))
         });
+        self.count(key, value_bytes, was_live, true);
         generation
     }
 
@@ -252,6 +271,7 @@ impl Index {
                     history.push(&History::new(revision, 0, None));
                     self.bytes += key.len() as u64;
                     self.revisions += 1;
+                    self.sizes.all_keys -= TOMBSTONE_BYTES + key.len() as u64;
                 });
             }
             if result.is_ok() { Visit::Next } else { Visit::Stop }
@@ -268,9 +288,12 @@ impl Index {
         value_bytes: u32,
         generation: Option<Generation>,
     ) {
-        self.bytes += key.len() as u64 + u64::from(value_bytes);
-        self.revisions += 1;
-        self.keys.add(key, |_| History::new(revision, value_bytes, generation));
+        let mut was_live = false;
+        self.keys.add(key, |history| {
+            was_live = history.and_then(History::live).is_some();
+            History::new(revision, value_bytes, generation)
+        });
+        self.count(key, value_bytes, was_live, generation.is_some());
     }
 
     /// The newest put of a key.

@@ -43,6 +43,7 @@ mod members;
 mod response;
 #[doc(hidden)]
 pub mod restore;
+mod rewrites;
 mod tail;
 #[doc(hidden)]
 pub mod tenant;

@@ -165,7 +165,7 @@ pub async fn open_probed(
 
     let watch = room.map(|(folder, reserve, disk)| {
         let changed = internal_sender.clone();
-        SpaceWatch::spawn(folder, reserve, disk, move |room| {
+        SpaceWatch::spawn(folder, reserve, disk, Arc::downgrade(&store.state), move |room| {
             drop(changed.send(Internal::Room(room)))
         })
     });
@@ -207,6 +207,7 @@ pub async fn open_probed(
     for (group, priority) in resources.priorities.groups {
         shard.set_priority(Some(group), priority);
     }
+    shard.set_free_space(space.as_ref().and_then(SpaceWatch::free_space));
     shard.set_copy_bandwidth(resources.copy_bytes_per_second);
     if signature_threads > 0 {
         shard.lend_checks();
@@ -303,12 +304,19 @@ fn port_channels() -> (Outlets, PortInboxes) {
 /// A database that meets a full disk while it is opened is worse off than one that was not opened.
 fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
     let Data::Folder(folder) = &options.data else { return Ok(None) };
-    let disk = Disk::of(folder).map_err(|source| StartError::System {
-        what: "get the data directory's free space",
-        source,
-    })?;
+    let look = || {
+        Disk::of(folder).map_err(|source| StartError::System {
+            what: "get the data directory's free space",
+            source,
+        })
+    };
+    let mut disk = look()?;
     let short = |source| StartError::Space { folder: options.data.to_string(), source };
     let reserve = Reserve::choose(options.reserve_bytes, disk).map_err(short)?;
+    if reserve.check_start(disk).is_err() {
+        roadstead_store::space::free_for_start(folder);
+        disk = look()?;
+    }
     reserve.check_start(disk).map_err(short)?;
     Ok(Some((folder.clone(), reserve, disk)))
 }

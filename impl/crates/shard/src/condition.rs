@@ -34,7 +34,7 @@ pub enum Trouble {
     /// The member has received entries, but its disk has not persisted them.
     #[error("the member's disk is slow or stalled; check the disk")]
     DiskStalled,
-    /// The member drops entries because its disk is full.
+    /// The member drops entries, or cannot apply them, because its disk is full.
     #[error("the member's disk is full; free up space on that node")]
     DiskFull,
     /// The entries are durable, but the state machine has not applied them.
@@ -213,13 +213,14 @@ impl Lag {
             return false;
         }
         let before = self.level;
-        if apply.released >= self.awaited {
+        if apply.released >= self.awaited && !apply.lacks_space() {
             if waited >= timeout {
                 self.level = Level::Behind(Trouble::StateMachine);
             }
         } else if waited >= behind {
             self.level = Level::Behind(match ctx.space.room() {
                 Room::Full => Trouble::DiskFull,
+                _ if apply.lacks_space() => Trouble::DiskFull,
                 _ if waits_for_disk => Trouble::DiskStalled,
                 _ => Trouble::Lag,
             });

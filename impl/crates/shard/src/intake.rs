@@ -9,6 +9,7 @@
 use crate::{
     classifier::Classifier,
     context::{Context, Requests},
+    growth::{Charges, Estimator},
     io::{Operation, ReplyTo, Request},
     large::{LargeWrites, admit_due},
     meter::Meter,
@@ -24,6 +25,7 @@ use roadstead_base::{
     flow::Usage,
     outcome::Outcome,
     response::{Rejection, Response},
+    state_machine::Rewrites,
 };
 use roadstead_spec::{
     GroupId, Index,
@@ -45,6 +47,9 @@ pub(crate) struct Intake {
     group: GroupId,
     key: GroupKey,
     pub(crate) classifier: Classifier,
+    pub(crate) estimator: Estimator,
+    /// Of writes without an outcome, by their caller and their bytes.
+    rewrites: Charges<(ReplyTo, usize)>,
     /// Writes that the protocol may take now.
     pub(crate) arrived: Vec<Request>,
     /// Large writes that wait for [`Self::admit_large`].
@@ -65,12 +70,19 @@ pub(crate) struct Intake {
 }
 
 impl Intake {
-    pub(crate) fn new(group: GroupId, key: GroupKey, classifier: Classifier) -> Self {
+    pub(crate) fn new(
+        group: GroupId,
+        key: GroupKey,
+        classifier: Classifier,
+        estimator: Estimator,
+    ) -> Self {
         let (arrived, large, reads, floor, outage, written, read) = Default::default();
         Self {
             group,
             key,
             classifier,
+            estimator,
+            rewrites: Charges::default(),
             arrived,
             large,
             write_bytes: 0,
@@ -137,6 +149,9 @@ impl Intake {
         request: &Request,
         is_congested: bool,
     ) -> Option<Rejection> {
+        if apply.lacks_space() || !self.has_space_for(ctx, request.operation.for_machine()) {
+            return Some(Rejection::NoSpace { node: ctx.options.node });
+        }
         let (limits, bytes) = (&ctx.options.limits, request.bytes());
         let waiting = self.arrived.len() + self.large.len() + taken;
         let fits = |extra: Usage| {
@@ -154,6 +169,15 @@ impl Intake {
             return None;
         };
         Some(Rejection::Busy(why))
+    }
+
+    /// Whether the disk can take what a command rewrites, beside the writes in flight.
+    fn has_space_for(&self, ctx: &Context, command: &[u8]) -> bool {
+        let rewrites = self.estimator.of(command);
+        rewrites == Rewrites::default() || {
+            let bytes = self.rewrites.increase(&self.estimator, rewrites);
+            ctx.quotas.growth.admits(bytes, self.classifier.may_use_reserve(command))
+        }
     }
 
     /// Rejects a query of `bytes` while the group's quota of reads is used up.
@@ -225,6 +249,9 @@ impl Intake {
             };
         }
         self.write_bytes += request.bytes();
+        let rewrites = self.estimator.of_next(request.operation.for_machine());
+        let key = (request.reply, request.bytes());
+        self.rewrites.add(&mut ctx.quotas.growth.admitted, &self.estimator, key, rewrites);
         if LargeWrites::is_large(request.bytes()) {
             self.large.push_back(request);
             ctx.quotas.large.wait(self.key.local);
@@ -319,9 +346,14 @@ impl Intake {
     }
 
     fn finish(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize, outcome: Outcome) {
-        self.write_bytes = self.write_bytes.saturating_sub(bytes);
+        self.release(ctx, reply, bytes);
         ctx.quotas.large.end(ctx.now, bytes);
         ctx.reply(self.group, reply, outcome);
+    }
+
+    fn release(&mut self, ctx: &mut Context, reply: ReplyTo, bytes: usize) {
+        self.write_bytes = self.write_bytes.saturating_sub(bytes);
+        self.rewrites.end(&mut ctx.quotas.growth.admitted, |it| *it == (reply, bytes));
     }
 
     /// Answers a request that holds no part of a quota.
@@ -365,7 +397,7 @@ impl Intake {
 
     /// Answers a large write that was still waiting for its turn.
     fn reject_large(&mut self, ctx: &mut Context, request: &Request, rejection: Rejection) {
-        self.write_bytes = self.write_bytes.saturating_sub(request.bytes());
+        self.release(ctx, request.reply, request.bytes());
         self.reject(ctx, request.reply, rejection);
     }
 }

@@ -32,6 +32,7 @@ mod features;
 mod forwards;
 mod frames;
 mod gates;
+mod growth;
 mod inflights;
 mod inputs;
 mod intake;
@@ -339,6 +340,11 @@ impl Shard {
     /// they are not bounded.
     pub fn set_copy_bandwidth(&mut self, bytes_per_second: NonZero<u64>) {
         self.ctx.quotas.bandwidth.bytes_per_second = Some(bytes_per_second);
+    }
+
+    /// Writes and committed entries are checked against this from now on.
+    pub fn set_free_space(&mut self, space: Option<roadstead_store::space::FreeSpace>) {
+        self.ctx.quotas.growth.disk = space;
     }
 
     /// The disk has so much room from now on.

@@ -2,9 +2,11 @@
 
 use super::{
     context::{Context, Quotas},
+    growth::{self, Charges, Estimator},
     timers::Millis,
 };
 use roadstead_applier::{GroupKey, Work};
+use roadstead_base::state_machine::Rewrites;
 use roadstead_spec::{EntryId, Index, wire::body::DigestRequest};
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
@@ -26,6 +28,10 @@ pub(crate) struct Progress {
     bytes: usize,
     /// When the applier last reported.
     reported: Millis,
+    /// What the jobs under way rewrite, by their last index.
+    rewrites: Charges<Index>,
+    /// When to check again whether the disk has space for the next entry.
+    retry_at: Option<Millis>,
     /// A digest that waits for its entry.
     digest: Option<Box<DigestRequest>>,
 }
@@ -40,6 +46,53 @@ impl Progress {
     /// node's limit than it leaves, and may always have one job: so a slow group stops no other.
     pub(crate) fn is_full(&self, ctx: &Context) -> bool {
         self.bytes > ctx.options.limits.apply_queue_bytes.saturating_sub(ctx.quotas.applying_bytes)
+    }
+
+    /// Whether the applier gets no entries just now. What they rewrite is unknown until the state
+    /// machine has opened a snapshot that is being installed.
+    pub(crate) fn must_wait(&self, ctx: &Context) -> bool {
+        let is_installing = self.under_way.is_empty() && self.applied.index < self.given;
+        self.is_full(ctx)
+            || self.retry_at.is_some_and(|it| ctx.now < it)
+            || (is_installing && ctx.quotas.growth.disk.is_some())
+    }
+
+    /// Whether committed entries wait for nothing but free space.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.retry_at.is_some() && self.given < self.released && self.under_way.is_empty()
+    }
+
+    /// Keeps those of the next entries that the disk has space for, and charges them. `whole` says
+    /// how many of some entries make a job. If any are left, the caller must [give](Self::give) them.
+    pub(crate) fn take_space(
+        &mut self,
+        ctx: &mut Context,
+        estimator: &mut Estimator,
+        entries: &mut Vec<Entry>,
+        whole: fn(&[Entry]) -> usize,
+    ) {
+        let sum = |estimator: &mut Estimator, entries: &[Entry]| {
+            entries.iter().fold(Rewrites::default(), |sum, it| sum + estimator.of_entry(it))
+        };
+        let Quotas { growth, applying_bytes, .. } = &mut ctx.quotas;
+        let fits = |estimator: &Estimator, plain: usize, it: Rewrites| {
+            let rewritten = self.rewrites.increase(estimator, it);
+            growth.applies((*applying_bytes + plain) as u64, rewritten, it.values > 0)
+        };
+        let (plain, mut rewrites) = (entries.iter().map(weight).sum(), sum(estimator, entries));
+        let is_small = growth::is_small(estimator, plain as u64, rewrites);
+        if !is_small && !fits(estimator, plain, rewrites) {
+            let mut taken = (0, Rewrites::default());
+            let fitting = entries.iter().take_while(|entry| {
+                taken = (taken.0 + weight(entry), taken.1 + estimator.of_entry(entry));
+                fits(estimator, taken.0, taken.1)
+            });
+            entries.truncate(whole(&entries[..fitting.count()]));
+            rewrites = sum(estimator, entries);
+        }
+        let last = self.given.plus(entries.len() as u64);
+        self.rewrites.add(&mut growth.applying, estimator, last, rewrites);
+        self.retry_at = entries.is_empty().then(|| ctx.now.plus(ctx.heartbeat_ms()));
     }
 
     /// Whether too much is committed and not applied for the group to take writes. Bytes do not
@@ -108,6 +161,8 @@ impl Progress {
     /// The applier is done through here.
     pub(crate) fn done(&mut self, ctx: &mut Context, through: EntryId) {
         (self.applied, self.reported) = (self.applied.max(through), ctx.now);
+        self.retry_at = None;
+        while self.rewrites.end(&mut ctx.quotas.growth.applying, |last| *last <= through.index) {}
         while let Some((_, bytes, since)) =
             self.under_way.pop_front_if(|(last, ..)| *last <= through.index)
         {
@@ -120,6 +175,7 @@ impl Progress {
     /// The group stops: what it had under way counts no more.
     pub(crate) fn release(&mut self, quotas: &mut Quotas) {
         self.under_way.clear();
+        while self.rewrites.end(&mut quotas.growth.applying, |_| true) {}
         quotas.applying_bytes =
             quotas.applying_bytes.saturating_sub(std::mem::take(&mut self.bytes));
     }

@@ -4,6 +4,7 @@ use super::{
     classifier::Classifier,
     condition::{Condition, Trouble, UNKNOWN_LINEAGE},
     context::Context,
+    growth::Estimator,
     io::Lifecycle,
     legacy::MET_NURAFT,
     member::Member,
@@ -77,6 +78,7 @@ pub(crate) struct Opening {
     pub(crate) size: LogSize,
     pub(crate) epoch: StateEpoch,
     pub(crate) classifier: Classifier,
+    pub(crate) estimator: Estimator,
 }
 
 /// A running group, by protocol.
@@ -170,8 +172,9 @@ impl Slot {
             (Ok(recovered), Ok(mut machine)) => {
                 has_database = database::prepare(&mut *machine, &record, recovered.last);
                 let classifier = Classifier::of(&*machine);
+                let estimator = Estimator::new(&*machine, gauge.clone());
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });
-                Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier }))
+                Phase::Opening(Box::new(Opening { recovered, size, epoch, classifier, estimator }))
             }
             (Err(reason), _) | (_, Err(reason)) => fail(ctx, &record, reason),
         };

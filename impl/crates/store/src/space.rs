@@ -11,12 +11,20 @@
 //! As space is freed, each of the two restricted states ends an eighth of the reserve later, so
 //! that it does not flap.
 
-use roadstead_base::env::{Worker, fs, worker::Repeating};
+use crate::{
+    format::{self, FORMAT},
+    open::Folder,
+    state_engine,
+};
+use roadstead_base::{
+    engine::Engine,
+    env::{Worker, fs, worker::Repeating},
+};
 use std::{
     io,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -69,6 +77,17 @@ impl Disk {
             .filter(|place| !place.as_os_str().is_empty());
         let (free, total) = fs::space(there.unwrap_or(Path::new(".")))?;
         Ok(Self { free, total })
+    }
+}
+
+/// Frees the space of a flush that filled the disk, which would otherwise prevent every start.
+/// Errors are left to the start, which reports them with advice.
+pub fn free_for_start(folder: &Path) {
+    let is_current =
+        format::read_identity(folder).is_ok_and(|it| it.is_some_and(|it| it.format == FORMAT));
+    // Taking the directory's lock would write to the disk. The database has a lock of its own.
+    if is_current {
+        let _ = state_engine::discard_unfinished(&Folder(folder).state());
     }
 }
 
@@ -180,13 +199,48 @@ impl Reserve {
     }
 }
 
+/// The space that stays free once the state database has written all that it has committed.
+#[derive(Clone, Debug)]
+pub struct FreeSpace {
+    /// The state database's count of committed bytes at which the disk is full. So commits count at
+    /// once, and not only from the next look on.
+    full_at: Arc<AtomicU64>,
+    /// Weak, because dropping the database flushes it, which the node must wait for.
+    state: Weak<dyn Engine>,
+    reserve: Reserve,
+}
+
+impl FreeSpace {
+    /// Bytes.
+    pub fn bytes(&self) -> u64 {
+        self.full_at.load(Relaxed).saturating_sub(self.written().0)
+    }
+
+    /// What stays free.
+    pub fn reserve(&self) -> Reserve {
+        self.reserve
+    }
+
+    fn written(&self) -> (u64, u64) {
+        self.state.upgrade().map(|it| it.written()).unwrap_or_default()
+    }
+
+    /// Returns the free bytes. In this order, a concurrent flush counts twice rather than never.
+    fn update(&self, measure: impl FnOnce() -> u64) -> u64 {
+        let (committed, in_memory) = self.written();
+        let free = measure();
+        self.full_at.store(committed.saturating_add(free.saturating_sub(in_memory)), Relaxed);
+        free
+    }
+}
+
 /// Looks at the disk, on a thread of its own: a file system that hangs hangs nobody else. The
 /// thread ends when this is dropped.
 #[derive(Debug)]
 pub struct SpaceWatch {
     folder: PathBuf,
     free: Arc<AtomicU64>,
-    reserve: Reserve,
+    left: FreeSpace,
     total: u64,
     _stop: Repeating,
 }
@@ -201,15 +255,20 @@ impl SpaceWatch {
         folder: PathBuf,
         reserve: Reserve,
         disk: Disk,
+        state: Weak<dyn Engine>,
         on_change: impl Fn(Room) + Send + 'static,
     ) -> io::Result<Self> {
         let free = Arc::new(AtomicU64::new(disk.free));
         let (shown, place) = (Arc::clone(&free), folder.clone());
-        let (mut last, mut room) = (None, Room::Enough);
+        let left = FreeSpace { full_at: Arc::default(), state, reserve };
+        left.update(|| disk.free);
+        let (updated, mut last, mut room) = (left.clone(), None, Room::Enough);
         let (stop, _) = Worker::repeat("space", move || {
             // If the disk cannot be measured, its last figures count. The next sync finds out whether
             // it is broken.
-            let free = last.map_or(disk.free, |last| Disk::of(&place).map_or(last, |it| it.free));
+            let free = updated.update(|| {
+                last.map_or(disk.free, |last| Disk::of(&place).map_or(last, |it| it.free))
+            });
             last = Some(free);
             shown.store(free, Relaxed);
             let now = reserve.check(room, free);
@@ -218,7 +277,7 @@ impl SpaceWatch {
             }
             reserve.next_look(room, free)
         })?;
-        Ok(Self { folder, free, reserve, total: disk.total, _stop: stop })
+        Ok(Self { folder, free, left, total: disk.total, _stop: stop })
     }
 
     /// The disk at the last look.
@@ -228,7 +287,12 @@ impl SpaceWatch {
 
     /// What stays free.
     pub fn reserve(&self) -> Reserve {
-        self.reserve
+        self.left.reserve
+    }
+
+    /// What is left for further writes, unless the system does not report the disk's size.
+    pub fn free_space(&self) -> Option<FreeSpace> {
+        (self.total > 0).then(|| self.left.clone())
     }
 
     /// What an operator is told while room is short.
@@ -242,8 +306,8 @@ impl SpaceWatch {
             text(disk.free),
             text(disk.total),
             self.folder.display(),
-            text(self.reserve.bytes()),
-            text(self.reserve.enough()),
+            text(self.reserve().bytes()),
+            text(self.reserve().enough()),
         )
     }
 }
@@ -263,9 +327,14 @@ mod tests {
     use super::{
         Disk, LOOK_MAX, LOOK_MIN, RESERVE_DEFAULT_BYTES, Reserve, Room, SpaceError, SpaceWatch,
     };
-    use std::sync::mpsc::channel;
+    use crate::memory::MemoryEngine;
+    use std::sync::{Weak, mpsc::channel};
 
     const GIB: u64 = 1 << 30;
+
+    fn no_state() -> Weak<MemoryEngine> {
+        Weak::new()
+    }
 
     fn disk(total: u64) -> Disk {
         Disk { free: total, total }
@@ -335,11 +404,14 @@ mod tests {
         let here = Disk::of(&folder.path().join("not made yet")).unwrap();
         assert!(here.total >= here.free && here.total > 0);
         let (told, hears) = channel();
-        let watch =
-            SpaceWatch::spawn(folder.path().to_owned(), Reserve(u64::MAX / 2), here, move |room| {
-                told.send(room).unwrap()
-            })
-            .unwrap();
+        let watch = SpaceWatch::spawn(
+            folder.path().to_owned(),
+            Reserve(u64::MAX / 2),
+            here,
+            no_state(),
+            move |room| told.send(room).unwrap(),
+        )
+        .unwrap();
         assert_eq!(hears.recv(), Ok(Room::Full));
         assert!(watch.explain().contains("are free, but reads still work"));
         drop(watch);
@@ -363,6 +435,7 @@ mod tests {
             dir.path().to_owned(),
             Reserve(800),
             Disk { free: 0, total: 9 },
+            no_state(),
             on_change,
         )
         .unwrap();

@@ -28,7 +28,13 @@ mod view;
 mod wal;
 mod writer;
 
-use self::{garbage::Upkeep, pacing::Hooks, view::Layers, view::View, writer::Writer};
+use self::{
+    garbage::{Upkeep, Written},
+    pacing::Hooks,
+    view::Layers,
+    view::View,
+    writer::Writer,
+};
 use bytes::Bytes;
 use lsm_tree::AnyTree;
 use roadstead_base::{
@@ -41,7 +47,10 @@ use std::{
     fmt, io,
     ops::Range,
     path::Path,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -60,6 +69,8 @@ pub(crate) struct StateEngine {
     shared: Arc<Shared>,
     upkeep: Mutex<Upkeep>,
     workers: Vec<Joined>,
+    /// Bytes of all batches since the start.
+    committed: AtomicU64,
 }
 
 /// What the engine shares with its threads. Locks are taken in the order of the fields.
@@ -92,8 +103,12 @@ impl StateEngine {
     /// next start may have larger ones.
     pub(crate) fn open(path: &Path, sizes: Databases) -> Result<Self, EngineError> {
         let shared = open::open(path, sizes).map_err(|source| error("open", path, source))?;
-        let mut engine =
-            Self { shared: Arc::new(shared), upkeep: Mutex::default(), workers: Vec::new() };
+        let mut engine = Self {
+            shared: Arc::new(shared),
+            upkeep: Mutex::default(),
+            workers: Vec::new(),
+            committed: AtomicU64::new(0),
+        };
         engine.spawn("state-flush", Shared::run_flushes)?;
         engine.spawn("state-compact", Shared::run_compactions)?;
         Ok(engine)
@@ -117,6 +132,16 @@ impl StateEngine {
     }
 }
 
+/// Deletes the files of flushes and compactions that never finished, as opening the tree does. It
+/// writes no data.
+pub(crate) fn discard_unfinished(dir: &Path) -> io::Result<()> {
+    let tree = dir.join(open::TREE);
+    if !tree.join(lsm_tree::file::CURRENT_VERSION_FILE).try_exists()? {
+        return Ok(());
+    }
+    open::open_tree(dir, Databases::default(), &Arc::new(Hooks::new(tree))).map(drop)
+}
+
 impl Drop for StateEngine {
     fn drop(&mut self) {
         self.shared.stop();
@@ -126,7 +151,9 @@ impl Drop for StateEngine {
 impl Engine for StateEngine {
     fn commit(&self, batch: Batch, durability: Durability) -> Result<(), EngineError> {
         let checked = batch.changes.iter().try_for_each(check_change);
+        let bytes = Written::default().add(&batch);
         checked.and_then(|()| self.shared.commit(batch)).map_err(self.failed("commit"))?;
+        self.committed.fetch_add(bytes, Relaxed);
         match durability {
             Durability::Buffered => Ok(()),
             Durability::Synced => self.sync(),
@@ -153,6 +180,11 @@ impl Engine for StateEngine {
 
     fn flush_wait(&self) -> Duration {
         lock(&self.shared.writer).flushing_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    fn written(&self) -> (u64, u64) {
+        let committed = self.committed.load(Relaxed);
+        (committed, lock(&self.shared.layers).unjournaled_bytes())
     }
 
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {

@@ -31,8 +31,8 @@ use super::{
     view::{Failure, View},
 };
 use roadstead_base::state_machine::{
-    Command, Describes, Predicate, SizeGauge, StateMachine, StateMachineError, StateRead,
-    StateWrite, Timed,
+    Command, Describes, Predicate, Rewrites, SizeGauge, StateMachine, StateMachineError, StateRead,
+    StateWrite, StoredSizes, Timed,
 };
 use roadstead_base::{
     answer_limit::AnswerBatch,
@@ -138,6 +138,10 @@ impl StateMachine for Kv {
 
     fn makes_room(&self) -> Predicate {
         makes_room
+    }
+
+    fn rewrites(&self) -> fn(&[u8], StoredSizes) -> Rewrites {
+        super::rewrites::of_command
     }
 
     fn is_renewal(&self) -> Predicate {
@@ -308,6 +312,7 @@ impl Kv {
 
     fn publish_size(&self, bytes: u64) {
         self.size.set(self.index.live_keys(), bytes);
+        self.size.set_stored_sizes(self.index.sizes());
         self.size.set_leases_and_alarm(self.leases.len(), self.alarms.is_out_of_space());
     }
 

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use roadstead_base::{
     answer_limit::AnswerBatch,
     state_machine::{
-        Command, Describes, Genesis, Predicate, SizeGauge, StateMachine, StateMachineError,
-        StateRead, StateWrite, Timed,
+        Command, Describes, Genesis, Predicate, Rewrites, SizeGauge, StateMachine,
+        StateMachineError, StateRead, StateWrite, StoredSizes, Timed,
     },
 };
 use roadstead_spec::tenant::{Denial, Policy, TenantState};
@@ -164,6 +164,10 @@ impl StateMachine for Tenant {
             Some(Ok(NodeRequest::SetPolicy(_) | NodeRequest::SetTokenKey(_))) => true,
             _ => super::makes_room(split(command).1),
         }
+    }
+
+    fn rewrites(&self) -> fn(&[u8], StoredSizes) -> Rewrites {
+        |command, sizes| crate::rewrites::of_command(split(command).1, sizes)
     }
 
     fn is_renewal(&self) -> Predicate {

@@ -1,6 +1,8 @@
 //! The memory, disk and network budgets that all groups of a shard share.
 
-use crate::{large::LargeWrites, raft::copies::Bandwidth, transfers::retention::Budget};
+use crate::{
+    growth::Growth, large::LargeWrites, raft::copies::Bandwidth, transfers::retention::Budget,
+};
 use roadstead_spec::NodeId;
 use roadstead_store::Backlog;
 use std::collections::BTreeMap;
@@ -19,4 +21,5 @@ pub(crate) struct Quotas {
     pub(crate) bandwidth: Bandwidth,
     pub(crate) retention: Budget,
     pub(crate) large: LargeWrites,
+    pub(crate) growth: Growth,
 }

@@ -21,7 +21,7 @@ pub(super) fn next_entries(
     apply: &mut Progress,
     tail: &Tail,
 ) -> Option<Vec<Entry>> {
-    if apply.given >= apply.released || apply.reading || apply.is_full(ctx) {
+    if apply.given >= apply.released || apply.reading || apply.must_wait(ctx) {
         return None;
     }
     let Some(entries) = tail.range(apply.given.next(), apply.released) else {

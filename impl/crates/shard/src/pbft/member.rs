@@ -192,6 +192,9 @@ impl Member for Replica {
 
     fn on_tick(&mut self, ctx: &mut Context) {
         self.tick_handover(ctx);
+        if self.apply.lacks_space() {
+            self.pump_apply(ctx);
+        }
         self.track_laggards(ctx);
         let core = &self.core;
         self.epoch.timer.ticks_since_commit += 1;

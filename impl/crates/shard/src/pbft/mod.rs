@@ -114,7 +114,7 @@ impl Replica {
         opening: Opening,
         applied: EntryId,
     ) -> Result<Self, String> {
-        let Opening { recovered, size, classifier, epoch } = opening;
+        let Opening { recovered, size, classifier, estimator, epoch } = opening;
         let (node, group, hard) = (ctx.options.node, record.group, recovered.hard);
         let keys = ctx.options.keys.as_ref().ok_or(
             "this node has no key, and a pbft group needs one: run `roadstead keys new n1.key`, \
@@ -144,7 +144,7 @@ impl Replica {
             state: Box::new(core.state.clone()),
             applied,
         });
-        let intake = Intake::new(group, key, classifier);
+        let intake = Intake::new(group, key, classifier, estimator);
         let mut replica = Self {
             epoch: EpochState::new(ctx.now, &core, &recovered.kept.entries),
             slow_primary: Default::default(),

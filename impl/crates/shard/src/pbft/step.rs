@@ -338,13 +338,15 @@ impl Replica {
     /// Gives the state machine the whole bundles among these entries; whether there were any.
     pub(super) fn give(&mut self, ctx: &mut Context, mut entries: Vec<Entry>) -> bool {
         entries.truncate(whole(&entries));
-        let Some(last) = entries.last().map(|entry| entry.kind) else {
+        if entries.is_empty() {
             self.halt(
                 "the committed entries contain an incomplete bundle of requests; this is a bug in \
                  Roadstead, please report it",
             );
             return false;
-        };
+        }
+        self.apply.take_space(ctx, &mut self.clients.intake.estimator, &mut entries, whole);
+        let Some(last) = entries.last().map(|entry| entry.kind) else { return false };
         self.apply.give(ctx, self.core.key, entries, self.clients.bundles.first());
         if last == EntryKind::Checkpoint {
             self.take_checkpoint(ctx);

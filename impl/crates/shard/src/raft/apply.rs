@@ -32,8 +32,8 @@ impl Applying<'_> {
     /// Gives the applier what is committed and durable, as far as its queue allows.
     pub(super) fn pump(&mut self, ctx: &mut Context) {
         while self.apply.given < self.apply.released && !self.apply.reading {
-            if self.apply.is_full(ctx) {
-                return; // goes on when the applier reports
+            if self.apply.must_wait(ctx) {
+                return; // goes on when the applier reports, or with a tick
             }
             let first = self.apply.given.next();
             let last = self.apply.released.min(self.apply.given.plus(APPLY_ENTRIES_MAX));
@@ -89,7 +89,11 @@ impl Applying<'_> {
         self.pump(ctx);
     }
 
-    fn give(&mut self, ctx: &mut Context, entries: Vec<Entry>) {
+    fn give(&mut self, ctx: &mut Context, mut entries: Vec<Entry>) {
+        self.apply.take_space(ctx, &mut self.intake.estimator, &mut entries, <[Entry]>::len);
+        if entries.is_empty() {
+            return;
+        }
         self.apply.give(ctx, self.core.key, entries, self.answers_from);
         self.intake.run_reads(ctx, self.apply.given);
     }

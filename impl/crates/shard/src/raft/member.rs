@@ -165,6 +165,9 @@ impl Member for Replica {
         }
         let transfer = self.slow_leader.tick(ctx, &self.core, &self.apply);
         self.step(ctx, transfer);
+        if self.apply.lacks_space() {
+            self.pump_apply(ctx);
+        }
         self.measure_lag(ctx);
         self.follow_priorities(ctx);
         self.bridge_partition(ctx);

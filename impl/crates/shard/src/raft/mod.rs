@@ -107,7 +107,7 @@ impl Replica {
         opening: Opening,
         applied: EntryId,
     ) -> Result<Self, String> {
-        let Opening { recovered, size, epoch, classifier } = opening;
+        let Opening { recovered, size, epoch, classifier, estimator } = opening;
         let Recovered { hard, base, runs, last, configs, history, .. } = recovered;
         let params = params(ctx, &record.members)?;
         let log = LogShape::from_runs(base, runs, last).map_err(|error| error.to_string())?;
@@ -118,7 +118,7 @@ impl Replica {
             outbox: Outbox::new(applied.index),
             log: Log::new(base, state.log.last(), size, epoch),
             apply: Progress::from(applied),
-            intake: Intake::new(record.group, key, classifier),
+            intake: Intake::new(record.group, key, classifier, estimator),
             proposals: Proposals::default(),
             replication: Replication::default(),
             sending: SnapshotSender::default(),

@@ -10,7 +10,7 @@ use std::{
     ops::{Bound, Range},
     sync::{
         Arc, PoisonError, RwLock, RwLockReadGuard,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
 
@@ -83,6 +83,8 @@ pub(super) struct Memtable {
     /// The position of the newest view. Accessed only under the lock.
     pinned: AtomicU64,
     bytes: AtomicU64,
+    /// Whether a batch has skipped the journal, so that the flush will take new disk space.
+    pub(super) is_unjournaled: AtomicBool,
 }
 
 impl Memtable {

@@ -75,7 +75,7 @@ pub(super) fn open(dir: &Path, sizes: Databases) -> io::Result<Shared> {
     })
 }
 
-fn open_tree(
+pub(super) fn open_tree(
     dir: &Path,
     sizes: Databases,
     hooks: &Arc<Hooks>,

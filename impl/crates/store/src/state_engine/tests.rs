@@ -394,8 +394,12 @@ fn the_row_cache_takes_a_quarter_of_the_cache_up_to_a_limit() {
 fn the_engine_reports_its_size_and_how_long_a_flush_has_waited() {
     let (dir, shared) = without_threads();
     write_table(&shared, &[("a", Some(5000))]);
-    let engine =
-        StateEngine { shared: shared.into(), upkeep: Mutex::default(), workers: Vec::new() };
+    let engine = StateEngine {
+        shared: shared.into(),
+        upkeep: Mutex::default(),
+        workers: Vec::new(),
+        committed: 0.into(),
+    };
     commit(&engine, [(vec![1; u16::MAX.into()], Some(vec![0; 4 << 20].into()))]);
     engine.flush_early();
     assert_eq!(engine.shared.layers().sealed.len(), 1);

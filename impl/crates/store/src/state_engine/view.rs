@@ -7,7 +7,11 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::engine::{Cursor, EngineError, Read, Space, Visit};
-use std::{cmp::Ordering, ops::Range, sync::Arc};
+use std::{
+    cmp::Ordering,
+    ops::Range,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 /// Every key that can be committed.
 pub(super) const ALL_KEYS: Range<&[u8]> = &[0]..FLUSHED_KEY;
@@ -38,6 +42,12 @@ impl Layers {
         check_space(space)
             .and_then(|()| change.map_or_else(|| self.tables.get(key), Ok))
             .map_err(|source| error("read", &self.tables.files.dir, source))
+    }
+
+    /// Bytes that flushes will add to the disk.
+    pub(super) fn unjournaled_bytes(&self) -> u64 {
+        let unjournaled = self.memtables(0).filter(|(it, _)| it.is_unjournaled.load(Relaxed));
+        unjournaled.map(|(it, _)| it.bytes()).sum()
     }
 
     pub(super) fn bytes(&self) -> u64 {

@@ -14,7 +14,7 @@ use roadstead_base::{
 use std::{
     collections::VecDeque,
     io,
-    sync::{Arc, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -198,6 +198,7 @@ impl Shared {
             let appended = self.append(&mut writer.active, &batch, bytes);
             appended.inspect_err(|cause| self.fail(&mut writer, cause))?;
         } else if !writer.active.needs_flush(u64::MAX) {
+            writer.active.memtable.is_unjournaled.store(true, Relaxed);
             self.changed.notify_all(); // `time_to_seal` starts to run
         }
         writer.active.last += 1;
