@@ -2,6 +2,7 @@
 
 import json
 import socket
+import ssl
 import subprocess
 import time
 import urllib.error
@@ -11,8 +12,17 @@ from pathlib import Path
 from typing import Any
 
 DEADLINE_SECONDS = 60
-# A proxy of the environment cannot reach loopback.
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+# Below the ports that the system gives to connections, so that a restart finds its own free.
+PORTS = range(31_000, 32_000)
+TENANT_DOMAIN = "db.test"
+
+
+def opener(tls: ssl.SSLContext | None = None) -> urllib.request.OpenerDirector:
+    # A proxy of the environment cannot reach loopback.
+    return urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
+
+
+HTTP = opener()
 
 
 class RefusedError(Exception):
@@ -33,9 +43,8 @@ def until(what: str, attempt: Callable[[], Any], pause: float = 0.1) -> Any:
 
 
 def free_addresses(count: int) -> list[str]:
-    """Below the ports that the system gives to connections, so that a restart finds its own free."""
     found: list[str] = []
-    for port in range(31_000, 32_000):
+    for port in PORTS:
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", port))
@@ -47,13 +56,16 @@ def free_addresses(count: int) -> list[str]:
     return found
 
 
-def request(address: str, path: str, body: object = None, token: str = "", host: str = "") -> Any:
+def request(
+    address: str, path: str, body: object = None, token: str = "", *, host: str = "", tls: ssl.SSLContext | None = None
+) -> Any:
     """A GET, or a POST if there is a body."""
     data = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json"} | ({"Authorization": token} if token else {})
-    prepared = urllib.request.Request(f"http://{address}{path}", data, headers | {"Host": host or address})
+    url = f"{'https' if tls else 'http'}://{address}{path}"
+    prepared = urllib.request.Request(url, data, headers | {"Host": host or address})
     try:
-        with HTTP.open(prepared, timeout=10) as answer:
+        with (opener(tls) if tls else HTTP).open(prepared, timeout=10) as answer:
             return json.load(answer)
     except urllib.error.HTTPError as error:
         raise RefusedError(f"{path}: {error.read().decode()}") from error
@@ -66,6 +78,9 @@ class Cluster:
         self.program, self.folder = program, folder
         self.addresses = dict(enumerate(free_addresses(nodes), start=1))
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        # An operator's credentials, for commands and for requests.
+        self.variables: dict[str, str] = {}
+        self.tls: ssl.SSLContext | None = None
         for node in self.addresses:
             self.home(node).mkdir(parents=True)
 
@@ -98,6 +113,22 @@ class Cluster:
             head = f'node = {node}\ncluster = "released"\ndata = "data"\n{secret}'
             listen = f'[listen]\naddr = "{address}"\n'
             (self.home(node) / "node.toml").write_text(head + listen + peers + tables)
+
+    def initialize(self) -> None:
+        """Writes the directories as the manual does: with a catalog, TLS and a domain for tenants."""
+        nodes = ",".join(self.addresses.values())
+        self.run("cluster", "init", "--nodes", nodes, "--tls", "--tenant-domain", TENANT_DOMAIN)
+        for made in list((self.folder / "cluster").iterdir()):
+            made.rename(self.folder / made.name)
+        (self.folder / "cluster").rmdir()
+        ca, cert, key = (str(self.folder / "tls" / name) for name in ("ca.pem", "client.pem", "client-key.pem"))
+        self.variables = {"ROADSTEAD_CACERT": ca, "ROADSTEAD_CERT": cert, "ROADSTEAD_KEY": key}
+        self.tls = ssl.create_default_context(cafile=ca)
+        self.tls.load_cert_chain(cert, key)
+
+    def use_lasting_addresses(self) -> None:
+        """A catalog stores its nodes' addresses, and whoever opens the fixture dials them. No test listens there."""
+        self.addresses = {node: f"127.0.4.{node}:{PORTS[0]}" for node in self.addresses}
 
     def spawn(self, node: int, program: Path | None = None) -> None:
         self.launch(node, program or self.program, "node", "--exit-with-stdin", "--config", "node.toml")
@@ -134,7 +165,7 @@ class Cluster:
         return subprocess.run(
             [program or self.program, *map(str, words)],
             cwd=self.folder,
-            env={"ROADSTEAD_ENDPOINTS": ",".join(self.addresses.values())},
+            env={"ROADSTEAD_ENDPOINTS": ",".join(self.addresses.values())} | self.variables,
             input=stdin,
             capture_output=True,
             text=True,
@@ -149,7 +180,7 @@ class Cluster:
         return ended.stdout.strip()
 
     def http(self, node: int, path: str, body: object = None, token: str = "") -> Any:
-        return request(self.addresses[node], path, body, token)
+        return request(self.addresses[node], path, body, token, tls=self.tls)
 
     def settle(self) -> None:
         """Waits until each group has a leader that runs, and its running members are level."""

@@ -3,12 +3,13 @@
 import json
 import shutil
 import sys
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from cluster import Cluster, free_addresses, request, until
-from fixture import ROOT_USER, b64, lasting
+from fixture import ANN, ROOT_USER, b64, lasting
 
 # An import sends four pieces of up to 1 MiB at once, and two of these values do not fit into one.
 LARGE_VALUES, LARGE_BYTES = 16, 540_000
@@ -36,11 +37,11 @@ def start(cluster: Cluster, *command: object) -> str:
     return clients[0]
 
 
-def fill(client: str, large_values: int = 0) -> Any:
-    """Writes keys with history, a lease and a user. Returns questions about them, with the server's answers."""
+def fill(client: str, large_values: int = 0, send: Callable[..., Any] = request) -> Any:
+    """Writes keys with history, a lease and users. Returns questions about them, with the server's answers."""
 
     def call(path: str, body: object, token: str = "") -> Any:
-        return request(client, f"/v3/{path}", body, token)
+        return send(client, f"/v3/{path}", body, token)
 
     until("a leader", partial(call, "lease/grant", {"ID": 7, "TTL": 1_000_000}))
     for key, value, lease in (("a", "1", 0), ("a", "2", 0), ("b", "leased", 7), ("c", "deleted", 0)):
@@ -48,16 +49,20 @@ def fill(client: str, large_values: int = 0) -> Any:
     call("kv/deleterange", {"key": b64("c")})
     for number in range(large_values):
         call("kv/put", {"key": b64(f"large/{number}"), "value": b64(chr(65 + number) * LARGE_BYTES)})
-    call("auth/role/add", {"name": "root"})
-    call("auth/user/add", ROOT_USER)
-    call("auth/user/grant", {"user": "root", "role": "root"})
+    for user in (ROOT_USER, ANN):
+        call("auth/role/add", {"name": user["name"]})
+        call("auth/user/add", user)
+        call("auth/user/grant", {"user": user["name"], "role": user["name"]})
+    call("auth/role/grant", {"name": "ann", "perm": {"permType": "READWRITE", "key": b64("a")}})
     call("auth/enable", {})
     token = call("auth/authenticate", ROOT_USER)["token"]
     reads: list[tuple[str, object]] = [
         *(("kv/range", {"key": b64("a"), "range_end": b64("d"), "revision": revision}) for revision in (2, 5, 0)),
         ("kv/range", {"key": b64("a"), "range_end": b64("z"), "keys_only": True}),
         ("lease/timetolive", {"ID": 7, "keys": True}),
-        ("auth/user/get", {"name": "root"}),
+        ("auth/user/list", {}),
+        *(("auth/user/get", {"name": name}) for name in ("root", "ann")),
+        ("auth/role/get", {"role": "ann"}),
     ]
     return {
         "questions": [

@@ -2,7 +2,7 @@
 
     python3 conformance/releases/fixture.py RELEASE [PROGRAM]
 
-PROGRAM is for a release that has no commit yet.
+Without PROGRAM, the release is built from its commit.
 It writes impl/tests/released/data/RELEASE.tar.gz: the folders of a cluster that was ended by kill -9, backups, and in
 `answers.json` questions with what the release answered. Node 3 misses the second half of the writes, so whoever opens
 the fixture applies those commands anew, and must come to the same bytes as the release did.
@@ -304,7 +304,7 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case [known] if known in RELEASES:
             main(known, program(known))
-        case [new, path] if new not in RELEASES:
-            main(new, Path(path).resolve())
+        case [named, path]:
+            main(named, Path(path).resolve())
         case _:
-            sys.exit(f"name one release of {', '.join(RELEASES)}; or another one, and its program")
+            sys.exit(f"name one release of {', '.join(RELEASES)}; or any release, and its program")

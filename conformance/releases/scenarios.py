@@ -2,9 +2,9 @@
 
     python3 conformance/releases/scenarios.py RELEASE[=PROGRAM] [SCENARIO...]
 
-Each scenario ends with kill -9, and becomes impl/tests/released/data/RELEASE-SCENARIO.tar.gz. What it returns is the
-archive's `answers.json`. Run fixture.py first. `etcd` and `etcdctl` must be in the PATH. A release that is not
-frozen yet needs its PROGRAM.
+Each scenario kills the nodes that still run, and becomes impl/tests/released/data/RELEASE-SCENARIO.tar.gz.
+What it returns is the archive's `answers.json`. Run fixture.py first. `etcd` and `etcdctl` must be in the PATH.
+Without PROGRAM, the release is built from its commit.
 """
 
 import json
@@ -13,7 +13,6 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -21,8 +20,10 @@ from typing import Any
 import etcd_scenarios
 from archive import pack, unpack
 from build import RELEASES, program
-from cluster import Cluster, RefusedError, request, until
-from fixture import ETCD, LARGE, ORDERS, ROOT_USER, TABLES, Fixture, b64
+from cluster import Cluster, until
+from fixture import ETCD, LARGE, ORDERS, ROOT_USER, TABLES, Fixture
+from tenants import tenants
+from unapplied import unapplied
 
 AS_ROOT = ("--user", f"{ROOT_USER['name']}:{ROOT_USER['password']}", "--timeout", 30)
 CONTRACTS = [20, 21]
@@ -219,8 +220,7 @@ def trace(cluster: Cluster, _release: str) -> Any:
 
 def catalog(cluster: Cluster, _release: str) -> Any:
     """Since 0.4: node 1 has a catalog, users, and a group that was restored in place. Node 2 has joined."""
-    # These stay in the catalog, and are dialled by whoever opens the fixture. No test listens there.
-    cluster.addresses = {node: f"127.0.4.{node}:31000" for node in cluster.addresses}
+    cluster.use_lasting_addresses()
     heads = {1: 'cluster = "released"', 2: f'join = "{cluster.addresses[1]}"'}
     for node, address in cluster.addresses.items():
         tables = f'[listen]\naddr = "{address}"\n[etcd]\ndefault_group = 1\n'
@@ -243,40 +243,6 @@ def catalog(cluster: Cluster, _release: str) -> Any:
     return {"questions": answers["questions"] + fixture.questions, "catalog": stored}
 
 
-def tenants(cluster: Cluster, _release: str) -> Any:
-    """Since 0.4: a restored tenant with users, a full one and a suspended one. Node 3 has missed all their writes."""
-
-    def call(tenant: str, path: str, body: object) -> Any:
-        return request(cluster.addresses[1], f"/v3/{path}", body, host=f"{tenant}.db.test")
-
-    # As in `catalog`.
-    cluster.addresses = {node: f"127.0.4.{node}:31000" for node in cluster.addresses}
-    cluster.configure('[catalog]\nfounders = [1, 2, 3]\n[tenants]\ndomain = "db.test"\n')
-    cluster.start_all()
-    groups = {}
-    for name in ("acme", "full", "idle"):
-        create = partial(cluster.run, "tenant", "create", name, "--public", "--members", "1,2,3", "--json")
-        groups[name] = json.loads(until(name, create))["tenant"]["group"]
-    cluster.settle()
-    cluster.kill(3)
-    for name in groups:
-        until(name, partial(call, name, "lease/grant", {"ID": 1, "TTL": 1_000_000}))
-        call(name, "kv/put", {"key": b64("key"), "value": b64(name), "lease": 1})
-    until("the quota", partial(cluster.run, "tenant", "set", "full", "--quota", "4KiB"))
-    with suppress(RefusedError):
-        for _ in range(100):
-            call("full", "kv/put", {"key": b64("k")})
-    call("acme", "auth/user/add", ROOT_USER)
-    call("acme", "auth/user/grant", {"user": "root", "role": "root"})
-    call("acme", "auth/enable", {})
-    cluster.run("tenant", "backup", "acme", "acme.db")
-    cluster.run("tenant", "restore", "acme", "acme.db", "--yes")
-    token = call("acme", "auth/authenticate", ROOT_USER)["token"]
-    cluster.run("tenant", "suspend", "idle")
-    cluster.run("backup", "save", "all.backup")
-    return {"groups": list(groups.values()), "token": token}
-
-
 # Each with its number of nodes.
 SCENARIOS: dict[str, tuple[int, Callable[[Cluster, str], Any]]] = {
     "pbft": (5, pbft),
@@ -288,7 +254,8 @@ SCENARIOS: dict[str, tuple[int, Callable[[Cluster, str], Any]]] = {
     "epoch-trace": (5, epoch_trace),
     "etcd": (3, etcd_scenarios.members),
     "catalog": (2, catalog),
-    "tenants": (3, tenants),
+    "tenants": (4, tenants),
+    "unapplied": (3, unapplied),
     "limits": (3, etcd_scenarios.limits),
     "snapshot": (1, etcd_scenarios.snapshot),
     "import": (1, etcd_scenarios.interrupted_import),
@@ -307,9 +274,8 @@ def make(release: str, binary: Path, name: str) -> None:
 if __name__ == "__main__":
     supported = list(RELEASES)[2:]
     version, _, path = "".join(sys.argv[1:2]).partition("=")
-    is_valid = version not in RELEASES if path else version in supported
-    if not is_valid or not set(sys.argv[2:]) <= set(SCENARIOS):
+    if not (path or version in supported) or not set(sys.argv[2:]) <= set(SCENARIOS):
         sys.exit(f"name one release of {', '.join(supported)}, and optionally some of {', '.join(SCENARIOS)}")
-    too_new = ("catalog", "limits", "tenants") if version == "0.3.0" else ()
+    too_new = ("catalog", "limits", "tenants", "unapplied") if version == "0.3.0" else ()
     for chosen in sys.argv[2:] or [it for it in SCENARIOS if it not in too_new]:
         make(version, Path(path).resolve() if path else program(version), chosen)

@@ -38,7 +38,17 @@ fn start(fixture: &mut Fixture) -> Vec<Member> {
 
 #[test]
 fn members_of_0_3_open_whole() {
-    let mut fixture = Fixture::unpack("0.3.0-etcd", 3);
+    members_open_whole("0.3.0-etcd");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn members_of_0_4_open_whole() {
+    members_open_whole("0.4.0-etcd");
+}
+
+fn members_open_whole(archive: &str) {
+    let mut fixture = Fixture::unpack(archive, 3);
     let _members = start(&mut fixture);
     fixture.answers_all();
     fixture.keeps_its_cluster_id();

@@ -5,6 +5,7 @@
 mod etcd;
 mod migration;
 mod scenarios;
+mod tenants;
 mod trace;
 
 use crate::{
@@ -21,13 +22,14 @@ use std::{
 };
 
 /// Each release with its data format. A `-dev` one is from a build before that release.
-const RELEASES: [(&str, u32); 6] = [
+const RELEASES: [(&str, u32); 7] = [
     ("0.1.0", 1),
     ("0.2.0", 2),
     ("0.3.0-dev", 2),
     ("0.3.0", 2),
     ("0.4.0-dev", 3),
     ("0.4.0-dev-segments", 4),
+    ("0.4.0", 4),
 ];
 
 #[test]
@@ -46,6 +48,12 @@ fn folders_of_0_2_open_whole() {
 #[ignore = "step slow-tests"]
 fn folders_of_0_3_open_whole() {
     opens_whole_with_a_derived_key("0.3.0");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn folders_of_0_4_open_whole() {
+    opens_whole_with_a_derived_key("0.4.0");
 }
 
 #[test]
@@ -116,6 +124,11 @@ fn backups_of_0_3_are_restored_whole() {
     restores_keys(Fixture::unpack("0.3.0-backup", 4));
 }
 
+#[test]
+fn backups_of_0_4_are_restored_whole() {
+    restores_keys(Fixture::unpack("0.4.0-backup", 4));
+}
+
 /// Restores the files of `kv save` and `etcdctl snapshot save` into empty nodes.
 fn restores_keys(mut fixture: Fixture) {
     fixture.start();
@@ -182,6 +195,8 @@ struct Fixture {
     recorded: Value,
     /// Where HTTP questions go: by default to node 3, which has missed writes.
     gateway: String,
+    /// What precedes their paths: nothing, or the scheme and host of a tenant.
+    origin: String,
 }
 
 impl Fixture {
@@ -201,7 +216,7 @@ impl Fixture {
         }
         let recorded = serde_json::from_slice(&fs::read(folder.join("answers.json")).unwrap());
         let gateway = endpoints[nodes.min(3) - 1].clone();
-        Self { cluster, folder, recorded: recorded.unwrap(), gateway }
+        Self { cluster, folder, recorded: recorded.unwrap(), gateway, origin: String::new() }
     }
 
     fn start(&mut self) {
@@ -240,9 +255,8 @@ impl Fixture {
     }
 
     fn login(&self, question: &Value) -> Value {
-        until("a login", || {
-            admin::send(&self.gateway, "POST", "/v3/auth/authenticate", &question["user"]).ok()
-        })
+        let url = format!("{}/v3/auth/authenticate", self.origin);
+        until("a login", || admin::send(&self.gateway, "POST", &url, &question["user"]).ok())
     }
 
     /// The default group, which answers logins, keeps the id that it had in its first answer.
@@ -265,7 +279,8 @@ impl Fixture {
             let token = question.get("user").map_or_else(String::new, |_| {
                 format!("Authorization: {}\r\n", self.login(question)["token"].as_str().unwrap())
             });
-            admin::send_with(&self.gateway, "POST", path, &token, &question["body"]).unwrap()
+            let url = format!("{}{path}", self.origin);
+            admin::send_with(&self.gateway, "POST", &url, &token, &question["body"]).unwrap()
         } else {
             let ended = self.command(&words(&question["run"]));
             let said = String::from_utf8_lossy(&ended.stderr);

@@ -2,10 +2,20 @@
 
 use super::{Fixture, admin, holds, list, until};
 
-/// With node 2 down, the quorum needs the member that joined.
 #[test]
 fn a_pbft_group_of_0_3_keeps_its_new_member_and_a_pending_approval() {
-    let mut fixture = Fixture::unpack("0.3.0-pbft", 5);
+    keeps_member_and_approval("0.3.0-pbft");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_pbft_group_of_0_4_keeps_its_new_member_and_a_pending_approval() {
+    keeps_member_and_approval("0.4.0-pbft");
+}
+
+/// With node 2 down, the quorum needs the member that joined.
+fn keeps_member_and_approval(archive: &str) {
+    let mut fixture = Fixture::unpack(archive, 5);
     for node in [1, 3, 5] {
         fixture.cluster.node(node).start();
     }
@@ -30,7 +40,17 @@ fn contract_groups_that_0_3_upgraded_open_whole() {
 
 #[test]
 fn a_node_that_0_3_fenced_stays_fenced_until_it_has_recovered() {
-    let mut fixture = Fixture::unpack("0.3.0-fenced", 3);
+    stays_fenced("0.3.0-fenced");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_node_that_0_4_fenced_stays_fenced_until_it_has_recovered() {
+    stays_fenced("0.4.0-fenced");
+}
+
+fn stays_fenced(archive: &str) {
+    let mut fixture = Fixture::unpack(archive, 3);
     let stale = format!(
         "kv get key --group 1 --consistency stale --value-only --timeout 1 --endpoints {}",
         fixture.cluster.endpoint(1)
@@ -51,7 +71,17 @@ fn a_node_that_0_3_fenced_stays_fenced_until_it_has_recovered() {
 #[test]
 #[ignore = "step slow-tests"]
 fn a_backup_of_all_services_of_0_3_is_restored_whole() {
-    let mut fixture = Fixture::unpack("0.3.0-backup", 4);
+    restores_all_services("0.3.0-backup");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_backup_of_all_services_of_0_4_is_restored_whole() {
+    restores_all_services("0.4.0-backup");
+}
+
+fn restores_all_services(archive: &str) {
+    let mut fixture = Fixture::unpack(archive, 4);
     fixture.start();
     fixture.cluster.wait_until_connected();
     fixture.succeeds("backup restore all.backup --timeout 30");
@@ -60,7 +90,17 @@ fn a_backup_of_all_services_of_0_3_is_restored_whole() {
 
 #[test]
 fn a_catalog_a_joined_node_and_an_undo_of_format_3_open_whole() {
-    let mut fixture = Fixture::unpack("0.4.0-dev-catalog", 2);
+    catalog_opens_whole("0.4.0-dev-catalog");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_catalog_a_joined_node_and_an_undo_of_0_4_open_whole() {
+    catalog_opens_whole("0.4.0-catalog");
+}
+
+fn catalog_opens_whole(archive: &str) {
+    let mut fixture = Fixture::unpack(archive, 2);
     // It runs alone, so all that it knows comes from `joined.json`, `catalog` and `users.json`.
     let joined = fixture.cluster.node(2);
     joined.start();
@@ -102,4 +142,26 @@ fn tenants_of_format_3_open_whole_and_their_backup_is_restored() {
     fixture.succeeds("tenant restore idle all.backup --yes");
     fixture.succeeds("tenant resume idle");
     responds("idle", "range", "aWRsZQ==");
+}
+
+/// Node 1 has the bytes that 0.4 came to, and node 3 only the entries.
+#[test]
+fn entries_that_0_4_committed_are_applied_as_it_did() {
+    let mut fixture = Fixture::unpack("0.4.0-unapplied", 3);
+    for (id, has_applied) in [(1, true), (3, false)] {
+        // Alone, it cannot learn what is committed, and so applies nothing.
+        let node = fixture.cluster.node(id);
+        node.start();
+        for entry in list(&fixture.recorded["unapplied"]) {
+            let (group, index) = (entry["group"].as_i64().unwrap() as i32, entry["index"].as_u64());
+            let status = until("the group to open", || {
+                node.group(group).filter(|it| it["last"].as_u64() >= index)
+            });
+            assert_eq!(status["applied"].as_u64() >= index, has_applied, "{entry}: {status}");
+        }
+        node.kill();
+    }
+    fixture.start();
+    fixture.members_agree();
+    fixture.answers_all();
 }
