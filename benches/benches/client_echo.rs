@@ -6,11 +6,16 @@
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use roadstead::client::{Client, ClientOptions, GroupClient, Outcome};
-use roadstead::port::{ConnId, Frame, Port, PortEvent, PortLimits, PortOptions, PortTimers};
-use roadstead_spec::wire::body::{ClientRequest, ClientResponse};
-use roadstead_spec::wire::negotiation::{FEATURES, Local, Policy};
-use roadstead_spec::wire::{ClusterId, Header, StoreId};
-use roadstead_spec::{GroupId, Index, NodeId, Term};
+use roadstead_net::port::{ConnId, Frame, Port, PortEvent, PortLimits, PortOptions, PortTimers};
+use roadstead_spec::{
+    GroupId, Index, NodeId, Term,
+    version::Release,
+    wire::{
+        ClusterId, Header, StoreId,
+        body::{ClientRequest, ClientResponse},
+        negotiation::{FEATURES, Local, Policy},
+    },
+};
 use std::net::SocketAddr;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -58,6 +63,7 @@ fn start() -> GroupClient {
             boot: 1,
             starts: Default::default(),
             features: FEATURES,
+            version: Release::PREVIOUS,
             policy: Policy::Auto,
         },
         peers: Vec::new(),

@@ -5,6 +5,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use roadstead_benches::clock::{ThreadTime, criterion};
 use roadstead_spec::{
     NodeId,
+    version::Release,
     wire::{
         ClusterId, StoreId, Version,
         negotiation::{Acceptor, Caller, Dialer, FEATURES, Known, Link, Local, Policy, Target},
@@ -22,6 +23,7 @@ fn local(node: u32, policy: Policy) -> Local {
         boot: node.into(),
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy,
     }
 }

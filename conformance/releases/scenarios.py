@@ -22,7 +22,7 @@ from archive import pack, unpack
 from build import RELEASES, program
 from cluster import Cluster, until
 from fixture import ETCD, LARGE, ORDERS, ROOT_USER, TABLES, Fixture
-from tenants import tenants
+from tenant_scenarios import tenants
 from unapplied import unapplied
 
 AS_ROOT = ("--user", f"{ROOT_USER['name']}:{ROOT_USER['password']}", "--timeout", 30)

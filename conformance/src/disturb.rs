@@ -32,12 +32,15 @@ pub(crate) struct Told {
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(3..=9))]
     nodes: u32,
     /// Number of groups, each replicated on all nodes
-    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(i32).range(1..=64))]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(1..=64))]
     groups: i32,
-    /// Consensus protocol of the groups; with pbft, node 1 is Byzantine
+    /// Number of tenants, each with three replicas; with pbft, on all nodes
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=64))]
+    tenants: u8,
+    /// Consensus protocol of groups and tenants; with pbft, node 1 is Byzantine
     #[arg(long, default_value = "raft", value_parser = mix::protocol)]
     protocol: Protocol,
-    /// Create the Raft groups on node 1 alone, and add the other members before the faults begin
+    /// Create the Raft groups and the catalog on node 1 alone, and grow them before the faults begin
     #[arg(long, conflicts_with = "protocol")]
     founder: bool,
     /// Run a PBFT group on all nodes in addition to the Raft groups
@@ -151,6 +154,7 @@ fn options(told: &Told, ground: Ground) -> io::Result<Options> {
         ground,
         nodes: told.nodes,
         groups: (1..=told.groups).collect(),
+        tenants: told.tenants.into(),
         protocol: told.protocol,
         founder: told.founder,
         beside_pbft: told.beside_pbft,
@@ -211,6 +215,7 @@ fn summary(options: &Options, outcome: &Outcome) {
         "{} records from {} process starts ({} killed), {} steps replayed",
         figures.records, figures.boots, figures.killed, figures.steps
     );
+    println!("{} operations of {} tenants succeeded", outcome.tenant_operations, options.tenants);
     let nemesis::Counted { done, unknown } = outcome.counted;
     println!("a native client has counted to {done}, with {unknown} unknown outcomes");
     println!("{}", outcome.kept);
@@ -235,6 +240,7 @@ fn as_json(options: &Options, outcome: &Outcome) -> serde_json::Value {
         })).collect::<Vec<_>>(),
         "lasted_seconds": outcome.lasted.as_secs_f64(),
         "answered": outcome.answered,
+        "tenant_operations": outcome.tenant_operations,
         "unknown": outcome.unknown,
         "checked": outcome.checked,
         "events": outcome.events,

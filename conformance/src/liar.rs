@@ -8,15 +8,11 @@
 
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use roadstead::{
-    GroupOptions,
-    keys::Keyring,
-    shard::pbft::{
-        batch::{batch, bundle, pack, unpack},
-        chain::then,
-        seal::{Seal, Statement},
-    },
-    store::{Entry, EntryKind, GroupRecord, Local, Protocol},
+use roadstead::{GroupOptions, keys::Keyring};
+use roadstead_shard::pbft::{
+    batch::{batch, bundle, pack, unpack},
+    chain::then,
+    seal::{Seal, Statement},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
@@ -33,6 +29,7 @@ use roadstead_spec::{
         next_frame,
     },
 };
+use roadstead_store::{Entry, EntryKind, GroupRecord, Local, Protocol};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Old frames that are remembered, to be sent again.

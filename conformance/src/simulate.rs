@@ -3,7 +3,14 @@
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use rand::{RngExt, rngs::StdRng};
-use roadstead_conformance::sim::{self, Report, bug::Bug, mix::Mix, plan::Plan, tally::Tally};
+use roadstead_conformance::sim::{
+    self, Report,
+    bug::Bug,
+    mix::Mix,
+    plan::Plan,
+    tally::{Situation, Tally},
+};
+use serde::Serialize;
 use serde_json::json;
 use std::{
     io::{self, IsTerminal},
@@ -44,7 +51,7 @@ pub(crate) struct Options {
     /// Print the faults and the log of all nodes as one timeline: error, warn, info or debug
     #[arg(long, value_name = "LEVEL")]
     log: Option<tracing::Level>,
-    /// Print one JSON object per seed instead of a summary
+    /// Print one JSON object per seed, and one with the summary
     #[arg(long)]
     json: bool,
     /// Number of seeds to run in parallel; default: one per processor
@@ -92,6 +99,25 @@ struct Sums {
     set_aside: u64,
     tally: Tally,
     lasted: u64,
+    had: Had,
+}
+
+/// The number of seeds that have really exercised each of these.
+#[derive(Debug, Default, Serialize)]
+struct Had {
+    controller: u64,
+    tenants: u64,
+    restore: u64,
+}
+
+impl Had {
+    fn add(&mut self, tally: &Tally) {
+        use Situation::*;
+        let any = |of: &[Situation]| u64::from(of.iter().any(|it| tally.has_reached(*it)));
+        self.controller += any(&[Placement, Move]);
+        self.tenants += any(&[Tenant]);
+        self.restore += any(&[TenantRestore, InPlaceRestore, NewGroupRestore, OfflineRestore]);
+    }
 }
 
 /// Runs them: 0 all is well, 1 something is violated, 2 it cannot be run.
@@ -104,7 +130,12 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     options.log.into_iter().for_each(sim::print_log);
     let begun = Instant::now();
     let sums = run_all(options, seeds, begun);
-    if !options.json {
+    if options.json {
+        let Sums { runs, violated, had, tally, .. } = &sums;
+        let summary =
+            json!({"seeds": runs, "violated": violated.len(), "had": had, "tally": tally});
+        println!("{}", json!({"summary": summary}));
+    } else {
         tell(&sums, begun.elapsed());
         for (seed, report) in &sums.violated {
             explain(*seed, report, options);
@@ -140,7 +171,7 @@ fn run_all(options: &Options, Seeds { first, last }: Seeds, begun: Instant) -> S
                     }
                     let report = sim::run(&plan(seed, options), options.trace.clone());
                     if options.json {
-                        println!("{}", as_json(seed, &report));
+                        println!("{}", as_json(seed, &options.mix.of(seed), &report));
                     }
                     sums.lock().unwrap_or_else(PoisonError::into_inner).add(seed, report);
                     progress.inc(1);
@@ -187,6 +218,7 @@ impl Sums {
         self.epochs += report.epochs;
         self.set_aside += report.set_aside;
         self.tally.add(&report.tally);
+        self.had.add(&report.tally);
         self.lasted += report.lasted;
         if report.violation.is_some() {
             self.violated.push((seed, report));
@@ -221,6 +253,10 @@ fn tell(sums: &Sums, took: Duration) {
     if sums.epochs > 0 {
         println!("{} membership changes in PBFT groups", sums.epochs);
     }
+    let Had { controller, tenants, restore } = sums.had;
+    println!(
+        "seeds with a controller at work: {controller}, with tenants: {tenants}, with a restore: {restore}"
+    );
     print!("{}", sums.tally);
 }
 
@@ -247,9 +283,10 @@ fn explain(seed: u64, report: &Report, options: &Options) {
     );
 }
 
-fn as_json(seed: u64, report: &Report) -> serde_json::Value {
+fn as_json(seed: u64, mix: &Mix, report: &Report) -> serde_json::Value {
     json!({
         "seed": seed,
+        "options": mix.to_string().trim_start(),
         "violation": report.violation.as_ref().map(|violation| &violation.what),
         "digest": format!("{:016x}", report.digest),
         "records": report.records,

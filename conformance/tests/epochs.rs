@@ -11,6 +11,7 @@ use roadstead::{
 };
 use roadstead_conformance::{liar::Liar, nemesis::Lies};
 use roadstead_harness::cluster::{Cluster, DEADLINE, free_endpoint, until};
+use roadstead_spec::wire::{Header, Limits, Version, next_frame};
 use std::{
     io::{self, Read, Write},
     net::{Shutdown, TcpListener, TcpStream},
@@ -29,7 +30,23 @@ service = "contract"
 genesis = "../genesis"
 genesis_sha256 = "c6aa09c3d8082867f8c10b07c789e1acb2e6d69ada28236af3cd47e7b994c576""#;
 
-/// Passes what the liar dials on to a node, with its lies.
+/// Waits for the first frame of a connection, which names who has dialled, and leaves it unread.
+fn is_from_liar(stream: &TcpStream) -> bool {
+    let mut buffer = [0; 4096];
+    while let Ok(read @ 1..) = stream.peek(&mut buffer) {
+        match next_frame(Version::Legacy, &buffer[..read], &Limits::default()) {
+            Ok(None) => thread::yield_now(),
+            Ok(Some(span)) => {
+                return matches!(span.header, Header::LegacyRequest(it) if it.src == 1);
+            }
+            Err(_) => break,
+        }
+    }
+    false
+}
+
+/// Passes what the liar dials on to a node, with its lies. Members of the catalog learn the relay's
+/// address from the liar, and what they send passes unchanged.
 fn relay(listener: &TcpListener, target: &str, lies: &Lies) {
     for mut liar in listener.incoming().flatten() {
         let Ok(mut node) = TcpStream::connect(target) else { continue };
@@ -41,6 +58,10 @@ fn relay(listener: &TcpListener, target: &str, lies: &Lies) {
         });
         thread::spawn(move || {
             let mut buffer = vec![0; 1 << 16];
+            if !is_from_liar(&liar) {
+                let _ = io::copy(&mut liar, &mut node);
+                return node.shutdown(Shutdown::Both);
+            }
             while let Ok(read @ 1..) = liar.read(&mut buffer)
                 && node.write_all(&lies.twist(&buffer[..read])).is_ok()
             {}
@@ -103,7 +124,8 @@ fn all_members_are_replaced_and_the_first_file_still_verifies() {
         thread::spawn(move || relay(&listener, &target, &lies));
     };
     relays.into_iter().for_each(lie_to);
-    cluster.start_all();
+    // The controller would move a tenant to each new node, and `node replace` refuse that node.
+    cluster.start_without_tenant();
 
     let first = Members::new(endpoints.iter().cloned().zip(keys.nodes.values().copied()).collect())
         .unwrap();

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use tempfile::TempDir;
-use tonic::{Request, transport::Channel};
+use tonic::transport::{Channel, Uri};
 
 fn nemesis(args: &[&str]) -> (Output, Value) {
     nemesis_in(&TempDir::new().unwrap().path().join("run"), args)
@@ -55,6 +55,7 @@ fn nothing_is_violated_where_nothing_is_wrong() {
     );
     let number = |name: &str| outcome[name].as_u64().unwrap();
     assert!(number("answered") > 100 && number("checked") >= number("answered"), "{outcome:#}");
+    assert!(number("tenant_operations") > 50, "{outcome:#}");
     assert!(number("events") > 20 && number("counted") > 0, "{outcome:#}");
     for promise in ["renewals", "locks", "shown", "served"] {
         assert_ne!(outcome["kept"][promise].as_u64().unwrap(), 0, "{promise}: {outcome:#}");
@@ -63,6 +64,14 @@ fn nothing_is_violated_where_nothing_is_wrong() {
         number("steps") > 1000 && outcome["faults"].as_array().unwrap().len() >= 2,
         "{outcome:#}"
     );
+}
+
+#[test]
+#[ignore = "step fault-tests"]
+fn a_run_without_an_operation_of_a_tenant_fails() {
+    let (output, outcome) = nemesis(&["--ground", "loopback", "--minutes", "0", "--clients", "0"]);
+    assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(outcome["violations"].to_string().contains("no operation of a tenant"), "{outcome:#}");
 }
 
 /// Goal: a node whose data folder was replaced by an older copy takes part again, and replay knows
@@ -163,31 +172,35 @@ fn stale_reads_are_noticed() {
     );
 }
 
-/// Revokes the leases of group 1, and deletes the keys of the lock of group 2.
-async fn take_leases_and_locks(dir: &Path) -> Result<(), Box<dyn Error>> {
-    fn to<T>(group: i32, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        request.metadata_mut().insert("roadstead-group", group.into());
-        request
-    }
+/// Revokes the leases of the first tenant, deletes the keys of the second one's lock, and copies a
+/// value from the first to the second.
+async fn interfere(dir: &Path) -> Result<(), Box<dyn Error>> {
     let config = fs::read_to_string(dir.join("n1/node.toml"))?;
     let address = config.lines().find_map(|line| line.strip_prefix("addr = ")).ok_or("no port")?;
-    let url = format!("http://{}", address.trim_matches('"'));
-    let channel = Channel::from_shared(url)?.connect().await?;
-    let mut leases = LeaseClient::new(channel.clone());
-    for lease in leases.lease_leases(to(1, pb::LeaseLeasesRequest {})).await?.into_inner().leases {
-        leases.lease_revoke(to(1, pb::LeaseRevokeRequest { id: lease.id })).await?;
+    let node = Channel::from_shared(format!("http://{}", address.trim_matches('"')))?;
+    let [first, second] = ["http://tenant-1.db.test", "http://tenant-2.db.test"]
+        .map(|host| node.clone().origin(Uri::from_static(host)).connect_lazy());
+    let mut leases = LeaseClient::new(first.clone());
+    for lease in leases.lease_leases(pb::LeaseLeasesRequest {}).await?.into_inner().leases {
+        leases.lease_revoke(pb::LeaseRevokeRequest { id: lease.id }).await?;
     }
+    let (mut first, mut second) = (KvClient::new(first), KvClient::new(second));
     let queue =
         pb::DeleteRangeRequest { key: "lock/".into(), range_end: "lock0".into(), prev_kv: false };
-    KvClient::new(channel).delete_range(to(2, queue)).await?;
+    second.delete_range(queue).await?;
+    let read = pb::RangeRequest { key: "acknowledged".into(), ..Default::default() };
+    let item = first.range(read).await?.into_inner().kvs.pop().ok_or("no key yet")?;
+    second
+        .put(pb::PutRequest { key: "leaked".into(), value: item.value, ..Default::default() })
+        .await?;
     Ok(())
 }
 
-/// Goal: a lost lease and a lost lock are noticed. Method: another client takes them away.
+/// Goal: a lost lease, a lost lock and another tenant's value are noticed. Method: another client
+/// interferes.
 #[tokio::test]
 #[ignore = "long tier"]
-async fn lost_leases_and_locks_are_noticed() {
+async fn lost_leases_and_locks_and_leaked_values_are_noticed() {
     let folder = TempDir::new().unwrap();
     let dir = folder.path().join("run");
     let args = ["--ground", "loopback", "--minutes", "0.15", "--faults", "delay"];
@@ -199,12 +212,16 @@ async fn lost_leases_and_locks_are_noticed() {
     while !run.is_finished() {
         turns.tick().await;
         // It fails before the nodes have started, and after they have stopped.
-        let _ = take_leases_and_locks(&dir).await;
+        let _ = interfere(&dir).await;
     }
     let (output, outcome) = run.join().unwrap();
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stderr));
     let violations = outcome["violations"].to_string();
-    for what in ["loses a lease that it renews", "loses a lock before its lease expires"] {
+    for what in [
+        "loses a lease that it renews",
+        "loses a lock before its lease expires",
+        "not written to its group",
+    ] {
         assert!(violations.contains(what), "{what}: {violations}");
     }
 }

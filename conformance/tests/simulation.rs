@@ -11,9 +11,10 @@ use roadstead_conformance::sim::{
     losses::Forgetting,
     mix::Mix,
     plan::{FAULTS_UNTIL_MIN, Fault, FaultKind, KINDS_MIN, Plan},
-    tally::{Check, Excuse},
+    tally::{Check, Excuse, Situation},
 };
 use roadstead_spec::NodeId;
+use serde_json::json;
 use std::{collections::BTreeSet, mem::discriminant, process::Command};
 
 fn check_log_store(seeds: u64) {
@@ -106,6 +107,15 @@ fn tenants_are_isolated_and_their_runs_are_reproducible() {
 
 #[test]
 #[ignore = "step sim-tests"]
+fn tenants_survive_aimed_faults_and_a_node_that_is_unaware_of_its_loss() {
+    let report = sim::run(&typed("--tenants --aimed --lose wipe,old-copy").plan(1), None);
+    assert!(report.violation.is_none() && report.struck > 0 && !report.excused, "{report:#?}");
+    assert!(report.tally.decisions(Check::Detection) > 0, "{report:#?}");
+    assert!(report.tally.has_reached(Situation::Tenant), "{report:#?}");
+}
+
+#[test]
+#[ignore = "step sim-tests"]
 fn a_restored_quorum_copies_users_before_it_has_met_all_members() {
     let plan = Mix { restore: true, beside_pbft: true, ..Mix::default() }.plan(10112);
     assert_eq!(sim::run(&plan, None).violation, None);
@@ -170,26 +180,23 @@ fn a_founder_that_forgot_is_fenced() {
     }
 }
 
-fn with_losses() -> Mix {
-    Mix { vary: true, lose: Forgetting::value_variants().to_vec(), ..Mix::default() }
-}
-
-/// Runs a seed of `--vary` in which a founder starts on a copy, and leads alone, unaware of it.
-fn no_member_stops(seed: u64) {
-    let report = sim::run(&with_losses().plan(seed), None);
+/// Runs a seed in which a founder starts on a copy, and leads alone, unaware of it.
+fn no_member_stops(options: &str, seed: u64) {
+    let mix = typed(&format!("--founder {options} --lose wipe,replace,old-copy,live-copy"));
+    let report = sim::run(&mix.plan(seed), None);
     assert!(report.violation.is_none() && report.lost > 0, "{report:#?}");
 }
 
 #[test]
 #[ignore = "step sim-tests"]
 fn a_founder_on_a_copy_ignores_answers_to_its_earlier_start() {
-    no_member_stops(131_468_313_779_713);
+    no_member_stops("--liveness", 131_468_313_779_713);
 }
 
 #[test]
 #[ignore = "step sim-tests"]
 fn a_founder_on_a_copy_outvotes_no_member_that_lost_nothing() {
-    no_member_stops(131_468_313_783_323);
+    no_member_stops("--members --aimed", 131_468_313_783_323);
 }
 
 /// Two of three lose their disks at once, and one of them starts without `--replaces`.
@@ -244,7 +251,7 @@ fn an_unwitnessed_loss_leaves_most_operations_checked() {
 #[test]
 #[ignore = "step sim-tests"]
 fn a_half_copied_learner_may_yield_to_its_only_voter_on_a_copy() {
-    no_member_stops(54_925_618_753_606);
+    no_member_stops("--aimed", 54_925_618_753_606);
 }
 
 /// Runs a seed in which a founder's groups change their members, and folders are lost.
@@ -312,13 +319,39 @@ fn every_accepted_combination_of_options_draws_plans() {
     }
 }
 
+fn typed(options: &str) -> Mix {
+    Typed::try_parse_from(format!("sim {options}").split_whitespace()).unwrap().mix
+}
+
 /// Goal: the options that are printed for a seed of `--vary` give the same plan.
 #[test]
 fn drawn_options_can_be_typed() {
-    let vary = Mix { vary: true, ..Mix::default() };
-    for seed in 1..=200 {
-        let typed = Typed::try_parse_from(format!("sim{}", vary.of(seed)).split(' ')).unwrap();
-        assert_eq!(format!("{:?}", typed.mix.plan(seed)), format!("{:?}", vary.plan(seed)));
+    for vary in ["--vary", "--vary --liveness", "--vary --lose wipe,old-copy"].map(typed) {
+        for seed in 1..=200 {
+            let drawn = typed(&vary.of(seed).to_string());
+            assert_eq!(format!("{:?}", drawn.plan(seed)), format!("{:?}", vary.plan(seed)));
+        }
+    }
+}
+
+#[test]
+fn most_servers_of_vary_have_tenants_beside_everything_else() {
+    let vary = typed("--vary");
+    let mut servers = Vec::from_iter((1..=1_000).map(|seed| vary.of(seed)));
+    servers.retain(|it| it.etcd || it.restore || it.admin || it.controller || it.tenants);
+    let (tenants, others): (Vec<_>, Vec<_>) = servers.iter().partition(|it| it.tenants);
+    assert!(tenants.len() > 250 && tenants.len() > others.len(), "{}", tenants.len());
+    let count = |mixes: &[&Mix], option| {
+        mixes
+            .iter()
+            .filter(|it| it.to_string().split(" --").any(|it| it.starts_with(option)))
+            .count()
+    };
+    for option in ["etcd", "restore", "beside-pbft", "aimed", "liveness", "lose"] {
+        assert!(count(&tenants, option) >= 25, "{option}: {}", count(&tenants, option));
+    }
+    for option in ["etcd", "restore", "admin", "controller", "lose"] {
+        assert!(count(&others, option) >= 10, "{option}: {}", count(&others, option));
     }
 }
 
@@ -338,6 +371,28 @@ fn a_pbft_member_that_forgets_a_synced_write_is_noticed() {
     assert!(violations.any(|violation| violation.what.contains("DUTY-2")));
 }
 
+/// The line of the only seed, and the summary.
+fn printed_as_json(options: &str) -> [serde_json::Value; 2] {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead-conformance"));
+    let output = command.args(["sim", "--json"]).args(options.split(' ')).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{text}");
+    Vec::from_iter(text.lines().map(|it| serde_json::from_str(it).unwrap())).try_into().unwrap()
+}
+
+#[test]
+#[ignore = "step sim-tests"]
+fn the_summary_counts_what_the_seeds_have_exercised() {
+    for (options, [controller, tenants, restore]) in [
+        ("--controller --seeds 1 --faults", [1, 0, 0]),
+        ("--tenants --restore --seeds 1", [1, 1, 1]),
+    ] {
+        let [_, summary] = printed_as_json(options);
+        let had = json!({"controller": controller, "tenants": tenants, "restore": restore});
+        assert_eq!(summary["summary"]["had"], had, "{options}");
+    }
+}
+
 /// Goal: a seed names one run, also in another process, whose memory lies elsewhere and whose hash
 /// maps would be in another order.
 #[test]
@@ -346,11 +401,7 @@ fn a_seed_is_one_run() {
     let plan = Mix::default().plan(7);
     let (here, again) = (sim::run(&plan, None), sim::run(&plan, None));
     assert_eq!(here, again);
-    let output = Command::new(env!("CARGO_BIN_EXE_roadstead-conformance"))
-        .args(["sim", "--seeds", "7", "--json"])
-        .output()
-        .unwrap();
-    let line: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let [line, _] = printed_as_json("--seeds 7");
     assert_eq!(line["digest"], format!("{:016x}", here.digest));
     assert_eq!(line["records"], here.records);
     assert_ne!(sim::run(&Plan::new(8), None).digest, here.digest);

@@ -8,6 +8,3 @@ pub use {
     roadstead_base::keys::{KeyError, Keyring, NotPublicKey, PublicKey, SecretKey, Verify},
     roadstead_spec::wire::body::Signature,
 };
-
-#[doc(hidden)]
-pub use roadstead_base::keys::{random, read_secret, write_secret};

@@ -73,15 +73,15 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-// No crate is re-exported as a whole. `#[doc(hidden)]` marks internals, which tests
-// use or a release exposed. In a module that is re-exported as a whole, put it on the definition:
-// rustdoc ignores it on a `pub use` in another crate. `.ci/tiers/api_pages.py` checks signatures.
+// No crate is re-exported as a whole. `.ci/tiers/api_pages.py` checks that every type in a signature
+// is exported.
 pub mod applier;
 pub mod client;
 pub mod config;
 pub mod keys;
 pub mod node;
 pub mod service;
+pub mod tls;
 
 /// The `roadstead` command.
 #[cfg(feature = "cli")]
@@ -112,7 +112,7 @@ pub mod tenant {
         roadstead_base::tenants::{TenantInfo, TenantList, TenantResponse},
         roadstead_spec::{
             cluster::{
-                Certificate, Limit, TenantChange, TenantRequest, TenantSettings,
+                Certificate, Limit, TenantChange, TenantRefusal, TenantRequest, TenantSettings,
                 health::{Health, TenantData, TenantLoad, TenantUsage},
             },
             tenant::{
@@ -132,14 +132,7 @@ pub mod api {
 #[doc(inline)]
 pub use {
     roadstead_applier::database, roadstead_base::state_machine, roadstead_kv::jwt,
-    roadstead_net::tls, roadstead_node::nuraft, roadstead_server::launcher,
-};
-// The inside of a node, for its simulation and its tests.
-#[doc(hidden)]
-pub use {
-    roadstead_net::{access, port},
-    roadstead_shard::{self as shard, trace},
-    roadstead_store as store,
+    roadstead_node::nuraft, roadstead_server::launcher,
 };
 
 pub use launcher::{Group, Launcher};

@@ -15,7 +15,7 @@ use roadstead_spec::{
     NodeId,
     invariants::Broken,
     roll_call::RollCall,
-    watermark::{FEATURE_WATERMARKS, Pair, Record, Watermark, Watermarks},
+    watermark::{Pair, Record, Watermark, Watermarks},
 };
 use serde::{Deserialize, Serialize};
 
@@ -155,7 +155,7 @@ impl Rollback {
         node.roll_call.dial(HEALTHY);
         if !(self.refuses)(known, node.watermarks.pair(HEALTHY)) {
             node.reaches_healthy = true;
-            node.watermarks.connect(HEALTHY, FEATURE_WATERMARKS);
+            node.watermarks.connect(HEALTHY);
             node.roll_call.connect(HEALTHY, [HEALTHY, LAGGING]);
             seen.note_if(ACCEPTED, state.is_fenced);
             return state.check_no_known_loss("I-Y4");
@@ -329,7 +329,7 @@ const BUGS: &[Bug<Rollback>] = &[
         invariants: &["I-Y4"],
         put_in: |model| {
             model.advance = |watermarks, position| {
-                watermarks.connect(HEALTHY, FEATURE_WATERMARKS);
+                watermarks.connect(HEALTHY);
                 watermarks.advance(position);
             }
         },

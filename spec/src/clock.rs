@@ -19,7 +19,7 @@ pub const SETTLE_MS: u64 = 15 * 60 * 1_000;
 /// unless a whole quorum is. `None` if too few clocks are known.
 ///
 /// `clocks` has the members' clocks, as far as they are known. Members that `cannot_report` theirs
-/// run an older release; where the quorum needs them, the earliest known clock decides.
+/// speak only NuRaft's header; where the quorum needs them, the earliest known clock decides.
 pub fn quorum_time(
     clocks: &BTreeMap<NodeId, u64>,
     cannot_report: impl Fn(NodeId) -> bool,

@@ -115,11 +115,6 @@ impl History {
         first.map_or(0, |it| u64::from_le_bytes(it.nonce))
     }
 
-    /// Drops a detached opening of the first entry, which release 0.3 would take for the lineage.
-    pub fn hide_detached_lineage(&mut self) {
-        self.0.retain(|it| it.after.index != Index(0) || !it.is_detached());
-    }
-
     /// An opening was appended to the log.
     pub fn push(&mut self, opening: Opening) {
         self.0.push(opening);
@@ -381,12 +376,9 @@ mod tests {
             let (history, state) = member(&[(1, 7, nonce)], 7);
             (History(history.0.iter().map(|it| it.detached()).collect()), state)
         };
-        let (mut one, mut attached) = (founded(1), member(&[(1, 7, 1)], 7).0);
+        let (one, attached) = (founded(1), member(&[(1, 7, 1)], 7).0);
         assert!(diverge(&one, &founded(2)) && !diverge(&one, &founded(1)));
         assert_eq!(one.0.lineage(), 0);
-        one.0.hide_detached_lineage();
-        attached.hide_detached_lineage();
-        assert!(one.0.is_empty());
         assert_eq!(attached.lineage(), u64::from_le_bytes([1; 8]));
     }
 

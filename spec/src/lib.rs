@@ -60,6 +60,7 @@ pub mod roll_call;
 pub mod sessions;
 pub mod tenant;
 pub mod trace;
+pub mod version;
 pub mod watch;
 pub mod watermark;
 pub mod wire;

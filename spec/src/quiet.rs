@@ -220,7 +220,7 @@ impl Quiet {
 
         let Some(rest) = allowed else { return out };
         let (leads, since) = (rest.leader == nodes.id, nodes.version);
-        // A member that is connected and not up runs a release without quiet groups, or hangs.
+        // A member that is connected and not up speaks only NuRaft's header, or hangs.
         let is_known = group.others.iter().all(|(it, is_reached)| nodes.is_up(*it) || !is_reached);
         match (event, &mut *self) {
             (Event::Idle, Self::Awake | Self::Asking { .. }) if leads && is_known => {

@@ -87,11 +87,6 @@ impl Reach {
         *peer = Peer { hears_us: report.hears_you, reaches };
     }
 
-    /// A peer has reconnected with a release that sends no reports.
-    pub fn forget(&mut self, peer: NodeId) {
-        self.peers.remove(&peer);
-    }
-
     /// An election timeout has passed. Returns whether a leader may now have a reason to transfer.
     pub fn age(&mut self) -> bool {
         self.now += 1;
@@ -114,8 +109,8 @@ impl Reach {
             > coverage(config, |member| !self.is_lost(member))
     }
 
-    /// Whether `peer` reaches less of a group than this node does now. The links of an older
-    /// release are known from their other ends, or else assumed to be like this node's.
+    /// Whether `peer` reaches less of a group than this node does now. Links that it has not
+    /// reported are known from their other ends, or else assumed to be like this node's.
     pub fn reaches_less(&self, config: &Config, peer: NodeId) -> bool {
         let link = |from, to| Some(self.peers.get(&from)?.reaches.contains_key(&to));
         let is_reached = |it| link(peer, it).or(link(it, peer)).unwrap_or(self.reaches(it));

@@ -16,9 +16,6 @@ use crate::NodeId;
 use alloc::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this end checks watermarks, and reports its own.
-pub const FEATURE_WATERMARKS: u64 = 1 << 21;
-
 /// A position in the sequence of a data directory's syncs.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -93,15 +90,10 @@ impl Watermarks {
         Pair { own, received: self.latest.pair(peer).received }
     }
 
-    /// A peer with these feature bits has accepted this node's offer.
-    pub fn connect(&mut self, peer: NodeId, features: u64) {
-        if features & FEATURE_WATERMARKS != 0 {
-            self.accepted_by.insert(peer);
-            self.advance(self.position);
-        } else if let Some(pair) = self.latest.peers.get_mut(&peer) {
-            // It was downgraded. That release recovers from a lost disk without raising its floor.
-            pair.received = Watermark::default();
-        }
+    /// A peer has accepted this node's offer.
+    pub fn connect(&mut self, peer: NodeId) {
+        self.accepted_by.insert(peer);
+        self.advance(self.position);
     }
 
     /// That connection has closed.
@@ -158,12 +150,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_downgraded_peer_gets_no_reports_and_its_watermark_is_forgotten() {
+    fn the_highest_watermark_of_a_peer_is_kept() {
         let (mut watermarks, peer) = (Watermarks::default(), NodeId(2));
         watermarks.receive(peer, Watermark::start_of(5));
         watermarks.receive(peer, Watermark::start_of(4));
         assert_eq!(watermarks.pair(peer).received.boot, 5);
-        watermarks.connect(peer, !FEATURE_WATERMARKS);
-        assert_eq!((watermarks.pair(peer), watermarks.report(peer)), (Pair::default(), None));
     }
 }

@@ -6,26 +6,27 @@
 
 use bytes::{Bytes, BytesMut};
 use roadstead::{
-    applier::{Applier, Done, Job, StateEpoch},
+    applier::StateEpoch,
     config,
-    port::session::{Remote, Session, SessionLimits},
-    shard::{
-        Input, Lifecycle, Millis, OpenGroup, Operation, Outputs, ReplyTo, Request, Response, Shard,
-        ShardOptions,
-    },
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
-    store::{
-        Backlog, Change, Expected, GroupRecord, NewGroup, Protocol, Recovered, Seams, Storage,
-        Store, Submission, Write, memory::MemoryEngine, segments::SegmentEngine,
-        witness_file::MemoryFile,
-    },
+};
+use roadstead_applier::{Applier, Done, Job};
+use roadstead_net::port::session::{Remote, Session, SessionLimits};
+use roadstead_shard::{
+    Input, Lifecycle, Millis, OpenGroup, Operation, Outputs, ReplyTo, Request, Response, Shard,
+    ShardOptions,
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
+    version::Release,
     wire::{
         self, ClusterId, StoreId,
         negotiation::{Known, Local, Policy},
     },
+};
+use roadstead_store::{
+    Backlog, Change, Expected, GroupRecord, NewGroup, Protocol, Recovered, Seams, Storage, Store,
+    Submission, Write, memory::MemoryEngine, segments::SegmentEngine, witness_file::MemoryFile,
 };
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -35,7 +36,6 @@ use tempfile::TempDir;
 const PAYLOAD_BYTES: usize = 128;
 const CLUSTER: u128 = 0xc1;
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-const FEATURES: u64 = wire::FEATURE_BATCHES | wire::FEATURE_HISTORY | wire::body::FEATURE_FORMAT_3;
 const KNOWN: Known = Known::Peer { store: None, start: None };
 /// The clock of the nodes runs as if they did a million entries a second, so that heartbeats and
 /// checkpoints come as often as they would.
@@ -258,11 +258,7 @@ impl Node {
             storage: (log != Log::Nothing).then_some(store.storage),
             applier: Applier::new(store.state),
             links: peers().map(|peer| Link::between(peer, id)).collect(),
-            inbox: peers()
-                .flat_map(|peer| {
-                    [Input::Introduced { peer, features: FEATURES }, Input::PeerUp(peer)]
-                })
-                .collect(),
+            inbox: peers().map(Input::PeerUp).collect(),
             allocations: [0; 3],
             _dir: dir,
             committed: 0,
@@ -328,7 +324,7 @@ impl Node {
     fn make_durable(
         &mut self,
         submissions: &mut Vec<Submission>,
-    ) -> Vec<roadstead::store::Completion> {
+    ) -> Vec<roadstead_store::Completion> {
         match &mut self.storage {
             Some(storage) => storage.turn(submissions).expect("memory does not fail"),
             None => submissions.drain(..).map(|submission| submission.completion()).collect(),
@@ -369,7 +365,8 @@ impl Link {
             store: StoreId(node.0.into()),
             boot: 1,
             starts: Default::default(),
-            features: FEATURES,
+            features: wire::negotiation::FEATURES,
+            version: Release::PREVIOUS,
             policy: Policy::Auto,
         };
         let (mut dialing, offer) = Session::dial(Duration::ZERO, local(from), limits, to, KNOWN, 1);

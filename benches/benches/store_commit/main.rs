@@ -8,7 +8,8 @@ mod layouts;
 
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use roadstead::store::{
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, Term};
+use roadstead_store::{
     Append, Entry, EntryKind, Expected, GroupRecord, NewGroup, Protocol, Seams, Storage,
     StorageThread, Store, Submission, Write,
     engine::{Batch, Change, Durability, Engine, Space},
@@ -17,7 +18,6 @@ use roadstead::store::{
     segments::SegmentEngine,
     witness_file::MemoryFile,
 };
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId, Term};
 use std::{
     sync::{
         Arc,

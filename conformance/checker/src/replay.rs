@@ -79,6 +79,7 @@ pub fn replay(folder: &Path, options: &Options) -> Result<Verdict, Unreadable> {
         conforms: rejection.is_none(),
         rejection,
         figures,
+        groups: recent.iter().filter(|(_, it)| it.steps > 0).map(|(seat, _)| seat.1).collect(),
         notes,
         coverage: checker.coverage,
     })

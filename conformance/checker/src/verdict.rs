@@ -3,7 +3,7 @@
 use crate::{coverage::Coverage, gaps::Gap};
 use roadstead_spec::{GroupId, Incarnation, NodeId};
 use serde::Serialize;
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 /// What a run is measured by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -152,6 +152,9 @@ pub struct Verdict {
     pub rejection: Option<Rejection>,
     /// What was checked.
     pub figures: Figures,
+    /// The groups of which a step was executed again.
+    #[serde(skip)]
+    pub groups: BTreeSet<GroupId>,
     /// Warnings about what could not be checked.
     pub notes: Vec<String>,
     /// What the run made use of.

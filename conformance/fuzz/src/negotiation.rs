@@ -8,6 +8,7 @@
 use super::byte;
 use roadstead_spec::{
     NodeId,
+    version::Release,
     wire::{
         ClusterId, StoreId, Version,
         negotiation::{Acceptor, Dialer, FEATURES, Known, Link, Local, Policy, Refusal, Target},
@@ -37,6 +38,7 @@ fn local(node: u32, policy: u8) -> Local {
         boot: 3,
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy,
     }
 }

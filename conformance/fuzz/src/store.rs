@@ -6,18 +6,16 @@
 
 use super::{byte, number};
 use bytes::Bytes;
-use roadstead::{
-    applier::{Chunk, TransferId},
-    store::{
-        Append, Expected, NewGroup, OpenError, Protocol, Seams, Store, Submission, Write,
-        engine::{Batch, Durability, Engine, Read, Space},
-        entry::{Entry, EntryKind},
-        memory::MemoryEngine,
-        witness_file::{MemoryFile, WitnessFile},
-    },
-    trace::{parse_dump_head, parse_frame, parse_head, parse_record},
-};
+use roadstead_applier::{Chunk, TransferId};
+use roadstead_shard::trace::{parse_dump_head, parse_frame, parse_head, parse_record};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, Term, raft::HardState};
+use roadstead_store::{
+    Append, Expected, NewGroup, OpenError, Protocol, Seams, Store, Submission, Write,
+    engine::{Batch, Durability, Engine, Read, Space},
+    entry::{Entry, EntryKind},
+    memory::MemoryEngine,
+    witness_file::{MemoryFile, WitnessFile},
+};
 use std::{ops::ControlFlow, sync::Arc};
 
 pub(crate) fn target(mut data: &[u8]) {

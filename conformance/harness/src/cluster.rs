@@ -1,9 +1,10 @@
 //! A cluster of processes: generated configurations, start, signals, and an end that comes in any
 //! case.
 
-use crate::{admin, mounts::is_root};
+use crate::{admin, catalog, mounts::is_root};
 use roadstead_base::keys::{PublicKey, SecretKey};
 use roadstead_client::{Client, ClientOptions};
+use roadstead_spec::cluster::FIRST_TENANT_GROUP;
 use roadstead_tools::free_address;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
@@ -48,12 +49,16 @@ pub struct Around {
     open_files: Option<&'static str>,
 }
 
-/// Three nodes, or four with pbft groups.
+/// Three nodes, or four with pbft groups. They have a [catalog](crate::catalog).
 pub struct Cluster {
     /// In the order of their ids.
     pub nodes: Vec<Node>,
     /// The groups that the methods for waiting look at.
     pub groups: Vec<i32>,
+    /// The catalog's tables in each configuration.
+    pub(crate) catalog: String,
+    /// The first members of the tenant, if there is one.
+    pub(crate) tenant_members: Vec<u32>,
     _folder: TempDir,
 }
 
@@ -177,13 +182,20 @@ impl Cluster {
         let key = |node: &Node| SecretKey::create(&node.folder.join("node.key")).unwrap().public();
         let keys: Vec<PublicKey> =
             if endpoints.len() > 3 { nodes.iter().map(key).collect() } else { Vec::new() };
+        let catalog = catalog::tables(nodes.len());
         for node in &nodes {
             let peers = (1..).zip(endpoints).filter(|(peer, _)| *peer != node.id);
             let peers: Vec<(u32, String)> =
                 peers.map(|(peer, endpoint)| (peer, link(node.id, peer, endpoint))).collect();
-            fs::write(node.config(), config(node, &peers, &keys, groups, extra)).unwrap();
+            fs::write(node.config(), config(node, &catalog, &peers, &keys, groups, extra)).unwrap();
         }
-        Self { nodes, groups: groups.to_vec(), _folder: folder }
+        Self {
+            nodes,
+            groups: groups.to_vec(),
+            catalog,
+            tenant_members: Vec::new(),
+            _folder: folder,
+        }
     }
 
     /// With the default timers, for tests that allow no election: under load a debug build may
@@ -196,14 +208,14 @@ impl Cluster {
         self
     }
 
-    /// The same, started.
+    /// The same, started without a tenant: most of these tests list, count or save all groups.
     pub fn start_steady(self) -> Self {
         let mut cluster = self.steady();
-        cluster.start_all();
+        cluster.start_without_tenant();
         cluster
     }
 
-    /// Three running nodes that have met each other, and whose groups have leaders.
+    /// Three running nodes that have met each other, with a tenant, and whose groups have leaders.
     pub fn start(groups: &[i32], extra: &str) -> Self {
         let mut cluster = Self::new(groups, extra);
         cluster.start_all();
@@ -211,10 +223,27 @@ impl Cluster {
         cluster
     }
 
-    /// Starts all three nodes and waits for leaders.
+    /// Starts all nodes and waits for leaders. A new cluster also [gets a tenant](Self::add_tenant).
     pub fn start_all(&mut self) {
+        let is_new = self.nodes.iter().all(|node| node.log().is_empty());
+        self.start_without_tenant();
+        if is_new && self.has_catalog() {
+            self.add_tenant();
+        }
+    }
+
+    /// Starts all nodes, and waits for leaders and for the catalog if the nodes found it.
+    pub fn start_without_tenant(&mut self) {
+        let is_empty = self.nodes.iter().all(|node| !node.data().join("identity").exists());
         self.nodes.iter_mut().for_each(Node::start);
         self.wait_for_leaders();
+        if is_empty && self.has_catalog() {
+            self.wait_for_catalog();
+        }
+    }
+
+    pub(crate) fn running(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|node| node.process.is_some())
     }
 
     /// Waits until a node has stored the start that its peer is in. Only from then on can it tell
@@ -226,7 +255,7 @@ impl Cluster {
 
     /// The same for all pairs of running nodes.
     pub fn wait_until_connected(&self) {
-        let running = || self.nodes.iter().filter(|node| node.process.is_some()).map(|it| it.id);
+        let running = || self.running().map(|it| it.id);
         for node in running() {
             running().filter(|peer| *peer != node).for_each(|peer| self.wait_until_met(node, peer));
         }
@@ -246,7 +275,7 @@ impl Cluster {
         if !keys.is_empty() {
             SecretKey::create(&node.folder.join("node.key")).unwrap();
         }
-        fs::write(node.config(), config(&node, &peers, &keys, &[], extra)).unwrap();
+        fs::write(node.config(), config(&node, &self.catalog, &peers, &keys, &[], extra)).unwrap();
         self.nodes.push(node);
         id
     }
@@ -307,7 +336,7 @@ impl Cluster {
     }
 
     fn leader_now(&self, group: i32) -> Option<u32> {
-        let running: Vec<&Node> = self.nodes.iter().filter(|node| node.process.is_some()).collect();
+        let running: Vec<&Node> = self.running().collect();
         let known: Option<Vec<u64>> =
             running.iter().map(|node| node.group(group)?["leader"].as_u64()).collect();
         let known = known?;
@@ -327,14 +356,18 @@ impl Cluster {
     /// A running node that does not lead the group.
     pub fn follower(&self, group: i32) -> u32 {
         let leader = self.leader(group);
-        self.nodes.iter().find(|node| node.id != leader && node.process.is_some()).unwrap().id
+        self.running().find(|node| node.id != leader).unwrap().id
     }
 
-    /// Waits until each node has applied what any of them knows to be committed.
+    /// Waits until each node has applied what any of them knows to be committed. With a tenant, the
+    /// same holds for its members, and for those of the catalog.
     pub fn wait_until_level(&self) {
-        for group in &self.groups {
-            let statuses =
-                || self.nodes.iter().map(|node| node.group(*group)).collect::<Option<Vec<Value>>>();
+        let mut groups = Vec::from_iter(self.groups.iter().map(|group| (*group, true)));
+        if !self.tenant_members.is_empty() {
+            groups.extend([(catalog::CATALOG, false), (FIRST_TENANT_GROUP.get(), false)]);
+        }
+        for (group, is_everywhere) in groups {
+            let statuses = || self.replicas(group, is_everywhere);
             let wanted = until("all nodes to answer", statuses)
                 .iter()
                 .filter_map(|status| status["commit"].as_u64())
@@ -348,21 +381,42 @@ impl Cluster {
             });
         }
     }
+
+    /// A group as each of its members sees it; `None` while one of them does not have it.
+    fn replicas(&self, group: i32, is_everywhere: bool) -> Option<Vec<Value>> {
+        let mut views = Vec::from_iter(self.nodes.iter().map(|it| (it.id, it.group(group))));
+        if !is_everywhere {
+            let newest =
+                views.iter().flat_map(|it| &it.1).max_by_key(|it| it["commit"].as_u64())?;
+            let members = newest["members"].as_array()?.clone();
+            views.retain(|(node, _)| members.contains(&(*node).into()));
+        }
+        views.into_iter().map(|it| it.1).collect()
+    }
 }
 
 impl Drop for Cluster {
-    /// A failed test shows what the nodes said.
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            for node in &self.nodes {
-                let log = node.log();
-                let lines: Vec<&str> = log.lines().collect();
-                eprintln!(
-                    "---- the last lines of node {}:\n{}",
-                    node.id,
-                    lines[lines.len().saturating_sub(60)..].join("\n")
-                );
-            }
+        let _logs = LogsOnFailure(&self.nodes);
+        if !std::thread::panicking() && self.tenant_has_quorum() {
+            self.check_tenant();
+        }
+    }
+}
+
+/// A failed test shows what the nodes said.
+struct LogsOnFailure<'a>(&'a [Node]);
+
+impl Drop for LogsOnFailure<'_> {
+    fn drop(&mut self) {
+        for node in self.0.iter().filter(|_| std::thread::panicking()) {
+            let log = node.log();
+            let lines: Vec<&str> = log.lines().collect();
+            eprintln!(
+                "---- the last lines of node {}:\n{}",
+                node.id,
+                lines[lines.len().saturating_sub(60)..].join("\n")
+            );
         }
     }
 }
@@ -481,6 +535,7 @@ impl Node {
 /// With keys the groups are of pbft.
 fn config(
     node: &Node,
+    catalog: &str,
     peers: &[(u32, String)],
     keys: &[PublicKey],
     groups: &[i32],
@@ -489,7 +544,7 @@ fn config(
     let secret = if keys.is_empty() { "" } else { "key = \"node.key\"\n" };
     let mut text = format!(
         "node = {}\ncluster = \"faults\"\ndata = \"data\"\n{secret}\n[listen]\naddr = \
-         \"{}\"\n\n[timers]\nprofile = \"fast\"\n",
+         \"{}\"\n\n[timers]\nprofile = \"fast\"\n{catalog}",
         node.id, node.endpoint
     );
     for (peer, endpoint) in peers {

@@ -3,6 +3,7 @@
 //! panics where the test has failed.
 
 pub mod admin;
+pub mod catalog;
 pub mod cluster;
 pub mod embedded;
 pub mod mounts;

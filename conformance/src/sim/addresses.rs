@@ -11,8 +11,8 @@ impl Plan {
     /// Not if all who know an address may be gone for good, or if some group is founded on all nodes.
     fn has_partial_files(&self) -> bool {
         let has_other_groups = self.has_pbft() || self.has_etcd_clients || self.has_programs;
-        let has_losses = self.members().into_iter().any(|it| self.forgets(it));
-        let grows = self.has_epochs || (self.founder.is_some() && !has_other_groups && !has_losses);
+        let grows =
+            self.has_epochs || (self.founder.is_some() && !has_other_groups && !self.has_losses());
         grows && self.ending == Ending::Heals && self.twin.is_none()
     }
 
@@ -58,7 +58,7 @@ impl Cluster {
             for &(node, peer) in open.borrow().iter() {
                 let open = Rc::clone(&open);
                 it.call_library(node, async move |it| {
-                    it.ping(peer).await.map(|()| open.borrow_mut().remove(&(node, peer)))
+                    it.internal().ping(peer).await.map(|()| open.borrow_mut().remove(&(node, peer)))
                 });
             }
             open.borrow().is_empty()

@@ -11,18 +11,16 @@ use super::{
     world,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use roadstead::{
-    api::types::Role,
-    applier::{Job, Work},
-    node::probe::View,
-    port::Frame,
-    shard::{Outputs, ReadFor},
-    store::{Submission, Write},
-};
+use roadstead::api::types::Role;
+use roadstead_applier::{Job, Work};
+use roadstead_net::port::Frame;
+use roadstead_node::probe::View;
+use roadstead_shard::{Outputs, ReadFor};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{Header, MessageType, body::SnapshotChunk},
 };
+use roadstead_store::{Submission, Write};
 
 /// An aim waits so long for its moment, and the next one begins then.
 const AIM: Micros = 5 * SECOND / 2;
@@ -168,7 +166,11 @@ impl Plan {
 impl Cluster {
     /// Waits for a moment from now on, and does to a node what brings it about.
     pub(super) fn aim(&mut self, node: NodeId, moment: Moment) {
-        let group = self.plan.groups[self.rng.random_range(0..self.plan.groups.len())];
+        let groups = if self.plan.has_tenants { self.replicas() } else { self.plan.groups.clone() };
+        if groups.is_empty() {
+            return;
+        }
+        let group = groups[self.rng.random_range(0..groups.len())];
         let leader = self.plan.members().into_iter().find(|it| self.leads(*it, group));
         self.aim = Some(moment);
         match moment {
@@ -335,6 +337,18 @@ impl Cluster {
             let sent = self.clients.write_once(node, group);
             self.ask(sent);
         }
+    }
+
+    /// The group of each replica on a running node.
+    fn replicas(&self) -> Vec<GroupId> {
+        let groups =
+            |node: View<'_>| Some(Vec::from_iter(node.registry.groups().map(|it| it.group)));
+        self.plan
+            .members()
+            .into_iter()
+            .filter_map(|id| self.inspect(id, groups))
+            .flatten()
+            .collect()
     }
 
     fn leads(&self, node: NodeId, group: GroupId) -> bool {

@@ -8,13 +8,12 @@ use super::{
 use crate::linear::{self, Change, Operation, Value};
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{
-    service::kv::{
-        Answer, Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, PutRequest,
-        RangeRequest, Request, RequestOp, Response, ResponseOp, TxnRequest, decode,
-    },
-    shard::{self, Operation as Asked, Rejection},
+use roadstead::service::kv::{
+    Answer, Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, PutRequest,
+    RangeRequest, Request, RequestOp, Response, ResponseOp, TxnRequest, decode,
 };
+use roadstead_shard as shard;
+use roadstead_shard::{Operation as Asked, Rejection};
 use roadstead_spec::{
     EntryId, GroupId, Index, NodeId,
     sessions::{Client, Stamp},

@@ -23,11 +23,8 @@ use super::{
 };
 use crate::liar::Liar;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{
-    api::types::GroupStatus,
-    config::HeaderPolicy,
-    shard::{Operation, Rejection, Response},
-};
+use roadstead::{api::types::GroupStatus, config::HeaderPolicy};
+use roadstead_shard::{Operation, Rejection, Response};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -190,7 +187,7 @@ impl Cluster {
                 cluster.evidence.checker.check_apart(node);
             }
         }
-        if cluster.plan.members().into_iter().any(|node| cluster.plan.forgets(node)) {
+        if cluster.plan.has_losses() {
             cluster.at(SECOND, Event::Survey);
         }
         let faults: Vec<Fault> = cluster.plan.faults.clone();

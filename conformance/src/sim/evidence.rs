@@ -3,7 +3,7 @@
 
 use super::plan::Micros;
 use crate::{checker::Checker, files::older_copy, print};
-use roadstead::trace::{Header, TraceFile, parse_frame, parse_record};
+use roadstead_shard::trace::{Header, TraceFile, parse_frame, parse_record};
 use roadstead_spec::{
     NodeId,
     trace::{Record, What},

@@ -97,7 +97,7 @@ impl Cluster {
                 self.node(node).pending_flip = Some(self.rng.random());
                 self.node(node).damaged = Some(String::new());
             }
-            FaultKind::OldRelease => {
+            FaultKind::LegacyHeader => {
                 self.node(node).policy = HeaderPolicy::Legacy;
                 self.crash(node, Loss::Process);
                 self.start_soon(node);
@@ -131,7 +131,7 @@ impl Cluster {
             FaultKind::WrongDate { .. } => machine(node, |it| it.wall_offset_ms = 0),
             FaultKind::SlowDisk { .. } => machine(node, |it| it.disk_slow = 0),
             FaultKind::DiskFull => machine(node, |it| it.taken_bytes = 0),
-            FaultKind::OldRelease => {
+            FaultKind::LegacyHeader => {
                 self.node(node).policy = HeaderPolicy::Auto;
                 self.crash(node, Loss::Process);
                 self.start_soon(node);

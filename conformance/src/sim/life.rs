@@ -10,10 +10,8 @@ use super::{
     world::{self, Pid, WorkerId},
 };
 use rand::RngExt;
-use roadstead::node::{
-    Handle,
-    probe::{Inspector, View},
-};
+use roadstead::node::Handle;
+use roadstead_node::probe::{Inspector, View};
 use roadstead_spec::{GroupId, NodeId};
 use std::{collections::BTreeSet, time::Duration};
 
@@ -74,7 +72,7 @@ impl Cluster {
 
     /// Causes a turn.
     pub(super) fn wake(&self, id: NodeId) {
-        self.call_library(id, async |node| node.priorities().await);
+        self.call_library(id, async |node| node.internal().priorities().await);
     }
 
     /// Starts a node that is down, if nothing keeps it down.

@@ -41,10 +41,10 @@ impl Plan {
         // A node that is faulty anyway counts against what the groups tolerate.
         nodes.sort_by_key(|node| {
             let flips = |it: &Fault| it.node == *node && it.kind == FaultKind::BitFlip;
-            !self.faults.iter().any(flips) && (!self.has_pbft() || self.is_witness(*node))
+            !self.faults.iter().any(flips)
+                && (!self.tolerates_only_one_node() || self.is_witness(*node))
         });
-        let tolerated =
-            if self.has_pbft() || self.has_controller { 1 } else { (nodes.len() - 1) / 2 };
+        let tolerated = if self.tolerates_only_one_node() { 1 } else { (nodes.len() - 1) / 2 };
         let (faulty, quorum) = nodes.split_at(rng.random_range(1..=tolerated));
         for &node in faulty {
             // Other faults would undo those that are not counted, so these begin last.

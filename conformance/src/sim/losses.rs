@@ -14,11 +14,11 @@ use super::{
 };
 use clap::ValueEnum;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::store::{Boots, Met};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{Start, StoreId},
 };
+use roadstead_store::{Boots, Met};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An operator reads within this time that a node is refused.
@@ -122,14 +122,14 @@ impl Losses {
 }
 
 impl Plan {
-    /// One to three losses, from the first moment on. Mostly they hit one node; always, if there is
-    /// a pbft group, in which that node is the faulty one.
+    /// One to three losses, from the first moment on. Mostly they hit one node; always, if the
+    /// groups tolerate no more.
     pub(super) fn add_losses(&mut self, ways: &[Forgetting]) {
         let mut rng = StdRng::seed_from_u64(self.seed ^ 0x6c6f_7365);
         self.keep_all_nodes();
         let any = |rng: &mut StdRng| NodeId(rng.random_range(1..=self.nodes));
         let first = self.founder.filter(|_| rng.random_bool(0.7)).unwrap_or_else(|| any(&mut rng));
-        let second = if self.has_pbft() { first } else { any(&mut rng) };
+        let second = if self.tolerates_only_one_node() { first } else { any(&mut rng) };
         let mut faults = Vec::new();
         for _ in 0..rng.random_range(1..=3) {
             let node = if rng.random_bool(0.7) { first } else { second };
@@ -157,7 +157,7 @@ impl Plan {
             };
             faults.push(Fault { at, lasts: rng.random_range(0..2 * SECOND), node, kind });
         }
-        if self.seed % HIDDEN_EVERY == HIDDEN_EVERY - 1 && !self.has_pbft() {
+        if self.seed % HIDDEN_EVERY == HIDDEN_EVERY - 1 && !self.tolerates_only_one_node() {
             faults.extend(self.hide_rollback(&faults));
         }
         self.faults.extend(faults);
@@ -209,7 +209,11 @@ impl Cluster {
             Forgetting::Wipe => {
                 self.node(id).kept_down += 1;
                 let origin = Origin { wipes: self.losses.count as u32 + 1, ..Origin::default() };
-                self.exchange(id, Disk::new(self.plan.bug), origin, None);
+                if self.may_start_unaware(id, &origin) {
+                    self.exchange(id, Disk::new(self.plan.bug), origin, None);
+                } else {
+                    self.replace(id);
+                }
             }
             Forgetting::Replace => {
                 self.node(id).kept_down += 1;
@@ -223,9 +227,24 @@ impl Cluster {
         let Some((disk, origin)) = self.losses.copies.remove(&number) else { return self.back(id) };
         self.crash(id, Loss::Process);
         let knowledge = origin.torn.and_then(|life| self.losses.knowledge.remove(&(life, number)));
-        self.exchange(id, disk, origin, Some(number));
-        self.node(id).past.known_by = knowledge.unwrap_or_default().lives;
+        if self.may_start_unaware(id, &origin) {
+            self.exchange(id, disk, origin, Some(number));
+            self.node(id).past.known_by = knowledge.unwrap_or_default().lives;
+        } else {
+            self.replace(id);
+        }
         self.start_soon(id);
+    }
+
+    /// The oracle does not follow the controller's groups, so they have no excuses. They need none
+    /// if every peer is a witness of the loss, and stays one across its restarts.
+    fn may_start_unaware(&self, id: NodeId, origin: &Origin) -> bool {
+        let is_witness = |peer| {
+            let heard = &self.peek(peer).past.origin.heard;
+            self.peek(id).past.lives.difference(&origin.lives).any(|it| heard.contains(it))
+        };
+        !self.plan.has_controller
+            || self.plan.members().into_iter().all(|peer| peer == id || is_witness(peer))
     }
 
     /// An operator does what the refusal of a wiped folder advises.

@@ -31,8 +31,7 @@ impl Plan {
 
     /// A group whose only voter loses its data waits for an operator, which shows little.
     fn voters_min(&self) -> usize {
-        let has_losses = self.members().into_iter().any(|node| self.forgets(node));
-        if has_losses && !self.seed.is_multiple_of(4) { 2 } else { 0 }
+        if self.has_losses() && !self.seed.is_multiple_of(4) { 2 } else { 0 }
     }
 
     /// Whether a node may be the only voter of a group at some time.

@@ -43,13 +43,10 @@ pub struct Mix {
     #[arg(conflicts_with_all = ["etcd", "library", "members", "founder", "bounds"])]
     pub admin: bool,
     /// Five nodes with a catalog, whose controller must reach what an operator asks for
-    #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "twins", "epochs"])]
-    #[arg(conflicts_with_all = ["etcd", "library", "admin", "bounds", "vary"])]
+    #[arg(long, conflicts_with_all = WITHOUT_CATALOG, conflicts_with_all = ["etcd", "beside_pbft"])]
     pub controller: bool,
     /// Tenants use the same keys, while an operator suspends, restores, deletes and replaces them
-    #[arg(long, conflicts_with_all = RAFT, conflicts_with_all = ["protocol", "twins", "epochs"])]
-    #[arg(conflicts_with_all = ["etcd", "library", "restore", "admin", "controller"])]
-    #[arg(conflicts_with_all = ["aimed", "bounds", "vary"])]
+    #[arg(long, conflicts_with_all = WITHOUT_CATALOG, conflicts_with = "controller")]
     pub tenants: bool,
     /// Faults triggered by a request, a transfer, a log read or a batch of disk writes
     #[arg(long)]
@@ -77,6 +74,10 @@ const RAFT: [&str; 4] = ["members", "founder", "beside_pbft", "lose"];
 
 /// Options under which clients cannot rely on every node.
 const EXCUSED: [&str; 6] = ["protocol", "twins", "epochs", "lose", "liveness", "vary"];
+
+/// Options of runs without a catalog. Most change or rely on members that a controller would choose.
+const WITHOUT_CATALOG: [&str; 9] =
+    ["protocol", "twins", "epochs", "members", "founder", "library", "admin", "bounds", "vary"];
 
 /// Reads `--protocol`.
 ///
@@ -164,13 +165,15 @@ impl Mix {
         let mut rng = StdRng::seed_from_u64(seed ^ 0x0076_6172);
         let (aimed, kind) = (rng.random_bool(0.5), rng.random_range(0..20));
         let base = Self { liveness: self.liveness || seed % 7 < 2, ..Self::default() };
+        let is_limited = self.liveness || !self.lose.is_empty();
         let lose = match kind {
+            _ if is_limited && rng.random_ratio(1, 3) => return self.with_catalog(&mut rng),
             _ if !self.lose.is_empty() => self.lose.clone(),
             _ if seed % 11 == 1 && !self.liveness => {
                 let protocol = (kind < 4).then_some(Protocol::Pbft);
                 return Self { bounds: true, protocol, ..Self::default() };
             }
-            _ if !self.liveness && rng.random_bool(0.6) => return Self::workload(&mut rng),
+            _ if !self.liveness && rng.random_bool(0.7) => return self.workload(&mut rng),
             0 => return Self { twins: true, epochs: aimed, ..base },
             1..4 => return Self { protocol: Some(Protocol::Pbft), aimed, ..base },
             18.. => {
@@ -184,11 +187,37 @@ impl Mix {
         Self { members, founder, beside_pbft, aimed, lose, ..base }
     }
 
-    fn workload(rng: &mut StdRng) -> Self {
-        let kind = rng.random_range(0..10);
-        let [etcd, library, admin] = [0..4, 4..8, 8..10].map(|it| it.contains(&kind));
+    /// Most servers have a catalog and tenants, as those that users start.
+    fn workload(&self, rng: &mut StdRng) -> Self {
         let [beside_pbft, aimed] = [0.2, 0.2].map(|part| rng.random_bool(part));
-        Self { etcd, library, admin, beside_pbft, aimed, ..Self::default() }
+        let base = Self { beside_pbft, aimed, ..Self::default() };
+        match rng.random_range(0..25) {
+            0..4 => Self { library: true, ..base },
+            4..6 => Self { admin: true, ..base },
+            6..8 => Self { etcd: true, ..base },
+            8 => Self { restore: true, ..base },
+            9..14 => Self { tenants: true, etcd: true, ..base },
+            14..17 => Self { tenants: true, restore: true, ..base },
+            _ => self.with_catalog(rng),
+        }
+    }
+
+    /// The controller places all groups of these workloads on three nodes or more, so they also
+    /// survive a lost disk or a permanent fault.
+    fn with_catalog(&self, rng: &mut StdRng) -> Self {
+        let [tenants, beside_pbft, aimed, liveness, loses] =
+            [0.75, 0.2, 0.3, 0.3, 0.4].map(|part| rng.random_bool(part));
+        let lose =
+            if loses && self.lose.is_empty() { Forgetting::value_variants() } else { &self.lose };
+        Self {
+            tenants,
+            controller: !tenants,
+            beside_pbft: beside_pbft && tenants,
+            aimed,
+            lose: lose.to_vec(),
+            liveness: liveness || self.liveness,
+            ..Self::default()
+        }
     }
 }
 

@@ -6,12 +6,11 @@ use super::probe::group_at;
 use bytes::Bytes;
 use roadstead::{
     api::types::Role,
-    applier::{Done, Outcome},
-    node::probe::View,
     service::kv::{self, decode},
-    shard::{Input, Operation, Outputs, ReplyTo, Request, Response},
-    store::{Append, Protocol, Write},
 };
+use roadstead_applier::{Done, Outcome};
+use roadstead_node::probe::View;
+use roadstead_shard::{Input, Operation, Outputs, ReplyTo, Request, Response};
 use roadstead_spec::{
     GroupId, Index, NodeId,
     wire::{
@@ -20,6 +19,7 @@ use roadstead_spec::{
         next_frame,
     },
 };
+use roadstead_store::{Append, Protocol, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How far a request has come.

@@ -104,9 +104,8 @@ pub enum FaultKind {
     /// The node is killed, and a bit of its log database is another one when it starts again. It
     /// must not take part with what it cannot trust.
     BitFlip,
-    /// The node is killed and comes back as a release that speaks the legacy header only; at the
-    /// end of the fault it is upgraded.
-    OldRelease,
+    /// The node is killed, and runs with `header = "legacy"` until the fault ends.
+    LegacyHeader,
     /// The node is connected with the liar's twin instead of the liar.
     HearsTwin,
     /// The node is asked for other members of each group.
@@ -286,7 +285,7 @@ impl Plan {
         let place = |node: NodeId| NodeId((node.0 + seed as u32 % PBFT_NODES) % PBFT_NODES + 1);
         let liar = (seed % 2 == 1).then(|| place(NodeId(seed as u32 / 2 % PBFT_NODES)));
         let faults = plan.faults.iter().filter(|fault| match fault.kind {
-            FaultKind::OldRelease => false, // the legacy header carries Raft alone
+            FaultKind::LegacyHeader => false, // the legacy header carries Raft alone
             FaultKind::BitFlip => liar.is_none(),
             _ => true,
         });
@@ -321,11 +320,20 @@ impl Plan {
 
     /// Leaves out the faults after which a node stays away, or speaks the legacy header.
     pub(super) fn keep_all_nodes(&mut self) {
-        self.faults.retain(|it| !matches!(it.kind, FaultKind::BitFlip | FaultKind::OldRelease));
+        self.faults.retain(|it| !matches!(it.kind, FaultKind::BitFlip | FaultKind::LegacyHeader));
     }
 
     pub(super) fn has_pbft(&self) -> bool {
         !self.pbft_groups.is_empty()
+    }
+
+    /// The controller's groups have three replicas, and PBFT groups tolerate one faulty member.
+    pub(super) fn tolerates_only_one_node(&self) -> bool {
+        self.has_controller || self.has_pbft()
+    }
+
+    pub(super) fn has_losses(&self) -> bool {
+        self.members().into_iter().any(|node| self.forgets(node))
     }
 
     pub(super) fn protocol_of(&self, group: GroupId) -> Protocol {
@@ -384,7 +392,7 @@ fn faults(rng: &mut StdRng, nodes: u32, until: Micros) -> Vec<Fault> {
         FaultKind::DiskFull,
         FaultKind::ClockJump { by_ms: 0 },
         FaultKind::BitFlip,
-        FaultKind::OldRelease,
+        FaultKind::LegacyHeader,
     ];
     kinds.shuffle(rng);
     kinds.truncate(rng.random_range(KINDS_MIN..=KINDS_MIN + 4));

@@ -15,12 +15,12 @@ use super::{
 use rand::{SeedableRng, rngs::StdRng};
 use roadstead::{
     GroupOptions, Launcher, NodeOptions,
-    config::{Extras, HeaderPolicy, Limits, Timers},
+    config::{HeaderPolicy, Limits, Timers},
     keys::{Keyring, SecretKey},
     node::StartError,
-    store::{Expected, OpenError, Store, format::read_identity, provision},
 };
 use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::{Expected, OpenError, Store, format::read_identity, provision};
 use std::{path::Path, sync::Arc, time::Duration};
 
 const CLUSTER: u128 = 0x0051_0000;
@@ -58,14 +58,13 @@ pub(super) fn main(
     if plan.has_programs {
         library::configure(plan, &mut options);
     }
-    let mut extras = Extras::default();
-    extras.etcd.bcrypt_cost = Some(4);
-    etcd::configure_extras(plan, node, &mut extras);
+    options.etcd.bcrypt_cost = Some(4);
+    etcd::configure_flags(plan, &mut options);
     if plan.has_controller {
-        admin::controller::configure(plan, &mut options, &mut extras);
+        admin::controller::configure(plan, &mut options);
     }
     if plan.has_tenants {
-        etcd::tenants::configure(plan, &mut options, &mut extras);
+        etcd::tenants::configure(plan, &mut options);
     }
     options.groups.retain(|it| it.members.contains(&node));
     let (listen, replaces, has_program) = (options.listen, origin.replaces, plan.has_programs);
@@ -77,7 +76,6 @@ pub(super) fn main(
             salvage.restore(&options, store).await;
         }
         let builder = Launcher::builder(options)
-            .with(extras)
             .threads(plan.tuning.threads)
             .priority(plan.priority(node).unwrap_or(1))
             .probe(Arc::new(Taps));

@@ -11,8 +11,8 @@ use super::{
 use roadstead::{
     api::types::{GroupState, Role},
     service::kv::{self, Answer, LEASE_TTL_MIN, LeaseRequest, PutRequest, RangeRequest, Request},
-    shard::{Operation, Response},
 };
+use roadstead_shard::{Operation, Response};
 use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use std::collections::BTreeSet;
 

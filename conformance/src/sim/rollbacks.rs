@@ -6,11 +6,8 @@ use super::{
     cluster::Cluster,
     world::{Pid, network::EndId},
 };
-use roadstead::shard::Outputs;
-use roadstead_spec::{
-    NodeId,
-    wire::{Lane, unbatch},
-};
+use roadstead_shard::Outputs;
+use roadstead_spec::{NodeId, wire::Lane};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Who knows better than a copy that is not restored yet.
@@ -46,9 +43,7 @@ impl Cluster {
     pub(super) fn note_frames(&mut self, life: Pid, outputs: &Outputs) {
         for copy in self.copies_of(life).filter(|it| it.is_outdated) {
             let control = outputs.peers.iter().filter(|((_, lane), _)| *lane == Lane::Control);
-            // The port unpacks batches for a peer that cannot read them.
-            let forms = control.flat_map(|(_, it)| unbatch(it).into_iter().chain([it.clone()]));
-            copy.frames = forms.filter(|it| !it.is_empty()).collect();
+            copy.frames = control.map(|(_, it)| it.clone()).filter(|it| !it.is_empty()).collect();
         }
     }
 

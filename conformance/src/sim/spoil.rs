@@ -4,13 +4,11 @@
 use super::{bug::Bug, plan::Plan};
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{
-    applier::{Chunk, Done, GroupKey, Job, Outcome, TransferId, Work},
-    port::Frame,
-    shard::{Input, Outputs},
-    store::{Completion, Entry, EntryKind, Submission, Write},
-};
+use roadstead_applier::{Chunk, Done, GroupKey, Job, Outcome, TransferId, Work};
+use roadstead_net::port::Frame;
+use roadstead_shard::{Input, Outputs};
 use roadstead_spec::{EntryId, GroupId, NodeId, wire::Header};
+use roadstead_store::{Completion, Entry, EntryKind, Submission, Write};
 use std::collections::BTreeMap;
 
 /// The bug of a run.

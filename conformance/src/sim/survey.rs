@@ -6,10 +6,8 @@ use super::{
     plan::{MILLI, Micros},
     tally::Check,
 };
-use roadstead::{
-    service::kv::{Answer, HashKvRequest, Request, Response as KvResponse, decode},
-    shard::{Operation, Response},
-};
+use roadstead::service::kv::{Answer, HashKvRequest, Request, Response as KvResponse, decode};
+use roadstead_shard::{Operation, Response};
 use roadstead_spec::{EntryId, GroupId, Index, NodeId, wire::body::Consistency};
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Counts how often each check decided and each excuse applied.
+//! Counts how often each check decided, each excuse applied, and each situation arose.
 //!
 //! A check that never decides passes every run, and so does an excuse that always applies. No single
 //! run shows either, so a batch of seeds is [audited](Tally::audit).
@@ -187,11 +187,31 @@ impl Excuse {
     }
 }
 
+/// What a run has really exercised. Its options only make that possible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub enum Situation {
+    /// A node has opened a replica that the controller placed on it.
+    Placement,
+    /// The controller has removed a node from the members of such a group.
+    Move,
+    /// A tenant has acknowledged its first write.
+    Tenant,
+    /// A tenant was restored in place.
+    TenantRestore,
+    /// Other groups were.
+    InPlaceRestore,
+    /// A backup was restored into a new group.
+    NewGroupRestore,
+    /// A lost cluster was restored offline, and has accepted writes.
+    OfflineRestore,
+}
+
 /// How often something happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 struct Count {
     times: u64,
-    /// Runs that called for the check, or in which the excuse applied.
+    /// Runs that called for the check, or in which the excuse applied or the situation arose.
     runs: u64,
 }
 
@@ -200,6 +220,7 @@ struct Count {
 pub struct Tally {
     checks: BTreeMap<Check, Count>,
     excuses: BTreeMap<Excuse, Count>,
+    situations: BTreeMap<Situation, Count>,
 }
 
 const THIS_RUN: Count = Count { times: 0, runs: 1 };
@@ -212,6 +233,15 @@ impl Tally {
 
     pub(super) fn excuse(&mut self, excuse: Excuse) {
         self.excuses.entry(excuse).or_insert(THIS_RUN).times += 1;
+    }
+
+    pub(super) fn reach(&mut self, situation: Situation, times: u64) {
+        self.situations.entry(situation).or_insert(THIS_RUN).times += times;
+    }
+
+    /// Whether a situation arose.
+    pub fn has_reached(&self, situation: Situation) -> bool {
+        self.situations.contains_key(&situation)
     }
 
     /// How often a check decided.
@@ -234,11 +264,13 @@ impl Tally {
         }
         add(&mut self.checks, &other.checks);
         add(&mut self.excuses, &other.excuses);
+        add(&mut self.situations, &other.situations);
     }
 
-    /// Adds the decisions of a later part of the same run.
+    /// Adds the decisions and situations of a later part of the same run.
     pub(super) fn extend_run(&mut self, later: &Self) {
         later.checks.iter().for_each(|(check, count)| self.decide(*check, count.times));
+        later.situations.iter().for_each(|(it, count)| self.reach(*it, count.times));
     }
 
     /// What makes a batch of so many runs worthless, although none of them failed.
@@ -261,7 +293,8 @@ impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let checks = self.checks.iter().map(|(it, count)| (format!("check  {it:?}"), count));
         let excuses = self.excuses.iter().map(|(it, count)| (format!("excuse {it:?}"), count));
-        checks.chain(excuses).try_for_each(|(name, Count { times, runs })| {
+        let reached = self.situations.iter().map(|(it, count)| (format!("reach  {it:?}"), count));
+        checks.chain(excuses).chain(reached).try_for_each(|(name, Count { times, runs })| {
             writeln!(f, "{name:26}{times:>10} times in {runs} runs")
         })
     }

@@ -14,7 +14,8 @@ use super::{
     world::network,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::{port::Frame, shard::Input};
+use roadstead_net::port::Frame;
+use roadstead_shard::Input;
 use roadstead_spec::NodeId;
 
 const ROUNDS: usize = 4;

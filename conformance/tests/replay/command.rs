@@ -1,6 +1,6 @@
 //! The command: exit codes, and what it prints.
 
-use roadstead::trace::{Header, MAGIC, encode_frame, file_name};
+use roadstead_shard::trace::{Header, MAGIC, encode_frame, file_name};
 use roadstead_spec::{
     NodeId,
     trace::{FORMAT, Record, What},

@@ -5,11 +5,13 @@ use bytes::Bytes;
 use roadstead::{
     launcher::Launcher,
     node::{GroupOptions, NodeOptions, Services},
-    shard::Response,
     state_machine::{Command as Entry, StateMachine, StateMachineError, StateRead, StateWrite},
-    trace::{self, Dumps, Header, encode_frame},
 };
 use roadstead_conformance::dump::{Again, Dump};
+use roadstead_shard::{
+    Response,
+    trace::{self, Dumps, Header, encode_frame},
+};
 use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId, Term,
     raft::{Effect, Event, HardState, Limits, LogShape, Params, State, recover, step},

@@ -7,8 +7,8 @@ use crate::damage::Share;
 use crate::support::Cluster;
 use crate::tape::Tape;
 use crate::{content, disk, dispatch, links, stream};
-use roadstead::trace::{parse_frame, parse_head};
 use roadstead_conformance::{Options, files::Unreadable, replay, verdict::Rule};
+use roadstead_shard::trace::{parse_frame, parse_head};
 use std::{collections::BTreeMap, fs};
 
 pub(crate) const GROUPS: [i32; 2] = [1, 7];

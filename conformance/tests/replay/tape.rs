@@ -1,10 +1,10 @@
 //! A recorded run in memory, to be damaged and written again.
 
-use roadstead::trace::{Header, MAGIC, encode_frame, file_name};
 use roadstead_conformance::{
     files,
     stream::{Next, Stream},
 };
+use roadstead_shard::trace::{Header, MAGIC, encode_frame, file_name};
 use roadstead_spec::trace::{Fact, Record, What};
 use std::{fs, path::Path};
 

@@ -2,6 +2,9 @@
 
 #[doc(inline)]
 pub use {
-    roadstead_base::engine::{Batch, Change, Durability, Engine, Read, Space, Visit},
-    roadstead_store::{fjall_engine::Kind, open::Engines},
+    roadstead_base::{
+        engine::{Batch, Change, Durability, Engine, Read, Space, Visit},
+        memory::Databases,
+    },
+    roadstead_store::open::{Engines, Kind},
 };

@@ -18,10 +18,3 @@ pub use {
 pub mod engine;
 pub mod error;
 pub mod stats;
-
-#[doc(hidden)]
-pub use roadstead_node::{
-    AlarmReport, Call, Chunks, KnownUsers, MemberReport, NoReport, NodeReport, PeerRoutes,
-    Remembered, Resources, Restoring, RouteBoard, Saving, keep_schedule, lower_priority, nuraft,
-    offline, open, open_probed, probe, reserve_group, router, tenants,
-};

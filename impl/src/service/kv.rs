@@ -8,20 +8,13 @@
 #[doc(inline)]
 pub use roadstead_kv::{
     ANSWER_BYTES_MAX, Access, Alarm, AlarmRequest, AlarmResponse, Answer, Asker, AuthError,
-    AuthRequest, AuthResponse, BackupError, BackupReader, BackupWriter, COMMAND_ANSWER_BYTES_MAX,
-    COMMAND_BYTES_MAX, COMMAND_KEYS_MAX, ChangesRequest, ChangesResponse, CompactRequest,
-    CompactResponse, Compare, CompareResult, CompareTarget, Conflict, DeleteRangeRequest,
-    DeleteRangeResponse, ExportRequest, ExportResponse, HashKvRequest, HashKvResponse,
-    ImportRequest, ImportResponse, KeyChange, KeyValue, Kv, KvError, LEASE_TTL_MAX, LEASE_TTL_MIN,
-    LeaseRequest, LeaseResponse, Login, Malformed, Permission, PutRequest, PutResponse, ROOT,
-    RangeRequest, RangeResponse, Request, RequestOp, Response, ResponseOp, SortOrder, SortTarget,
-    SweepResponse, TXN_DEPTH_MAX, TXN_OPS_MAX, TxnRequest, TxnResponse, USERS_BYTES_MAX, Users,
-    decode, history, prefix_end,
-};
-
-#[doc(hidden)]
-pub use roadstead_kv::{
-    Decider, HeldLease, Loader, LoginAnswer, NodeRequest, Origin, Provenance, Published,
-    RequestLimits, SWEEP_COMMAND_MAX, UsersVersion, export, holds_secrets, jwt, required_features,
-    restore, sort_range, tenant,
+    AuthRequest, AuthResponse, COMMAND_ANSWER_BYTES_MAX, COMMAND_BYTES_MAX, COMMAND_KEYS_MAX,
+    ChangesRequest, ChangesResponse, CompactRequest, CompactResponse, Compare, CompareResult,
+    CompareTarget, Conflict, DeleteRangeRequest, DeleteRangeResponse, ExportRequest,
+    ExportResponse, HashKvRequest, HashKvResponse, ImportRequest, ImportResponse, KeyChange,
+    KeyValue, Kv, KvError, LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse, Login,
+    Malformed, Permission, Published, PutRequest, PutResponse, ROOT, RangeRequest, RangeResponse,
+    Request, RequestLimits, RequestOp, Response, ResponseOp, SortOrder, SortTarget, SweepResponse,
+    TXN_DEPTH_MAX, TXN_OPS_MAX, TxnRequest, TxnResponse, USERS_BYTES_MAX, Users, decode, history,
+    prefix_end,
 };

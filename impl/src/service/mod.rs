@@ -7,6 +7,3 @@ pub use roadstead_services::contract;
 pub use roadstead_services::{Call, DEFAULT, Make, SERVICES, create, ledger, names};
 
 pub mod kv;
-
-#[doc(hidden)]
-pub use roadstead_services::{allowed, check_new_genesis, known, lacking};

@@ -31,8 +31,6 @@ pub(crate) struct Node {
     pub(crate) state: Arc<Mutex<GroupState>>,
     /// It closes connections without an answer.
     pub(crate) is_silent: Arc<AtomicBool>,
-    /// It knows only the paths and fields of release 0.1.
-    pub(crate) is_release_0_1: Arc<AtomicBool>,
     /// Of all groups, and the same on all nodes.
     pub(crate) leadership: Arc<Mutex<Leadership>>,
     seen: Arc<Mutex<Vec<String>>>,
@@ -56,7 +54,6 @@ pub(crate) fn cluster() -> Vec<Node> {
             groups: Arc::default(),
             state: Arc::new(Mutex::new(GroupState::Running)),
             is_silent: Arc::default(),
-            is_release_0_1: Arc::default(),
             leadership: Arc::clone(&leadership),
             seen: Arc::default(),
         };
@@ -114,11 +111,6 @@ impl Node {
                 }),
             )
         };
-        if self.is_release_0_1.load(Ordering::SeqCst)
-            && let Some((code, error)) = crate::old_nodes::refusal(method, path, body)
-        {
-            return refuse(code, &error);
-        }
         match (method, path, id) {
             ("GET", "/v1/status", _) => (200, json!(self.status())),
             ("GET", "/v1/groups", _) => (
@@ -180,13 +172,19 @@ impl Node {
             storage: StorageStatus::default(),
             groups: GroupCounts::default(),
             alarms: Vec::new(),
+            named_alarms: Vec::new(),
+            data_format: None,
+            cluster_version: None,
+            zone: None,
+            priority: None,
+            group_priorities: Default::default(),
+            transfers: Vec::new(),
         }
     }
 
     fn group(&self, spec: &GroupSpec) -> GroupStatus {
         let (leader, epoch) = self.leadership.lock().unwrap().look();
-        let has_configuration =
-            spec.consensus_protocol.is_some() && !self.is_release_0_1.load(Ordering::SeqCst);
+        let has_configuration = spec.consensus_protocol.is_some();
         GroupStatus {
             id: spec.id as i32,
             generation: spec.generation.unwrap(),

@@ -175,7 +175,8 @@ fn a_refused_join_changes_nothing() {
     site.refuses(3, &format!("{TOKEN} --advertise {}", site.addresses[4]), "cannot be reached at");
     site.refuses(3, &format!("{TOKEN} --data two --id 3"), "belongs to node 2");
 
-    let mut other = Cluster::start(&[1], "");
+    let mut other = Cluster::new(&[1], "").without_catalog();
+    other.start_all();
     let line = format!(
         "node --exit-with-stdin --join {} --listen {}",
         other.endpoint(1),

@@ -9,7 +9,6 @@ mod input;
 mod join;
 mod leaders;
 mod node;
-mod old_nodes;
 mod silent;
 mod store;
 mod trace;

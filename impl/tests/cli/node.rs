@@ -117,7 +117,7 @@ fn keys_are_looked_for_where_the_routes_say() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Goal: a script for release 0.1, whose command knew only group 1, finds its keys or learns where
+/// Goal: whoever has keys in group 1 from before they were routed finds them, or learns where
 /// they are. Method: a routed key in group 1, and a route to a group that does not exist.
 #[test]
 fn ranges_are_read_over_routes_and_keys_left_in_group_1_are_named() {
@@ -179,7 +179,7 @@ fn limits_that_release_0_1_took_are_lowered_with_a_warning() {
 
 #[test]
 fn version_and_status_name_the_data_format() {
-    let format = roadstead::store::format::FORMAT;
+    let format = roadstead_store::format::FORMAT;
     let version = format!("roadstead {} (data format {format})\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(stdout(&roadstead(&["--version"])), version);
     let node = node(GROUP);

@@ -7,8 +7,8 @@ use std::{
     process::{Command, Output},
 };
 
-use roadstead::store::{Expected, Store};
 use roadstead_spec::NodeId;
+use roadstead_store::{Expected, Store};
 use serde_json::Value;
 
 fn roadstead(args: &[&str], data: &Path) -> Output {

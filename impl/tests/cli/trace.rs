@@ -1,9 +1,9 @@
 //! `roadstead trace` on one recorded run of three nodes with a `kill -9`, as it is and altered.
 
-use roadstead::trace::{
+use roadstead_harness::cluster::{Cluster, roadstead};
+use roadstead_shard::trace::{
     Dump, Dumps, Header, MAGIC, encode_frame, file_name, parse_frame, parse_head, parse_record,
 };
-use roadstead_harness::cluster::{Cluster, roadstead};
 use roadstead_spec::{
     NodeId, Term,
     raft::{Effect, Message},
@@ -29,6 +29,7 @@ static FILES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
     cluster.does("kv put a 1 --group 1");
     cluster.node(3).start_with(&traced);
     cluster.wait_until_level();
+    cluster.wait_for_catalog();
     let (out, _) = trace("check", dir.path(), 0);
     assert!(out.contains("ok: no violations"), "running nodes: {out}");
     cluster.node(1).kill();
@@ -105,11 +106,11 @@ fn a_run_with_a_killed_node_is_accepted() {
     let dir = recorded();
     fs::write(dir.path().join("._node-001-boot-000001.trace"), "metadata of macOS").unwrap();
     let (out, _) = trace("check", dir.path(), 0);
-    let summary = "of 1 group on 3 nodes (4 process starts, 1 killed or still running)\nok:";
+    let summary = "of 2 groups on 3 nodes (4 process starts, 1 killed or still running)\nok:";
     assert!(out.contains(summary), "{out}");
     let verdict: Value = serde_json::from_str(&trace("check --json", dir.path(), 0).0).unwrap();
     assert_eq!(verdict["conforms"], true);
-    assert_eq!(verdict["figures"]["recoveries"], 1);
+    assert_eq!(verdict["figures"]["recoveries"], 2);
 }
 
 #[test]
@@ -117,7 +118,9 @@ fn an_altered_vote_is_rejected_at_its_step() {
     let (mut altered, mut steps) = (None, 0);
     let dir = changed(|header, number, what| match what {
         What::Booted { .. } => steps = 0,
-        What::Group { fact: Fact::Stepped { effects, .. }, .. } if header.boot == 1 => {
+        What::Group { group, fact: Fact::Stepped { effects, .. }, .. }
+            if header.boot == 1 && group.get() == 1 =>
+        {
             steps += 1;
             for effect in effects {
                 if let Effect::Send { message, .. } = effect
@@ -147,7 +150,8 @@ fn an_altered_vote_is_rejected_at_its_step() {
 fn a_message_that_nobody_sent_is_blamed_on_its_receiver() {
     for node in [1, 2, 3] {
         let dir = changed(|header, _, what| {
-            if let What::Group { fact: Fact::Received { message, .. }, .. } = what
+            if let What::Group { group, fact: Fact::Received { message, .. }, .. } = what
+                && group.get() == 1
                 && header.node.0 == node
             {
                 *message = Message::RequestVoteResponse { term: Term(9_999), granted: true };

@@ -3,17 +3,23 @@
 
 use crate::member::Store;
 use crate::support::{CLUSTER, Node, options, run};
-use roadstead::GroupId;
-use roadstead::client::{Client, ClientOptions, Consistency, KvClient, KvFailure};
-use roadstead::port::PortEvent;
-use roadstead::service::kv::{
-    CompactRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest, HashKvRequest, Kv,
-    KvError, PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest,
+use roadstead::{
+    GroupId,
+    client::{Client, ClientOptions, Consistency, KvClient, KvFailure},
+    service::kv::{
+        CompactRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest, HashKvRequest,
+        Kv, KvError, PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest,
+    },
+    state_machine::{Command, StateMachine},
 };
-use roadstead::state_machine::{Command, StateMachine};
-use roadstead_spec::wire::Header;
-use roadstead_spec::wire::body::{ClientRequest, ClientResponse, Operation};
-use roadstead_spec::{EntryId, Index, NodeId, Term};
+use roadstead_net::port::PortEvent;
+use roadstead_spec::{
+    EntryId, Index, NodeId, Term,
+    wire::{
+        Header,
+        body::{ClientRequest, ClientResponse, Operation},
+    },
+};
 use std::cell::Cell;
 use std::rc::Rc;
 

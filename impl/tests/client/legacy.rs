@@ -4,12 +4,16 @@
 use crate::nuraft_frames::captured;
 use crate::support::{CLUSTER, Node, options, run};
 use roadstead::client::{Client, ClientOptions, Consistency, Outcome, Rejected, Unknown};
-use roadstead::port::PortEvent;
-use roadstead_spec::wire::legacy::ResultCode;
-use roadstead_spec::wire::legacy::translate::Answer;
-use roadstead_spec::wire::negotiation::Policy;
-use roadstead_spec::wire::{Header, Limits, MessageType, Version, next_frame};
-use roadstead_spec::{GroupId, Index, NodeId, Term};
+use roadstead_net::port::PortEvent;
+use roadstead_spec::{
+    GroupId, Index, NodeId, Term,
+    wire::{
+        Header, Limits, MessageType, Version,
+        legacy::{ResultCode, translate::Answer},
+        negotiation::Policy,
+        next_frame,
+    },
+};
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;

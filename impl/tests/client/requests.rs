@@ -7,11 +7,15 @@ use roadstead::client::{
     Client, ClientOptions, Consistency, GroupClient, KvClient, KvFailure, Outcome, Rejected,
     Unknown,
 };
-use roadstead::port::{ConnId, Frame, Port, PortEvent};
-use roadstead_spec::wire::body::{ClientRequest, ClientResponse, LeaderHint, Operation, Rejection};
-use roadstead_spec::wire::negotiation::Policy;
-use roadstead_spec::wire::{ClusterId, Header, Limits};
-use roadstead_spec::{GroupId, Index, NodeId, Term};
+use roadstead_net::port::{ConnId, Frame, Port, PortEvent};
+use roadstead_spec::{
+    GroupId, Index, NodeId, Term,
+    wire::{
+        ClusterId, Header, Limits,
+        body::{ClientRequest, ClientResponse, LeaderHint, Operation, Rejection},
+        negotiation::Policy,
+    },
+};
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -76,6 +80,15 @@ fn scripted(id: u32, mut script: impl FnMut(usize) -> Act + 'static) -> Scripted
         while let Some(event) = node.events.recv().await {
             let PortEvent::ClientFrames { conn, frames } = event else { continue };
             for frame in &frames {
+                if let Header::Extended(header) = frame.header
+                    && header.message_type == roadstead_spec::wire::MessageType::Discover
+                {
+                    let mut out = Vec::new();
+                    let refusal = ClientResponse::Rejected(Rejection::NoSuchGroup);
+                    refusal.encode(NodeId(id), header.group, header.index, &mut out).unwrap();
+                    let _ = node.port.send_client(conn, out.into(), 1);
+                    continue;
+                }
                 let number = noted.borrow().len();
                 noted.borrow_mut().push(read(frame));
                 least.set(least.get().min(parts(frame).1.timeout_ms));
@@ -508,7 +521,7 @@ fn a_restarted_node_is_found_again() {
         assert_eq!(committed(group.write("1").await), "1");
         first.port.shutdown(Duration::from_secs(10)).await;
         let mut again =
-            Node::start(roadstead::port::PortOptions { listen: first.address, ..options(1) });
+            Node::start(roadstead_net::port::PortOptions { listen: first.address, ..options(1) });
         let asking = tokio::spawn(async move { group.query("2", Consistency::Stale).await });
         let (conn, frames) = again.client_frames().await;
         answer(&again.port, 1, conn, &frames[0], &Said::Done);

@@ -7,18 +7,16 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead::{
-    Command, StateMachine, StateMachineError, StateRead, StateWrite,
-    api::types::NamedAlarm,
-    config::HeaderPolicy,
-    node::Services,
-    shard::{Rejection, Response},
-    store::{
-        engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
-        open::Engines,
-        repair::reset_group,
-    },
+    Command, StateMachine, StateMachineError, StateRead, StateWrite, api::types::Alarm,
+    config::HeaderPolicy, node::Services,
 };
+use roadstead_shard::{Rejection, Response};
 use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::{
+    engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
+    open::Engines,
+    repair::reset_group,
+};
 use serde_json::json;
 use std::{
     ops::Range,
@@ -76,9 +74,9 @@ async fn differing(nodes: u32, faulty: &'static [u32]) -> Cluster {
 }
 
 /// Waits until the alarms of a node name these nodes, as outvoted or not.
-async fn until_alarms(cluster: &Cluster, node: u32, expected: &[(u32, bool)]) -> Vec<NamedAlarm> {
+async fn until_alarms(cluster: &Cluster, node: u32, expected: &[(u32, bool)]) -> Vec<Alarm> {
     until(&format!("the alarms {expected:?} on node {node}"), || async {
-        let alarms = cluster.node(NodeId(node)).handle().named_alarms().await;
+        let alarms = cluster.node(NodeId(node)).handle().alarms().await;
         let named: Vec<_> = alarms.iter().map(|alarm| (alarm.node, alarm.outvoted)).collect();
         (named == expected).then_some(alarms)
     })

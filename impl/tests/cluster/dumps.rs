@@ -12,8 +12,8 @@ use roadstead::{
     launcher::Launcher,
     node::{GroupOptions, NodeOptions, Services},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
-    trace::{DumpHeader, RING_BYTES, parse_dump_head, parse_frame, parse_record},
 };
+use roadstead_shard::trace::{DumpHeader, RING_BYTES, parse_dump_head, parse_frame, parse_record};
 use roadstead_spec::{
     GroupId, Index, NodeId,
     raft::{Effect, Event, Invariant, Message, step},
@@ -256,7 +256,7 @@ async fn a_node_that_fails_again_and_again_does_not_fill_its_disk() {
     let folder = TempDir::new().unwrap();
     let (data, place) = (folder.path().join("data"), folder.path().join("dumps"));
     fs::create_dir(&place).unwrap();
-    for number in 0..roadstead::trace::DUMPS_MAX {
+    for number in 0..roadstead_shard::trace::DUMPS_MAX {
         fs::write(place.join(format!("node-001-boot-000000-{number:02}.ring")), "an old one")
             .unwrap();
     }
@@ -271,7 +271,7 @@ async fn a_node_that_fails_again_and_again_does_not_fill_its_disk() {
     }
     until_group_failed(&group).await;
     launcher.shutdown(Duration::from_secs(1)).await.unwrap();
-    assert_eq!(paths(&place).len(), roadstead::trace::DUMPS_MAX);
+    assert_eq!(paths(&place).len(), roadstead_shard::trace::DUMPS_MAX);
     assert!(paths(&place).iter().all(|path| fs::read_to_string(path).unwrap() == "an old one"));
 }
 

@@ -9,8 +9,8 @@ use roadstead::{
     client::{Client, ClientOptions, Outcome, Rejected},
     config::HeaderPolicy::{Auto, Legacy},
     node::{GroupError, GroupOptions},
-    shard::{Rejection, Response},
 };
+use roadstead_shard::{Rejection, Response};
 use roadstead_spec::{GroupId, NodeId};
 
 /// Elections, replication, reads and forwarded writes, through every member, whichever header each

@@ -21,11 +21,11 @@ use roadstead::{
     config::Protocol,
     launcher::Group,
     node::{GroupError, GroupOptions},
-    shard::Response,
-    store::RegistryError,
 };
 use roadstead_harness::{admin, protocols};
+use roadstead_shard::Response;
 use roadstead_spec::NodeId;
+use roadstead_store::RegistryError;
 use std::time::Duration;
 use support::{Cluster, Counter, until};
 

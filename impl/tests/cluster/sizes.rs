@@ -4,12 +4,11 @@
 use super::{answer, support, until_it_holds, write_until_done};
 use crate::protocols::on_both_protocols;
 use bytes::Bytes;
-use roadstead::config::Protocol;
 use roadstead::{
     client::{Client, ClientOptions, Consistency, Outcome, Rejected, Unknown},
-    config::Limits,
-    shard::Response,
+    config::{Limits, Protocol},
 };
+use roadstead_shard::Response;
 use roadstead_spec::{GroupId, NodeId, wire::ENTRY_BYTES_MAX};
 use roadstead_tools::timing_target;
 use support::{Cluster, until};

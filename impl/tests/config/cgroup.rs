@@ -1,6 +1,6 @@
 //! The memory limit of a cgroup, read from fake `/proc` and `/sys` files.
 
-use roadstead::config::cgroup::MemoryLimit;
+use roadstead_config::cgroup::MemoryLimit;
 use std::{fs, num::NonZero};
 
 const V1: &str = "/ /cg rw shared:9 - cgroup cgroup rw,cpu,memory";

@@ -52,7 +52,8 @@ fn the_tenants_domain_is_checked_and_never_dropped() {
     let file = |domain| format!("{GOOD}[tenants]\ndomain = \"{domain}\"\n");
     let error = |domain| parse(&file(domain)).unwrap_err().to_string();
     assert!(error("*.db.example").contains("without a wildcard"));
-    assert!(error("db.example").contains("LauncherBuilder::tenant_domain"));
+    let options = roadstead::NodeOptions::from(parse(&file("db.example")).unwrap());
+    assert_eq!(options.tenant_domain.unwrap().as_str(), "db.example");
 }
 
 #[test]
@@ -108,6 +109,7 @@ fn keys_must_be_known() {
         "data = \"data\"\n",
         "data = \"data\"\ndatta = 3\n",
         "folder/n1.toml:4: datta: unknown key; allowed here: node, cluster, data, key, header, \
+         max_cluster_version, \
          zone, priority, threads, memory_bytes, copy_bytes_per_second, join, advertise, listen, \
          peer, group, etcd, route, jwt, timers, limits, storage, tls, admin, log, backup, catalog, \
          tenants",

@@ -5,7 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use roadstead::config::{KEYS, Limits, NodeConfig, Parameter, Timers, keys_of};
+use roadstead::config::{Limits, NodeConfig, Parameter, Timers};
+use roadstead_config::{KEYS, keys_of};
 
 fn docs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs")

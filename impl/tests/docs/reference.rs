@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roadstead::{
-    GroupId, GroupOptions, Launcher, NodeId, NodeOptions, access::ROUTES, api::types::ErrorCode,
-};
+use roadstead::{GroupId, GroupOptions, Launcher, NodeId, NodeOptions, api::types::ErrorCode};
+use roadstead_net::access::ROUTES;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},

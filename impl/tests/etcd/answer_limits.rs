@@ -5,9 +5,9 @@ use roadstead::{
     Rejection, Response,
     config::Protocol,
     service::kv::{RangeRequest, Request, RequestOp, SortOrder, SortTarget, TxnRequest},
-    shard::Operation,
 };
 use roadstead_harness::embedded::DEADLINE;
+use roadstead_shard::Operation;
 use roadstead_spec::wire::body::Consistency;
 
 #[tokio::test]

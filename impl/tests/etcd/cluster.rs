@@ -10,9 +10,9 @@ use crate::{
 };
 use roadstead::{
     config::{EtcdConfig, Protocol},
-    service::kv::{self, Answer, Request, SWEEP_COMMAND_MAX, SweepResponse, TXN_OPS_MAX, decode},
-    shard::Response,
+    service::kv::{self, Answer, Request, SweepResponse, TXN_OPS_MAX, decode},
 };
+use roadstead_kv::SWEEP_COMMAND_MAX;
 use roadstead_proto::{
     etcdserverpb::{
         self as pb, auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient,
@@ -20,6 +20,7 @@ use roadstead_proto::{
     },
     health::{HealthCheckRequest, health_client::HealthClient},
 };
+use roadstead_shard::Response;
 use roadstead_tools::timing_target;
 use std::time::{Duration, Instant};
 use tokio::{

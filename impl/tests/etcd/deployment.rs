@@ -8,15 +8,15 @@ use roadstead::{
     NodeId,
     config::{EtcdConfig, Protocol, Timers},
     node::NodeOptions,
-    port::Stream,
-    tls::{
-        ClientTls, TlsOptions,
-        authority::{Authority, Signed, files},
-    },
+    tls::{ClientTls, TlsOptions},
 };
 use roadstead_harness::{
     embedded::{DEADLINE, Nodes},
     protocols,
+};
+use roadstead_net::{
+    port::Stream,
+    tls::authority::{Authority, Signed, files},
 };
 use std::{
     fs,

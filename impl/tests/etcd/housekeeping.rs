@@ -3,7 +3,7 @@
 
 use crate::{
     protocols::{self, on_both_protocols},
-    support::{Cluster, get, put, refusal, routes, until},
+    support::{Cluster, get, put, routes, until},
 };
 use roadstead::{
     NodeId,
@@ -104,7 +104,7 @@ async fn folders_shrink_after_a_compaction(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-/// Goal: the limit is that of the documents, but only once all members are known to share it.
+/// Goal: the limit is that of the documents, also while a member has not connected.
 async fn a_deletion_takes_as_many_keys_as_the_limit_says(protocol: Protocol) {
     let mut cluster = cluster(protocol, None).await;
     let (asked, away) = (NodeId(1), NodeId(2));
@@ -121,10 +121,7 @@ async fn a_deletion_takes_as_many_keys_as_the_limit_says(protocol: Protocol) {
     cluster.start_node(asked).await;
     let kv = cluster.kv(asked).await;
     until("a read", || async { kv.clone().range(get("k0")).await.ok() }).await;
-    let delete = || async { kv.clone().delete_range(delete_all()).await };
-    assert!(refusal(delete().await).contains("too many keys"));
-    cluster.start_node(away).await;
-    let deleted = until("the deletion", || async { delete().await.ok() }).await;
+    let deleted = kv.clone().delete_range(delete_all()).await.unwrap();
     assert_eq!(deleted.into_inner().deleted, 100_000);
     cluster.shutdown().await;
 }

@@ -5,14 +5,11 @@ use crate::{
     recorded,
     support::{Alone, Cluster, NODES, ROUTED, connect, get, group, put, routes, until, with},
 };
-use roadstead::{
-    NodeId,
-    config::Protocol,
-    shard::{Operation, Trouble},
-};
+use roadstead::{NodeId, config::Protocol};
 use roadstead_harness::embedded::DEADLINE;
 use roadstead_kv::{HeldLease, KvError, NodeRequest, decode};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, lease_client::LeaseClient};
+use roadstead_shard::{Operation, Trouble};
 use roadstead_spec::{Index, wire::body::Consistency};
 use roadstead_tools::timing_target;
 use std::{
@@ -153,7 +150,12 @@ async fn leases_outlive_leaders_and_never_expire_early(protocol: Protocol) {
 async fn routed_lease(cluster: &Cluster, node: NodeId) -> HeldLease {
     let bytes = NodeRequest::Leases(vec![7]).encode();
     let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
-    let answer = cluster.node(node).handle().request_as_node(None, group(3), query, DEADLINE).await;
+    let answer = cluster
+        .node(node)
+        .handle()
+        .internal()
+        .request_as_node(None, group(3), query, DEADLINE)
+        .await;
     let held: Result<Vec<HeldLease>, KvError> = decode(&answer.answer().unwrap()).unwrap();
     held.unwrap()[0]
 }
@@ -228,7 +230,7 @@ async fn a_renewal_reaches_a_group_that_its_node_is_still_copying() {
     let goal = members.unchanged().with_learner(joiner.0).goal();
     node.change_members(group(3), Index(members.index), &goal).await.unwrap();
     let copying = || {
-        let condition = cluster.node(joiner).handle().condition(group(3));
+        let condition = cluster.node(joiner).handle().internal().condition(group(3));
         condition.filter(|it| it.trouble == Some(Trouble::Recovering))
     };
     until("the replica to lag", || async { copying()?.leader }).await;
@@ -324,7 +326,7 @@ async fn every_node_reports_the_remaining_ttl_of_the_leader() {
             .ttl
     };
     let lead = async |cluster: &Cluster| {
-        let knows = |node| cluster.node(node).handle().condition(group(1))?.leader;
+        let knows = |node| cluster.node(node).handle().internal().condition(group(1))?.leader;
         until("the transfer", || async {
             cluster.node(knows(leader)?).handle().lead(group(1), leader).await.ok()?;
             (knows(follower)? == leader).then_some(())

@@ -1,13 +1,9 @@
 //! The member list can be followed, and etcd's recipes change it.
 
 use crate::support::{Alone, Cluster, ROUTED, connect, get, pairs, put, until};
-use roadstead::{
-    Launcher, NodeId,
-    config::Protocol,
-    node::NodeOptions,
-    tls::{TlsOptions, authority::Authority},
-};
+use roadstead::{Launcher, NodeId, config::Protocol, node::NodeOptions, tls::TlsOptions};
 use roadstead_harness::{admin, cluster as processes};
+use roadstead_net::tls::authority::Authority;
 use roadstead_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
 use roadstead_tools::free_address;
 use serde_json::json;

@@ -135,7 +135,7 @@ async fn a_client_goes_on_at_its_node_while_the_group_moves_away_and_back() {
         let mut watch = client.watch("a").await;
         client.put("a").await.unwrap();
         assert_eq!(next_key(&mut watch).await, "a");
-        assert!(cluster.node(ONE).handle().is_ready());
+        assert!(cluster.node(ONE).handle().internal().is_ready());
     }
     cluster.shutdown().await;
 }

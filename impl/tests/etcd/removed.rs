@@ -44,7 +44,7 @@ async fn remove(cluster: &Cluster, node: NodeId) {
     let request = pb::MemberRemoveRequest { id: node.0.into() };
     ClusterClient::new(cluster.channel(other).await).member_remove(request).await.unwrap();
     let handle = cluster.node(node).handle();
-    until("the removal", || async { handle.has_left().then_some(()) }).await;
+    until("the removal", || async { handle.internal().has_left().then_some(()) }).await;
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ async fn refuses(cluster: &Cluster, node: NodeId, key: &str, reason: &str) {
     let client = Client::at(cluster, node).await;
     until(reason, || async {
         let refused = refusal(client.kv().range(get(key)).await);
-        let alarms = cluster.node(node).handle().named_alarms().await;
+        let alarms = cluster.node(node).handle().alarms().await;
         let is_raised = alarms.iter().any(|it| it.kind == "routes" && it.reason.contains(reason));
         (is_raised && refused.starts_with("Unavailable") && refused.contains(reason)).then_some(())
     })

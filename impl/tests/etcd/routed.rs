@@ -8,12 +8,12 @@ use roadstead::{
     NodeId,
     config::{EtcdConfig, Protocol},
     service::kv::{self, Asker, AuthRequest, AuthResponse, ImportRequest, ROOT},
-    shard::{Operation, Rejection, Response},
 };
 use roadstead_proto::{
     etcdserverpb as pb,
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
+use roadstead_shard::{Operation, Rejection, Response};
 use roadstead_spec::{
     Index,
     raft::{Goal, NodeSet},
@@ -53,12 +53,11 @@ async fn auth(cluster: &Cluster, id: i32, request: AuthRequest) -> AuthResponse 
     }
 }
 
-/// Turns users on in one group as release 0.2 does; root's token.
+/// Turns users on in one group with a key that others may know, as from a backup; root's token.
 async fn old_users(cluster: &Cluster, id: i32) -> Option<String> {
-    let password = Some(bcrypt::hash(PASSWORD, 4).unwrap());
-    auth(cluster, id, AuthRequest::AddUser { name: ROOT.into(), password }).await;
-    auth(cluster, id, AuthRequest::GrantRole { user: ROOT.into(), role: ROOT.into() }).await;
-    auth(cluster, id, AuthRequest::Enable { secret: [id as u8; 32] }).await;
+    let root = (ROOT.into(), Some(bcrypt::hash(PASSWORD, 4).unwrap()), vec![ROOT.into()]);
+    let users = roadstead_kv::restore::users(vec![root], vec![], 3, Some([id as u8; 32]));
+    auth(cluster, id, AuthRequest::Install(users.unwrap())).await;
     Some(auth(cluster, id, AuthRequest::Login(ROOT.into())).await.login.unwrap().token)
 }
 
@@ -301,10 +300,10 @@ async fn a_token_from_a_node_without_a_member_lasts() {
     }
 }
 
-/// Method: group 1 has users as release 0.2 leaves them, and group 9 as a restore does.
+/// Method: the default group and an unrouted one have users as a restore leaves them.
 #[tokio::test]
 #[ignore = "step slow-tests"]
-async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
+async fn a_key_that_others_may_know_is_replaced_while_a_member_is_down() {
     let mut cluster = start(PATIENT, &[(1, &[1, 2, 3]), (9, &[1])], routes(1, &[])).await;
     for node in NODES {
         cluster.stop_node(node).await;
@@ -318,10 +317,6 @@ async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
     until("a new key", || async { restored.put("a").await.err() }).await;
     assert_eq!(refusal(restored.put("a").await), INVALID);
     restored.login(ROOT).await.put("a").await.unwrap();
-    root.add_user("ann").await.unwrap();
-    root.put("a").await.expect("node 3 has not said what it knows");
-
-    cluster.start_node(NODES[2]).await;
     until("a new key", || async { root.put("a").await.err() }).await;
     assert_eq!(refusal(root.put("a").await), INVALID);
     let root = root.login(ROOT).await;
@@ -331,7 +326,7 @@ async fn a_key_that_others_may_know_is_replaced_when_all_members_can_take_it() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_member_keeps_the_key_until_it_has_met_all_members() {
+async fn a_node_without_a_member_replaces_the_key_while_a_member_is_down() {
     let mut cluster = start(PATIENT, &[(1, &[1])], routes(1, &[])).await;
     let learner = Goal { voters: NodeSet::of(ONE), learners: NodeSet::of(NODES[2]) };
     Client::at(&cluster, ONE).await.put("a").await.unwrap();
@@ -345,12 +340,27 @@ async fn a_node_without_a_member_keeps_the_key_until_it_has_met_all_members() {
     let far = Client::at(&cluster, NODES[1]).await;
     let root = Client { token: old_users(&cluster, 1).await, ..far };
     root.login(ROOT).await;
-    root.put("a").await.expect("node 3 has not said what it knows");
-
-    cluster.start_node(NODES[2]).await;
-    let node = cluster.node(NODES[1]).handle();
-    until("node 3's hello", || async { node.peers_met().await.remove(&NODES[2]) }).await;
-    root.login(ROOT).await;
     assert_eq!(refusal(root.put("a").await), INVALID);
+    cluster.shutdown().await;
+}
+
+/// Method: no node's etcd API has a part in turning the users on.
+#[tokio::test]
+async fn a_new_group_is_strict_from_its_first_user_on() {
+    let cluster = start(PATIENT, &[(1, &[1]), (9, &[1])], routes(1, &[])).await;
+    command(&cluster, 9, kv::Request::Put(kv::PutRequest::new("a", ""))).await;
+    let ann = ("ann".into(), None, vec![]);
+    let users = roadstead_kv::restore::users(vec![ann], vec![], 1, Some([9; 32])).unwrap();
+    let node = cluster.node(ONE).handle();
+    let write = |request: kv::Request, asker| {
+        node.request(group(9), Operation::Write(request.encode_for(&asker)), PATIENT)
+    };
+    let (_, sweep) = tokio::join!(
+        biased;
+        write(kv::Request::Auth(AuthRequest::Install(users)), Asker::Node),
+        write(kv::Request::Sweep, Asker::Certificate("ann".into())),
+    );
+    let sweep: kv::Answer = kv::decode(&sweep.answer().unwrap()).unwrap();
+    assert_eq!(sweep, Err(kv::KvError::Auth(kv::AuthError::Denied)));
     cluster.shutdown().await;
 }

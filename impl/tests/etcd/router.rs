@@ -90,7 +90,7 @@ async fn serves_through_node_two(learners: &[NodeId]) {
     assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
     root.grant(7, 600).await.unwrap();
     assert_eq!(root.renew(7).await.unwrap(), 600);
-    assert!(nodes.node(THREE).handle().ping(ONE).await.is_err());
+    assert!(nodes.node(THREE).handle().internal().ping(ONE).await.is_err());
     nodes.shutdown().await;
 }
 
@@ -141,7 +141,7 @@ async fn watch_while_losing_detour(
     let lose_detour = until("the detour to end", || async {
         // A member that lets a request time out no longer serves as the detour.
         let _ = hasty.barrier().await;
-        (!nodes.node(THREE).handle().has_detour(group(1))).then_some(())
+        (!nodes.node(THREE).handle().internal().has_detour(group(1))).then_some(())
     });
     tokio::join!(client.create_watch(WATCHED), valve.while_holding(lose_detour)).0
 }
@@ -191,7 +191,7 @@ async fn with_removed_replica() -> (Nodes, Valve) {
     set_learners(&nodes, NodeSet::of(THREE)).await;
     until("a replica", || async { third.group(group(1)).await?.barrier().await.ok() }).await;
     set_learners(&nodes, NodeSet::new()).await;
-    until("the removal", || async { third.handle().condition(group(1))?.trouble }).await;
+    until("the removal", || async { third.handle().internal().condition(group(1))?.trouble }).await;
     let unseen = pb::DeleteRangeRequest { key: UNSEEN.into(), ..Default::default() };
     at_leader.kv().delete_range(unseen).await.unwrap();
     (nodes, valve)
@@ -199,7 +199,7 @@ async fn with_removed_replica() -> (Nodes, Valve) {
 
 async fn set_learners(nodes: &Nodes, learners: NodeSet) {
     let leader = nodes.node(ONE).handle();
-    let on = leader.condition(group(1)).unwrap().configured_at;
+    let on = leader.internal().condition(group(1)).unwrap().configured_at;
     let goal = Goal { voters: NodeSet::of(ONE), learners };
     leader.change_members(group(1), on, &goal).await.unwrap();
 }

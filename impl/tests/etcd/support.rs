@@ -155,7 +155,7 @@ impl Cluster {
     /// Waits until a node has no alarm, so that it serves all keys.
     pub(crate) async fn settled(&self, id: NodeId) {
         let node = self.node(id).handle();
-        until("no alarm", || async { node.named_alarms().await.is_empty().then_some(()) }).await;
+        until("no alarm", || async { node.alarms().await.is_empty().then_some(()) }).await;
     }
 
     pub(crate) fn url(&self, id: NodeId) -> String {

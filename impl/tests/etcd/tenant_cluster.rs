@@ -11,12 +11,13 @@ use roadstead::{
     GroupId, NodeId,
     config::{EtcdConfig, Protocol, Timers},
     node::NodeOptions,
-    tls::{ClientTls, TenantCertificate, authority},
+    tls::{ClientTls, TenantCertificate},
 };
 use roadstead_harness::{
     embedded::{DEADLINE, Nodes},
     protocols,
 };
+use roadstead_net::tls::authority;
 use roadstead_spec::cluster::{Certificate, TenantChange, TenantRequest, TenantSettings};
 use std::{net::SocketAddr, time::Duration};
 use tokio::{sync::oneshot, task::JoinHandle, time::sleep};

@@ -8,10 +8,7 @@ use crate::{
     tenant_cluster::TenantCluster,
     watch,
 };
-use roadstead::{
-    config::{EtcdConfig, Protocol},
-    shard::Operation,
-};
+use roadstead::config::{EtcdConfig, Protocol};
 use roadstead_harness::embedded::DEADLINE;
 use roadstead_kv::NodeRequest;
 use roadstead_proto::{
@@ -22,6 +19,7 @@ use roadstead_proto::{
     v3electionpb::{LeaderRequest, election_client::ElectionClient},
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
+use roadstead_shard::Operation;
 use roadstead_spec::tenant::Denial;
 use std::time::Duration;
 use tokio::{task::JoinSet, time::timeout};
@@ -77,7 +75,8 @@ async fn a_revocation_ends_streams_despite_a_stale_catalog(protocol: Protocol) {
     until("both locks to wait", queue).await;
 
     let node = cluster.nodes.node(tenant.member).handle();
-    let read = || node.with_catalog(|it| it.intent.tenant("acme").unwrap().1.policy.clone());
+    let read =
+        || node.internal().with_catalog(|it| it.intent.tenant("acme").unwrap().1.policy.clone());
     let mut policy = read().unwrap();
     policy.version += 1;
     policy.certificates.clear();

@@ -227,7 +227,7 @@ fn a_group_that_is_created_for_a_restore_stays_closed_across_restarts() {
 
 #[test]
 fn what_is_wrong_is_refused_before_anything_is_written() {
-    let mut cluster = Cluster::new(&[1], "").start_steady();
+    let cluster = Cluster::new(&[1], "").start_steady();
     let (good, _) = saved(&cluster);
     let (whole, bad) = (fs::read(&good).unwrap(), file(&cluster, "bad"));
     let mut flipped = whole.clone();
@@ -261,11 +261,22 @@ fn what_is_wrong_is_refused_before_anything_is_written() {
         "{full:?}"
     );
     assert!(!Path::new(&format!("{good}.part")).exists());
+    assert_eq!(fs::read(&good).unwrap(), whole, "it has not replaced the good one");
+}
 
+/// Only a catalog could tell that the silent node has no further group.
+#[test]
+fn without_a_catalog_a_save_is_incomplete_while_a_node_is_down() {
+    let mut cluster = Cluster::new(&[1], "").without_catalog();
+    cluster.start_all();
+    let good = file(&cluster, "all.backup");
+    cluster.does("kv put a b");
+    cluster.does(&format!("backup save {good}"));
+    let whole = fs::read(&good).unwrap();
     let follower = cluster.follower(1);
     cluster.node(follower).kill();
     cluster.refuses(&format!("backup save {good}"), &format!("node {follower} did not respond"));
-    assert_eq!(fs::read(&good).unwrap(), whole, "neither has replaced the good one");
+    assert_eq!(fs::read(&good).unwrap(), whole, "it has not replaced the good one");
     cluster.refuses(&format!("backup restore {good}.incomplete --to 9"), "--allow-incomplete");
     cluster.does(&format!("backup save {good} --without-node {follower}"));
 }

@@ -4,6 +4,7 @@ use crate::{
     admin,
     cluster::{Cluster, roadstead, until},
 };
+use roadstead_harness::catalog::CATALOG;
 use serde_json::{Value, json};
 use std::{
     io::Read,
@@ -15,18 +16,18 @@ fn value(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.does(&format!("{line} --json"))).unwrap()
 }
 
-fn start(groups: &[i32]) -> Cluster {
-    let cluster = Cluster::new(groups, "").start_steady();
+fn without_catalog(groups: &[i32]) -> Cluster {
+    let cluster = Cluster::new(groups, "").without_catalog().start_steady();
     cluster.wait_until_connected();
     cluster
 }
 
-/// Three nodes, a key in group 1, and the id of their catalog.
-fn adopted() -> (Cluster, i32) {
-    let cluster = start(&[1]);
+/// Three nodes, and a key in group 1.
+fn with_key() -> Cluster {
+    let cluster = Cluster::new(&[1], "").start_steady();
+    cluster.wait_until_connected();
     cluster.does("kv put key kept --group 1");
-    let catalog = value(&cluster, "cluster adopt --yes")["catalog"].as_i64().unwrap();
-    (cluster, catalog as i32)
+    cluster
 }
 
 fn add_with_key(cluster: &Cluster, group: i32, members: &str) {
@@ -58,7 +59,7 @@ fn wait_until_paused(cluster: &Cluster) {
 
 #[test]
 fn adopt_needs_all_nodes_and_moves_nothing() {
-    let mut cluster = start(&[]);
+    let mut cluster = without_catalog(&[]);
     add_with_key(&cluster, 2, "3");
     assert!(cluster.does("cluster adopt").contains("would create the catalog, and pin 1"));
     cluster.node(3).kill();
@@ -78,7 +79,7 @@ fn adopt_needs_all_nodes_and_moves_nothing() {
 
 #[test]
 fn commands_take_ranges_and_name_what_blocks_them() {
-    let (cluster, _) = adopted();
+    let cluster = with_key();
     assert!(cluster.does("group add 2..4 --replicas 1").contains("3 added"));
     cluster.does("kv put key kept --group 3");
     cluster.does("cluster pause");
@@ -88,6 +89,7 @@ fn commands_take_ranges_and_name_what_blocks_them() {
     assert_eq!(cluster.does("group members 2..9").matches(": 1, 2, 3").count(), 3);
     let file = cluster.nodes[0].folder.join("backup").display().to_string();
     cluster.does(&format!("backup save {file} --group 2..3"));
+    cluster.refuses("group remove 3..9", "this deletes 2 groups");
     assert!(cluster.does("group remove 3..9 --yes").contains("2 removed"));
     assert!(cluster.nodes.iter().all(|it| it.group(3).is_none()));
     cluster.does(&format!("backup restore {file} --group 3..9 --generation 2"));
@@ -100,14 +102,14 @@ fn commands_take_ranges_and_name_what_blocks_them() {
 #[test]
 #[ignore = "step slow-tests"]
 fn a_catalog_without_a_quorum_stops_only_changes_and_can_be_recovered() {
-    let (mut cluster, catalog) = adopted();
+    let mut cluster = with_key();
     add_with_key(&cluster, 2, "1");
     cluster.kill_all();
     cluster.node(1).start();
     cluster.node(1).wait_until_up();
     cluster.refuses("group remove 2 --yes", "the catalog has no quorum");
     cluster.does("kv put other value --group 2");
-    cluster.does(&format!("group recover {catalog} --lost 2,3 --yes"));
+    cluster.does(&format!("group recover {CATALOG} --lost 2,3 --yes"));
     wait_until_paused(&cluster);
     assert_kept(&cluster, &[2]);
 }
@@ -115,10 +117,10 @@ fn a_catalog_without_a_quorum_stops_only_changes_and_can_be_recovered() {
 #[test]
 #[ignore = "step slow-tests"]
 fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
-    let (mut cluster, catalog) = adopted();
+    let mut cluster = with_key();
     add_with_key(&cluster, 2, "1");
     add_with_key(&cluster, 3, "1,2,3");
-    for group in [1, 3, catalog] {
+    for group in [1, 3, CATALOG] {
         until("equal replicas", || {
             cluster.command(&format!("group digest {group}")).0.then_some(())
         });
@@ -148,7 +150,7 @@ fn the_advice_of_node_remove_recovers_all_groups_from_the_loss_of_two_nodes() {
 #[test]
 #[ignore = "step slow-tests"]
 fn removing_a_running_node_advises_stopping_it() {
-    let (mut cluster, _) = adopted();
+    let mut cluster = with_key();
     (0..3).for_each(|_| grow(&mut cluster));
     let advises_stopping = |cluster: &Cluster, line: &str| {
         let options = ["--timeout", "30", "--endpoints", cluster.endpoint(5)];
@@ -165,10 +167,10 @@ fn removing_a_running_node_advises_stopping_it() {
 #[test]
 #[ignore = "step slow-tests"]
 fn a_lost_catalog_is_rebuilt_from_the_copies() {
-    let (cluster, catalog) = adopted();
+    let cluster = with_key();
     cluster.does("group set 1 --replicas 3 --private");
     cluster.refuses("cluster adopt --rebuild --yes", "the catalog has a quorum");
-    cluster.does(&format!("group remove {catalog} --yes"));
+    cluster.does(&format!("group remove {CATALOG} --yes"));
     assert!(cluster.does("cluster adopt --rebuild --yes").contains("moves are paused"));
     assert!(cluster.does("group show 1").contains("placed on 1, 2, 3; private"));
     cluster.does("cluster resume");
@@ -179,7 +181,7 @@ fn a_lost_catalog_is_rebuilt_from_the_copies() {
 #[test]
 #[ignore = "step slow-tests"]
 fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
-    let (mut cluster, _) = adopted();
+    let mut cluster = with_key();
     let file = cluster.nodes[0].folder.join("backup").display().to_string();
     cluster.does("group add 2 --replicas 3 --public");
     cluster.does("operator add olga --certificate");
@@ -196,13 +198,13 @@ fn a_restore_into_an_empty_cluster_brings_the_catalog_back() {
 
 #[test]
 fn a_catalog_from_an_old_backup_reports_newer_groups() {
-    let (cluster, catalog) = adopted();
+    let cluster = with_key();
     let file = cluster.nodes[0].folder.join("backup").display().to_string();
-    assert!(cluster.does(&format!("group show {catalog}")).contains("roadstead.catalog"));
-    cluster.does(&format!("backup save {file} --group {catalog}"));
+    assert!(cluster.does(&format!("group show {CATALOG}")).contains("roadstead.catalog"));
+    cluster.does(&format!("backup save {file} --group {CATALOG}"));
     add_with_key(&cluster, 2, "1,2");
     cluster.refuses(&format!("backup restore {file}"), "is not empty");
-    cluster.does(&format!("group remove {catalog} --yes"));
+    cluster.does(&format!("group remove {CATALOG} --yes"));
     cluster.does(&format!("backup restore {file} --generation 2"));
     wait_until_paused(&cluster);
     until("the report", || {
@@ -217,7 +219,7 @@ fn a_catalog_from_an_old_backup_reports_newer_groups() {
 
 #[test]
 fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
-    let (mut cluster, _) = adopted();
+    let mut cluster = with_key();
     grow(&mut cluster);
     // The pause ensures that nothing has moved when the command dies.
     cluster.does("cluster pause");
@@ -245,25 +247,9 @@ fn a_killed_command_cancels_nothing_and_a_removed_node_stays_out() {
 
 #[test]
 #[ignore = "step slow-tests"]
-fn commands_approve_and_delete_for_pbft_groups() {
-    let mut cluster = Cluster::pbft(&[1], "").start_steady();
-    grow(&mut cluster);
-    cluster.does("kv put key kept --group 1");
-    cluster.does("cluster adopt --yes");
-    let said = cluster.does("node remove 4 --moves 2");
-    assert!(said.contains("group 1: moved from 1, 2, 3, 4 to 1, 2, 3, 5"), "{said}");
-    cluster.node(4).kill();
-    assert_kept(&cluster, &[1]);
-    cluster.does("group remove 1 --yes");
-    assert!(cluster.nodes.iter().all(|it| it.group(1).is_none()));
-}
-
-#[test]
-#[ignore = "step slow-tests"]
 fn a_command_waits_for_a_hung_endpoint_only_once() {
-    let mut cluster = Cluster::new(&[1], "[tenants]\ndomain = \"db.test\"").start_steady();
+    let mut cluster = Cluster::new(&[1], "").start_steady();
     cluster.wait_until_connected();
-    cluster.does("cluster adopt --yes");
     let dir = cluster.node(1).folder.display().to_string();
     cluster.does("tenant create acme --public");
     cluster.does(&format!("tenant backup acme {dir}/acme.db"));
@@ -298,7 +284,7 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
 
 #[test]
 fn the_advice_after_a_replacement_by_a_missing_node_works() {
-    for mut cluster in [start(&[1]), adopted().0] {
+    for mut cluster in [without_catalog(&[1]), with_key()] {
         let new = cluster.add_node("");
         let address = cluster.endpoint(new).to_owned();
         cluster

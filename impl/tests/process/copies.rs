@@ -8,9 +8,9 @@ use crate::{
 use roadstead::{
     client::Consistency,
     service::kv::{PutRequest, RangeRequest},
-    store::{Expected, Store, Submission, format::read_identity},
 };
-use roadstead_spec::{NodeId, watermark::FEATURE_WATERMARKS};
+use roadstead_spec::NodeId;
+use roadstead_store::{Expected, Store, Submission, format::read_identity};
 use rustix::process::Signal;
 use std::{fs, path::Path, time::Duration};
 
@@ -176,14 +176,14 @@ pub(crate) fn copy_while_running(node: &mut Node) -> std::path::PathBuf {
     backup
 }
 
-/// The same with watermarks that pass every handshake, as any copy does with peers of release 0.3.
+/// The same with watermarks that pass every handshake.
 pub(crate) fn undetectable_copy(node: &mut Node) -> std::path::PathBuf {
     let backup = copy_while_running(node);
     let identity = read_identity(&backup).unwrap().unwrap();
     let expected = Expected { cluster: identity.cluster, node: identity.node };
     let mut store = Store::open(&backup, expected).unwrap();
     for peer in [1, 2, 3].map(NodeId) {
-        store.storage.watermarks().lock().connect(peer, FEATURE_WATERMARKS);
+        store.storage.watermarks().lock().connect(peer);
     }
     store.storage.turn(&mut vec![Submission::of_nobody()]).unwrap();
     backup
@@ -372,19 +372,16 @@ fn a_pbft_group_in_the_files_needs_no_new_key_for_a_disk_replaced_earlier() {
 /// status says so, and what it advises brings back what the third one has. Method: two disks are
 /// lost at once.
 #[test]
+#[ignore = "step slow-tests"]
 fn two_members_that_forgot_wait_for_the_operator() {
-    let mut cluster = Cluster::start(&[1], "");
-    done(&cluster, &["group", "add", "9", "--members", "1,2,3", "--consensus-protocol", "raft"]);
-    cluster.groups.push(9);
-    cluster.wait_for_leaders();
+    let mut cluster = Cluster::start(&[9], "");
     done(&cluster, &["kv", "put", "hello", "nine", "--group", "9"]);
     cluster.wait_until_level();
+    cluster.give_up_tenant();
     cluster.node(1).kill();
     cluster.node(2).kill();
     replace_disk(cluster.node(1));
     replace_disk(cluster.node(2));
-    let add = ["group", "add", "9", "--members", "1,2,3", "--consensus-protocol", "raft"];
-    done(&cluster, &add);
     for (id, other) in [(1, 2), (2, 1)] {
         until("the members to wait for each other", || {
             let status = cluster.nodes[id - 1].group(9)?;
@@ -398,8 +395,10 @@ fn two_members_that_forgot_wait_for_the_operator() {
     let file = file.to_str().unwrap();
     let save = ["kv", "save", file, "--group", "9", "--consistency", "stale", "--endpoints"];
     assert!(roadstead(&[&save[..], &[cluster.endpoint(3)]].concat()).status.success());
+    cluster.does("cluster adopt --rebuild --yes");
+    cluster.does("cluster resume");
     done(&cluster, &["group", "remove", "9", "--yes"]);
-    done(&cluster, &[&add[..], &["--generation", "2"]].concat());
+    cluster.does("group add 9 --members 1,2,3 --consensus-protocol raft --generation 2");
     cluster.leader(9);
     done(&cluster, &["kv", "restore", file, "--group", "9"]);
     let kv = kv(&cluster.client(Duration::from_secs(20)), 9);

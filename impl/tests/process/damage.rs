@@ -5,7 +5,7 @@ use crate::{
     cluster::{Cluster, Node, roadstead},
     writers::Load,
 };
-use roadstead::store::{
+use roadstead_store::{
     engine::{Batch, Durability, Engine, Space},
     segments::{self, SegmentEngine},
 };

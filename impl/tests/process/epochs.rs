@@ -82,6 +82,7 @@ fn a_lost_disk_an_old_one_and_a_new_key_come_back_by_one_command() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn owners_approve_one_by_one_and_see_who_is_missing() {
     let (mut cluster, mut load) = under_load("");
     grow(&mut cluster);
@@ -108,15 +109,16 @@ fn owners_approve_one_by_one_and_see_who_is_missing() {
     until("the change", || {
         on(5, "--own").starts_with("group 1: 1, 2, 3, 5\nPBFT epoch 1\n").then_some(())
     });
-    until("node 1 to forget node 4", || {
-        let forget = ["node", "forget", "4", "--own", "--endpoints", cluster.endpoint(1)];
-        roadstead(&forget).status.success().then_some(())
-    });
     cluster.node(4).kill();
     let with_dead = format!("{},{}", cluster.endpoint(2), cluster.endpoint(4));
     let refused = roadstead(&["node", "forget", "4", "--own", "--endpoints", &with_dead]);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("leave out those that are down"));
-    assert!(cluster.node(1).peer(4).is_none() && cluster.node(2).peer(4).is_some());
+    assert!(cluster.node(2).peer(4).is_some());
+    until("node 1 to forget node 4", || {
+        let forget = ["node", "forget", "4", "--own", "--endpoints", cluster.endpoint(1)];
+        roadstead(&forget).status.success().then_some(())
+    });
+    assert_eq!(cluster.node(1).peer(4), None);
     load.acknowledged(10);
     load.stop();
     load.check_all();
@@ -136,7 +138,7 @@ fn placement_moves_members_only_to_nodes_with_keys() {
     cluster.node(keyless).start();
     cluster.does(&format!("node address {keyless} {}", cluster.endpoint(keyless)));
     cluster.wait_until_connected();
-    cluster.refuses("node remove 4", "nodes have no signing key");
+    cluster.refuses("node remove 4", "add a node (for pbft, with a `key`)");
     grow(&mut cluster);
     cluster.wait_until_connected();
     cluster.node(4).kill();
@@ -158,7 +160,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
     let restore = format!("backup restore {file} --group 1 --to 2");
     let lacking = "key of node 5 is missing or different on node 1, 2, 3";
     cluster.refuses("group add 2 --members 1,2,3,5", lacking);
-    cluster.refuses("group add 2 --replicas 5", lacking);
+    cluster.refuses("group add 2 --replicas 5", "for pbft, each other's keys");
     cluster.refuses(&format!("{restore} --members 1,2,3,5"), lacking);
     cluster.node(5).kill();
     let on_raft = format!("{restore} --members 1,2,5 --consensus-protocol raft");
@@ -202,8 +204,9 @@ fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
         let advice = format!("group remove {id} --only-on 4 --yes");
         let again = format!("{add} --generation 3 --endpoints {}", cluster.endpoint(1));
         let refused = roadstead(&Vec::from_iter(again.split(' ')));
-        assert!(String::from_utf8_lossy(&refused.stdout).contains(&advice), "{refused:?}");
+        assert!(String::from_utf8_lossy(&refused.stderr).contains(&advice), "{refused:?}");
         cluster.does(&advice);
-        cluster.does(&format!("{add} --generation 3"));
+        let add = format!("{add} --generation 3");
+        until("the controller to try again", || cluster.command(&add).0.then_some(()));
     }
 }

@@ -1,5 +1,5 @@
 //! A group begins on node 1 alone and grows. Then node 1 forgets that, and could lead alone again.
-//! Its file names no peers.
+//! Its file names no peers. It also founds the catalog alone.
 
 use crate::{
     admin,
@@ -15,8 +15,8 @@ const IN_FILE: &str =
 
 /// Steps that these tests share.
 trait Founding {
-    /// Three running nodes. `extra` is added to the file of node 1.
-    fn with_founder(extra: &str) -> Self;
+    /// Starts the three nodes. `extra` is added to the file of node 1.
+    fn start_with_founder(self, extra: &str) -> Self;
     /// Runs a command against one node; what it prints, if it succeeds.
     fn at(&self, node: u32, line: &str) -> Option<String>;
     fn put_at(&self, node: u32, key: &str, value: &str);
@@ -28,17 +28,19 @@ trait Founding {
 }
 
 impl Founding for Cluster {
-    fn with_founder(extra: &str) -> Self {
-        let mut cluster = Self::new(&[], "");
-        let file = fs::read_to_string(cluster.nodes[0].config()).unwrap();
-        let alone = file.split("[[peer]]").next().unwrap();
-        fs::write(cluster.nodes[0].config(), alone.to_owned() + extra).unwrap();
-        for node in &mut cluster.nodes {
+    fn start_with_founder(mut self, extra: &str) -> Self {
+        for node in &mut self.nodes {
+            let file = fs::read_to_string(node.config()).unwrap();
+            let mut file = file.replace("founders = [1, 2, 3]", "founders = [1]");
+            if node.id == 1 {
+                file = file.split("[[peer]]").next().unwrap().to_owned() + extra;
+            }
+            fs::write(node.config(), file).unwrap();
             node.start();
             node.wait_until_up();
         }
-        cluster.groups.push(9);
-        cluster
+        self.groups.push(9);
+        self
     }
 
     fn at(&self, node: u32, line: &str) -> Option<String> {
@@ -76,9 +78,10 @@ impl Founding for Cluster {
     }
 }
 
+/// A catalog would know the group, so only a cluster without one adds it a second time.
 #[test]
 fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
-    let mut cluster = Cluster::with_founder("");
+    let mut cluster = Cluster::new(&[], "").without_catalog().start_with_founder("");
     cluster.at(1, ADD).unwrap();
     cluster.grow_to(&[2, 3]);
     cluster.kill_all();
@@ -95,7 +98,7 @@ fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
 
 #[test]
 fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
-    let mut cluster = Cluster::with_founder(IN_FILE);
+    let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     cluster.grow_to(&[2, 3]);
     cluster.node(1).kill();
     fs::remove_dir_all(cluster.node(1).data()).unwrap();
@@ -121,7 +124,7 @@ fn a_wiped_founder_stays_fenced_until_it_is_replaced() {
 
 /// Node 1 has written alone from a copy, and nothing but its history gives it away.
 fn diverged(others: &[u32]) -> Cluster {
-    let mut cluster = Cluster::with_founder(IN_FILE);
+    let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     for id in others {
         cluster.at(1, &format!("node address {id} {}", cluster.endpoint(*id))).unwrap();
     }
@@ -169,7 +172,7 @@ fn a_second_history_is_set_aside_in_a_backup() {
 /// The followers still take node 1 for their leader: their election timeout outlasts the test.
 #[test]
 fn followers_ask_no_leader_that_has_restarted_on_a_copy() {
-    let mut cluster = Cluster::with_founder(IN_FILE);
+    let mut cluster = Cluster::new(&[], "").start_with_founder(IN_FILE);
     for node in &mut cluster.nodes[1..] {
         node.kill();
         let file = fs::read_to_string(node.config()).unwrap();
@@ -205,6 +208,7 @@ fn a_founder_yields_to_the_one_voter_that_it_has_forgotten() {
 
 /// Two pairs of three voters have written in turn: node 3 was a copy from before the first write.
 #[test]
+#[ignore = "step slow-tests"]
 fn members_that_cannot_tell_who_is_right_both_refuse() {
     let mut cluster = Cluster::start(&[9], "");
     cluster.wait_until_level();

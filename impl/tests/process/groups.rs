@@ -9,9 +9,9 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     client::{KvFailure, Rejected},
     service::kv::PutRequest,
-    store::{Expected, Store, Submission, Write, check::check},
 };
 use roadstead_spec::{GroupId, Index};
+use roadstead_store::{Expected, Store, Submission, Write, check::check};
 use std::{path::Path, process::Output, time::Duration};
 
 /// Cuts the log of group 9 below what its state machine has applied.
@@ -119,6 +119,7 @@ fn groups_come_and_go_under_load_and_survive_kill_9() {
 
 /// The command may be repeated until every member has done it, whoever died meanwhile.
 #[test]
+#[ignore = "step slow-tests"]
 fn kill_9_while_groups_are_added_and_removed_leaves_nothing_half_done() {
     let mut cluster = Cluster::start(&[1], "");
     let endpoints = cluster.endpoints().join(",");

@@ -85,11 +85,11 @@ fn kill_at_random_moments(setting: &Setting) {
 fn of_one_cluster(setting: &Setting, rounds: Range<u64>, rng: &mut StdRng) -> (usize, Figures) {
     let new = if setting.pbft { Cluster::pbft } else { Cluster::new };
     let mut cluster = new(setting.groups, SMALL_LOGS);
-    for node in &mut cluster.nodes {
-        node.set_header(setting.header);
-        node.start();
+    if setting.header == "legacy" {
+        cluster = cluster.without_catalog();
     }
-    cluster.wait_for_leaders();
+    cluster.nodes.iter().for_each(|node| node.set_header(setting.header));
+    cluster.start_all();
     let mut load = Load::new(&cluster, setting.groups, WRITERS, Duration::from_secs(5));
     let mut kills = 0;
     for round in rounds {

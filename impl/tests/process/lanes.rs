@@ -134,7 +134,7 @@ fn flood_one_group(cluster: Cluster) {
 /// on new ones.
 #[test]
 fn connections_that_die_in_silence_are_dialled_again() {
-    let (mut cluster, links) = Links::cluster(&[1], "");
+    let (links, mut cluster) = Links::cluster(&[1], "");
     cluster.start_all();
     // A client that was told the leader's address has a proxy's, and its connection dies, too.
     let mut load = Load::new(&cluster, &[1], 4, Duration::from_secs(2));

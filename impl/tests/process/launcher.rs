@@ -6,9 +6,9 @@ use roadstead::{
     launcher::Launcher,
     node::{GroupError, GroupOptions, NodeOptions},
     service::kv::{PutRequest, Request},
-    shard::Response,
-    store::RegistryError,
 };
+use roadstead_shard::Response;
+use roadstead_store::RegistryError;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -145,7 +145,7 @@ async fn a_second_shutdown_ends_a_node_while_a_connection_drains() {
     };
     let _draining = begin("POST /v3/kv/put", "Expect: 100-continue\r\nContent-Length: 9\r\n").await;
     let mut idle = begin("GET /livez", "").await;
-    launcher.handle().shutdown_soon(LONG);
+    launcher.handle().internal().shutdown_soon(LONG);
     idle.read_to_end(&mut Vec::new()).await.unwrap();
     let ended = tokio::time::timeout(LONG, launcher.shutdown(Duration::from_secs(10))).await;
     assert!(matches!(ended, Ok(Ok(()))), "{ended:?}");

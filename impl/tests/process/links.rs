@@ -69,7 +69,7 @@ pub(crate) struct Links {
 
 impl Links {
     /// A cluster, not started, whose nodes reach each other through these links.
-    pub(crate) fn cluster(groups: &[i32], extra: &str) -> (Cluster, Self) {
+    pub(crate) fn cluster(groups: &[i32], extra: &str) -> (Self, Cluster) {
         let pairs = (1..=3).flat_map(|from| (1..=3).map(move |to| (from, to)));
         let ways: BTreeMap<_, _> = pairs
             .filter(|(from, to)| from != to)
@@ -78,7 +78,7 @@ impl Links {
         let links = Self { ways, over: Arc::default(), forgotten: Arc::default() };
         let cluster =
             Cluster::linked(groups, extra, |from, to, target| links.proxy(from, to, target));
-        (cluster, links)
+        (links, cluster)
     }
 
     /// Holds back what `from` says to `to`.

@@ -2,7 +2,7 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, from_env, roadstead, until},
+    cluster::{Cluster, free_endpoint, from_env, roadstead, until},
     writers::Load,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -20,7 +20,7 @@ trait Membership {
     fn shows(&self, line: &str) -> String;
     /// A follower may still be applying when the command looks.
     fn wait_for_equal_digests(&self);
-    /// Starts one more node, and has the others dial it.
+    /// Starts one more node, and has the others dial it. The controller leaves group 1 to the test.
     fn grow(&mut self, extra: &str);
     /// Who leads group 1 by its own word, and what it says.
     fn leading(&self) -> Option<(u32, GroupStatus)>;
@@ -47,6 +47,7 @@ impl Membership for Cluster {
     }
 
     fn grow(&mut self, extra: &str) {
+        self.does("group set 1 --pin");
         let id = self.add_node(extra);
         self.node(id).start();
         self.node(id).wait_until_up();
@@ -86,13 +87,17 @@ impl Membership for Cluster {
 #[ignore = "step slow-tests"]
 fn dead_nodes_are_replaced_while_clients_write() {
     let mut cluster = Cluster::start(&[1, 2], SHORT_LOGS);
-    (0..3).for_each(|_| cluster.grow(SHORT_LOGS));
+    (0..3).for_each(|_| _ = cluster.add_node(SHORT_LOGS));
     let mut load = Load::new(&cluster, &[1, 2], 8, PATIENCE);
     load.start();
     for old in 1..=3 {
         load.acknowledged(300);
         cluster.node(old).kill();
-        cluster.does(&format!("node replace {old} {}", old + 3));
+        // Only now, or the controller would move replicas to it by itself.
+        let new = old + 3;
+        cluster.node(new).start();
+        cluster.node(new).wait_until_up();
+        cluster.does(&format!("node replace {old} {new} --addr {}", cluster.endpoint(new)));
     }
     load.stop();
     cluster.kill_all();
@@ -101,7 +106,7 @@ fn dead_nodes_are_replaced_while_clients_write() {
     assert_eq!(cluster.shows("group members 2"), "group 2: 4, 5, 6\n");
     assert_eq!(load.check_all().unknown, 0);
     cluster.wait_for_equal_digests();
-    cluster.refuses("node replace 3 6", "run `roadstead node remove 3`");
+    cluster.check_tenant();
     cluster.does("node remove 3");
 }
 
@@ -174,9 +179,11 @@ fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
     }
 }
 
+/// The procedure for a cluster without a catalog.
 #[test]
 fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
-    let mut cluster = Cluster::start(&[1], "");
+    let mut cluster = Cluster::new(&[1], "").without_catalog();
+    cluster.start_all();
     cluster.wait_until_level();
     cluster.node(3).kill();
     cluster.leader(1);
@@ -195,8 +202,8 @@ fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
 #[test]
 fn a_wiped_disk_under_its_old_id_is_refused_until_it_says_so() {
     let mut cluster = Cluster::start(&[1], "");
-    cluster.grow("");
     cluster.node(3).kill();
+    cluster.grow("");
     cluster.does("node replace 3 4");
     cluster.wait_until_connected();
     cluster.node(4).kill();
@@ -240,6 +247,8 @@ fn a_wiped_disk_is_refused_by_a_member_that_joined_while_it_was_down() {
     cluster.node(1).start();
     let read = until("a read", || Some(cluster.command("kv get kept")).filter(|it| it.0));
     assert!(read.1.contains("yes"), "{read:?}");
+    // The tenant still has node 2 in the place of node 4.
+    cluster.node(2).start();
 }
 
 /// It cannot tell which of the two folders is node 3.
@@ -286,6 +295,7 @@ fn a_learner_that_cannot_catch_up_holds_nobody_up_and_is_given_up() {
 }
 
 #[test]
+#[ignore = "step slow-tests"]
 fn changes_that_would_stop_the_group_are_refused() {
     let mut cluster = Cluster::new(&[1], "").start_steady();
     cluster.wait_until_connected();
@@ -299,6 +309,7 @@ fn changes_that_would_stop_the_group_are_refused() {
     cluster.refuses("group members 1 remove 9", "node 9 is not a member");
     cluster.refuses("group recover 1 --lost 2,3 --yes", "is still running this group");
     let id = cluster.add_node("");
+    cluster.remove_catalog(id);
     cluster.node(id).set_header("legacy");
     cluster.node(id).start();
     cluster.does(&format!("node address 4 {}", cluster.endpoint(id)));
@@ -307,7 +318,7 @@ fn changes_that_would_stop_the_group_are_refused() {
             (cluster.node(node).peer(4)?["header_version"] == 0).then_some(())
         });
     }
-    cluster.refuses("group members 1 add 4", "upgrade it");
+    cluster.refuses("group members 1 add 4", "speaks only the legacy header");
     [3, 4].into_iter().for_each(|id| cluster.node(id).kill());
     cluster.leader(1);
     cluster.refuses("group members 1 remove 2", "remove the voters that are down first");
@@ -320,7 +331,7 @@ fn changes_that_would_stop_the_group_are_refused() {
     cluster.refuses("group recover 1 --lost 3", "member 2 does not respond");
     cluster.refuses("node remove 2", "first run `roadstead group recover 1 --lost 2,3`");
     cluster.does("group recover 1 --lost 2,3 --yes");
-    cluster.does("node remove 2");
+    cluster.does("kv put key value");
 }
 
 #[test]
@@ -360,6 +371,7 @@ fn raft_group_beside_pbft(nodes: usize) -> Cluster {
     }
     cluster.start_all();
     cluster.wait_until_connected();
+    until("the pin", || cluster.command("group set 1 --pin").0.then_some(()));
     cluster
 }
 
@@ -376,6 +388,7 @@ fn a_member_follows_a_new_leader_on_the_word_of_an_old_member() {
 
 /// Node 3 shares a PBFT group with nodes 4 and 5, and was down while they became voters.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_member_that_trusts_none_of_the_voters_is_brought_back_by_the_operator() {
     for has_quorum in [true, false] {
         let mut cluster = raft_group_beside_pbft(5);
@@ -415,7 +428,9 @@ fn a_voter_that_returns_after_a_recovery_from_a_learner_is_stopped() {
     until("the old life to stop", || {
         (cluster.node(1).group(1)?["state"] == "failed").then_some(())
     });
-    assert!(cluster.does("status").contains("was recovered without this member"));
+    let status =
+        until("the catalog's quorum", || Some(cluster.command("status")).filter(|it| it.0));
+    assert!(status.1.contains("was recovered without this member"));
     cluster.does("group remove 1 --only-on 1 --yes");
 }
 
@@ -426,7 +441,7 @@ fn the_id_of_a_group_that_has_moved_is_not_free() {
     for node in [1, 2] {
         until("the deletion", || (cluster.deletions(node) == 1).then_some(()));
     }
-    cluster.refuses("group add 1 --members 1,2 --consensus-protocol raft", "exists on node 3");
+    cluster.refuses("group add 1 --members 1,2 --consensus-protocol raft", "with the members 3");
 }
 
 #[test]
@@ -447,11 +462,12 @@ fn an_address_reaches_every_node_and_outlives_restarts() {
     let mut cluster = Cluster::start(&[], "");
     cluster.node(3).kill();
     cluster.node(1).wait_until_up();
-    cluster.does("node address 9 127.0.0.1:9");
+    let address = free_endpoint();
+    cluster.does(&format!("node address 9 {address}"));
     cluster.node(1).kill();
     cluster.node(2).kill();
     [1, 3].into_iter().for_each(|id| cluster.node(id).start());
-    assert_eq!(until("the address", || cluster.node(3).peer(9))["addr"], "127.0.0.1:9");
+    assert_eq!(until("the address", || cluster.node(3).peer(9))["addr"], address);
     cluster.does("node forget 9");
     assert_eq!(cluster.node(3).peer(9), None);
 }
@@ -499,7 +515,11 @@ fn clients_of_etcd_add_promote_and_remove_members() {
     }
     cluster.wait_until_level(); // the follower judges by its own log
     call("remove", json!({ "ID": follower })).unwrap();
-    until("it to leave both groups", || (cluster.deletions(follower) == 2).then_some(()));
+    until("it to leave both groups", || {
+        let has_left =
+            [1, 2].into_iter().all(|group| cluster.node(follower).group(group).is_none());
+        (has_left && cluster.deletions(follower) >= 2).then_some(())
+    });
 }
 
 /// It must not lead an empty group of one beside the real one. Without it the other has no quorum.
@@ -536,7 +556,7 @@ fn a_joiner_without_the_data_serves_nobody_and_nobody_waits_for_it() {
     fs::write(&file, slow).unwrap();
     crate::copies::replace_disk(cluster.node(4));
     cluster.node(3).kill();
-    cluster.refuses("node replace 3 4", "start node 3");
+    cluster.refuses("group members 1 replace 3 4 --wait", "start node 3");
     let read = json!({ "key": "YQ==", "serializable": true });
     let refused = admin::send(cluster.endpoint(4), "POST", "/v3/kv/range", &read).unwrap_err();
     assert!(refused.to_string().contains("has not caught up yet; try another"), "{refused}");
@@ -553,6 +573,7 @@ fn a_group_is_recovered_while_the_nodes_that_lost_their_disks_run() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.does("kv put kept yes");
     cluster.wait_until_level();
+    cluster.give_up_tenant();
     [1, 2].into_iter().for_each(|id| cluster.node(id).kill());
     [1, 2].into_iter().for_each(|id| crate::copies::replace_disk(cluster.node(id)));
     until("the survivor to hear of it", || {

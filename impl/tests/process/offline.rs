@@ -2,7 +2,7 @@
 
 use crate::{
     admin,
-    cluster::{Cluster, roadstead, until},
+    cluster::{Cluster, free_endpoint, roadstead, until},
     mounts::Mounts,
 };
 use roadstead_tools::{Tool, require};
@@ -125,10 +125,13 @@ fn a_restored_pbft_group_serves_without_its_first_primaries_and_repairs_an_empty
     assert_eq!(get(&cluster, 2, "--group 1 --consistency stale"), "saved\n");
 }
 
+fn single_node() -> Cluster {
+    Cluster::placed(&[free_endpoint()], &[], "", |_, _, address| address.to_owned()).start_steady()
+}
+
 /// One node with some megabytes in group 1, and its backup. The node's directory is gone.
 fn lost_node() -> (Cluster, String) {
-    let mut cluster = Cluster::new(&[], "");
-    cluster.node(1).start();
+    let mut cluster = single_node();
     on(&cluster, 1, "group add 1 --members 1 --consensus-protocol raft");
     for key in 0..20 {
         on(&cluster, 1, &format!("kv put k{key} {} --group 1", "v".repeat(100_000)));
@@ -195,10 +198,9 @@ fn a_restore_onto_a_full_disk_lets_no_node_start_and_can_be_repeated() {
 
 #[test]
 fn a_backup_of_a_stopped_node_includes_entries_that_its_state_lacks() {
-    let mut cluster = Cluster::new(&[], "");
+    let mut cluster = single_node();
     let data = cluster.node(1).data();
     let (state, old) = (data.join("state"), data.with_extension("old"));
-    cluster.node(1).start();
     on(&cluster, 1, "group add 1 --members 1 --consensus-protocol raft");
     on(&cluster, 1, "kv put key old --group 1");
     cluster.node(1).kill();

@@ -50,7 +50,9 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
     let expected =
         json!([[2, "follower", "running"], [3, "follower", "down"], [1, "learner", "running"]]);
     assert!(replicas == expected || replicas[0][1] == "leader", "{detail}");
-    let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap_err().to_string();
+    let missing = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap();
+    assert_eq!(missing["problem"]["cause"], "missing", "{missing}");
+    let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/4").unwrap_err().to_string();
     assert!(unknown.contains("no response from node 3"), "{unknown}");
 }
 
@@ -58,14 +60,13 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
 fn status_metrics_and_probes_agree_on_a_missing_group() {
     let mut cluster = Cluster::start(&[1], "");
     cluster.does("group add 2 --members 3 --consensus-protocol raft");
-    cluster.does("cluster adopt --yes");
     let node = cluster.endpoint(1).to_owned();
     until("permission to stop", || admin::text(&node, "/readyz/can_stop").ok());
 
     cluster.node(3).kill();
     let refusal = admin::text(&node, "/readyz/can_stop").unwrap_err().to_string();
     assert!(
-        refusal.contains("group 1 and 1 more would have no quorum of up-to-date members"),
+        refusal.contains("group 1 and 2 more would have no quorum of up-to-date members"),
         "{refusal}"
     );
     let status = until("a missing group", || {
@@ -82,7 +83,7 @@ fn status_metrics_and_probes_agree_on_a_missing_group() {
 
 #[test]
 fn metrics_say_how_busy_and_how_large_a_group_is() {
-    let cluster = Cluster::start(&[1, 2, 3], "[etcd]\ndefault_group = 1");
+    let cluster = Cluster::new(&[1, 2, 3], "[etcd]\ndefault_group = 1").start_steady();
     ["a 1234", "b 1234", "a 56"]
         .iter()
         .for_each(|it| _ = cluster.does(&format!("kv put {it} --group 2")));

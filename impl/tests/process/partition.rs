@@ -35,7 +35,7 @@ struct Net {
 
 impl Net {
     fn start() -> Self {
-        let (mut cluster, links) = Links::cluster(&[1], "");
+        let (links, mut cluster) = Links::cluster(&[1], "");
         cluster.start_all();
         let mut load = Load::new(&cluster, &[1], 6, PATIENCE);
         load.start();

@@ -132,7 +132,10 @@ fn what_cannot_work_is_refused_before_the_port_opens() {
         (good.replace("[1, 2, 3, 4]", "[1, 2, 3]"), "pbft needs at least 4 members and this group"),
         (good.replace("\"pbft\"", "\"paxos\""), "allowed: \"raft\" or \"pbft\""),
         (good.replace("node.key", "other.key"), "other.key: cannot be read"),
-        (format!("header = \"legacy\"\n{good}"), "the legacy header does not support PBFT"),
+        (
+            format!("header = \"legacy\"\n{}", good.replace("founders = [1, 2, 3]", "")),
+            "the legacy header does not support PBFT",
+        ),
         (
             format!("{good}\n[[peer]]\nid = 1\naddr = \"127.0.0.1:1\"\n{second}\n"),
             "contains the private key for ed25519:",

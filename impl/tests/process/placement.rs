@@ -41,6 +41,7 @@ fn nodes(zones: &[&str]) -> Cluster {
     let mut cluster = cluster.steady();
     (1..=3).for_each(|node| cluster.node(node).start());
     cluster.wait_until_connected();
+    cluster.wait_for_catalog();
     cluster
 }
 
@@ -88,10 +89,16 @@ fn grow_and_shrink(groups: usize) {
     load.start();
     load.acknowledged(50);
 
+    // Or the controller would begin by itself.
+    does(&cluster, "cluster pause");
     [4, 5].into_iter().for_each(|node| join(&mut cluster, node));
     let planned = does(&cluster, "group balance --dry-run");
     assert!(planned.contains(": would move from 1, 2, 3 to "), "{planned}");
-    assert_eq!(figures(&overview(&cluster, groups, 5), "groups")[3..], [0, 0]);
+    for node in [4, 5] {
+        let hosted = admin::get(cluster.endpoint(node), "/v1/groups").unwrap();
+        assert_eq!(hosted["groups"], Value::Array(Vec::new()));
+    }
+    does(&cluster, "cluster resume");
     does(&cluster, "group balance --moves 16");
     assert_even(&cluster, groups, 5);
     load.acknowledged(50);
@@ -196,17 +203,9 @@ fn a_client_of_one_endpoint_leaves_a_member_that_has_stopped() {
 }
 
 #[test]
-fn a_range_of_groups_is_removed_as_it_was_added() {
-    let cluster = nodes(&[""; 3]);
-    does(&cluster, "group add 1..4 --replicas 2");
-    refuses(&cluster, "group remove 2..9", "this deletes 3 groups");
-    assert!(does(&cluster, "group remove 2..9 --yes").contains("groups 2..9: 3 removed"));
-    assert!(does(&cluster, "status").starts_with("1 of 1 groups healthy"));
-}
-
-#[test]
 fn a_group_that_may_be_on_a_silent_node_is_not_placed_again() {
-    let mut cluster = nodes(&[""; 3]);
+    let mut cluster = Cluster::new(&[], "").without_catalog().start_steady();
+    cluster.wait_until_connected();
     does(&cluster, "group add 1..3 --replicas 1");
     cluster.node(3).kill();
     refuses(

@@ -66,6 +66,8 @@ fn a_rolled_back_pbft_member_needs_a_new_key() {
     restore(cluster.node(1), &snapshot);
     cluster.node(1).start();
     wait_until_fenced(&cluster);
+    // The tenant needs it, and no new key.
+    cluster.node(4).start();
 }
 
 #[test]

@@ -15,7 +15,8 @@ const GAP_MAX: Duration = Duration::from_secs(1);
 /// told to stop, and started again. Run alone, with `--release -- --nocapture`, it measures.
 #[test]
 fn a_rolling_restart_costs_no_write() {
-    let mut cluster = Cluster::new(&[1, 2, 3], "").start_steady();
+    let mut cluster = Cluster::new(&[1, 2, 3], "").steady();
+    cluster.start_all();
     let mut load = Load::new(&cluster, &[1, 2, 3], 64, Duration::from_secs(20));
     load.start();
     load.acknowledged(200);

@@ -68,7 +68,9 @@ fn verify(files: &[&str]) -> Result<String, String> {
 
 #[test]
 fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
-    let mut cluster = Cluster::start(&[], SCHEDULE);
+    let mut cluster = Cluster::new(&[], SCHEDULE).without_catalog();
+    cluster.start_all();
+    cluster.wait_until_connected();
     add(&cluster, 1, "1");
     add(&cluster, 2, "2");
     let lacks_2 = |it: &Source| it.gaps == ["the backup lacks groups that other nodes host: 2"];
@@ -94,12 +96,10 @@ fn with_a_catalog_one_node_saves_the_cluster_and_another_takes_over() {
     for node in &cluster.nodes[1..] {
         fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + SCHEDULE).unwrap();
     }
-    cluster.start_all();
-    cluster.wait_until_connected();
+    cluster.start_without_tenant();
     add(&cluster, 1, "1");
     fill(&cluster, 1, 5);
-    add(&cluster, 2, "3");
-    cluster.does("cluster adopt --yes");
+    cluster.does("group add 2 --members 3 --consensus-protocol raft --public");
     let is_whole = |it: &Source| groups(it) == [1, 2] && it.gaps.is_empty();
     let whole = wait_for_backup(&cluster, 2, ".backup", is_whole);
     let catalog = Source::open(whole.as_str(), true).unwrap().catalog.unwrap();
@@ -146,7 +146,7 @@ fn a_killed_save_keeps_the_old_file_and_a_lone_survivor_replaces_it() {
     assert!(verify(&[&part]).unwrap_err().contains("is truncated"));
 
     cluster.does(&format!("backup save {good} --consistency stale --without-node 2,3"));
-    assert!(verify(&[&good]).unwrap().contains("intact and complete; groups: 2"));
+    assert!(verify(&[&good]).unwrap().contains("intact and complete; groups: 3"));
     assert!(fs::read(&good).unwrap() != before && !Path::new(&part).exists());
 }
 

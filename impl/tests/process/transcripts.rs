@@ -5,12 +5,16 @@ use crate::cluster::{Cluster, until};
 const DEPLOY: &str = include_str!("../../../docs/operate/deploy.md");
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 
+fn cluster() -> Cluster {
+    Cluster::new(&[1, 2], "[etcd]\ndefault_group = 1")
+}
+
 /// Runs the first transcript under a heading. Its comments say what happens to the nodes, and `…`
 /// stands for a word that differs from run to run.
-fn run(page: &str, heading: &str) {
+fn run(cluster: Cluster, page: &str, heading: &str) {
     let section = page.split_once(&format!("## {heading}\n")).unwrap().1;
     let transcript = section.split_once("```console").unwrap().1.split_once("```").unwrap().0;
-    let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 1").start_steady();
+    let mut cluster = cluster.start_steady();
     until("the leaders to be in their places", || cluster.command("group balance").0.then_some(()));
     wait_until_at_rest(&cluster);
     for step in transcript.split("\n$ ").skip(1) {
@@ -66,15 +70,15 @@ fn happen(cluster: &mut Cluster, comment: &str) {
 
 #[test]
 fn replace_a_node() {
-    run(MEMBERS, "Replace a node");
+    run(cluster().without_catalog(), MEMBERS, "Replace a node");
 }
 
 #[test]
 fn restart_node_by_node() {
-    run(DEPLOY, "Restart node by node");
+    run(cluster(), DEPLOY, "Restart node by node");
 }
 
 #[test]
 fn a_quorum_is_lost() {
-    run(MEMBERS, "A quorum is lost");
+    run(cluster(), MEMBERS, "A quorum is lost");
 }

@@ -1,7 +1,5 @@
-//! What earlier releases offered and stored keeps working.
+//! What earlier releases stored still opens.
 
 mod data;
-mod interfaces;
-mod library;
 
 use roadstead_harness::{admin, cluster, mounts};

@@ -12,7 +12,6 @@ use roadstead::{
         calls, envelope,
     },
 };
-use std::time::Duration;
 
 pub(crate) const BOB: Address = Address::repeat_byte(0x35);
 pub(crate) const CHAIN: About = About { chain_id: 1, gas_limit: GAS_MAX, base_fee: 7, latest: 0 };
@@ -211,18 +210,21 @@ fn a_search_for_events_says_how_far_it_can_go() {
 
 #[test]
 fn time_comes_from_the_log_and_from_nodes_only() {
-    let (mut chain, mut leader) = (chain(), Contracts::default());
-    // Returns TIMESTAMP.
-    let now = || program(bytes!("42" "5f52" "60205ff3"));
-    let tick = leader.time_passed(Duration::ZERO).remove(0);
-    assert_eq!(chain.word(now()), 1000);
+    let (mut chain, leader) = (chain(), Contracts::default());
+    // Returns TIMESTAMP, as a command sees it.
+    let now = |chain: &mut Machine| {
+        let call = calls::call(program(bytes!("42" "5f52" "60205ff3")), None);
+        U256::from_be_slice(&call.read(&chain.apply(call.bytes.clone())).unwrap().unwrap())
+    };
+    let tick = leader.clock().unwrap()(2_000);
+    assert_eq!(now(&mut chain), U256::from(1_000));
     assert!(leader.is_for_nodes()(&tick) && !leader.is_for_nodes()(&calls::about().bytes));
     // What PBFT's backups check. The second is 2^35.
     let time = leader.timed().unwrap().time;
-    assert!(time(&tick) > Some(1_700_000_000) && time(&calls::about().bytes).is_none());
+    assert!(time(&tick) == Some(2_000) && time(&calls::about().bytes).is_none());
     assert_eq!(time(b"C\0\x80\x80\x80\x80\x80\x01"), Some(1 << 35));
     chain.apply(tick);
     // From a leader whose clock says 5.
     chain.apply(b"C\0\x05"[..].into());
-    assert!(chain.word(now()) > 1_700_000_000);
+    assert_eq!(now(&mut chain), U256::from(2_000));
 }

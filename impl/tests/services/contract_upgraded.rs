@@ -57,7 +57,7 @@ fn an_upgrade_keeps_the_blocks_and_indexes_them() {
     chain.call(rpc::upgrade()).unwrap();
     let after = chain.harness.items().unwrap();
     let changed = Vec::from_iter(before.iter().filter(|it| !after.contains(it)).map(|it| it.0[0]));
-    assert_eq!(changed, b"n", "only the head, which keeps release 0.2 out");
+    assert_eq!(changed, b"n", "only the head");
     chain.send(deploy_token());
     chain.send(give(1));
     assert_eq!([1, 2, 3].map(|at| chain.nonce_at(at)), [None, Some(2), Some(3)]);
@@ -73,7 +73,24 @@ fn an_upgrade_keeps_the_blocks_and_indexes_them() {
         "the stored format has changed"
     );
     let (machine, upgrade) = (Contracts::default(), rpc::upgrade().bytes);
-    assert!(machine.is_for_nodes()(&upgrade) && machine.required_features()(&upgrade) != 0);
+    assert!(machine.is_for_nodes()(&upgrade));
+    assert_eq!([true, false].map(|it| machine.prelude()(b"", it)), [Some(upgrade), None]);
+}
+
+#[test]
+fn a_new_group_has_the_deployer_before_its_first_entry() {
+    let code = || calls::code(DEPLOYER, None);
+    let expected = upgraded().call(code()).unwrap();
+    assert!(!expected.is_empty());
+    assert_eq!(chain().call(code()), Ok(expected));
+}
+
+#[test]
+fn an_estimate_in_the_log_keeps_its_response_from_before_the_upgrade() {
+    let estimate = || calls::estimate(to(BOB, vec![0; (128 << 10) - 100]), None);
+    let in_log = |mut chain: Machine| estimate().read(&chain.apply(estimate().bytes)).unwrap();
+    assert!(in_log(chain()).is_ok());
+    assert_eq!(in_log(upgraded()), Err(Refusal::TooLarge));
 }
 
 #[test]

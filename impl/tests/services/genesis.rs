@@ -6,7 +6,7 @@ use crate::{
     contract, ledger,
     support::{Node, says, set_service},
 };
-use roadstead::config::genesis_sha256;
+use roadstead_config::genesis_sha256;
 use serde_json::json;
 use std::fs;
 

@@ -4,9 +4,9 @@ use crate::{admin, cluster::Cluster};
 use bytes::Bytes;
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions, StateMachine,
-    applier::testing::StateMachineHarness, config::genesis_sha256, service::Call,
-    state_machine::Genesis,
+    applier::testing::StateMachineHarness, service::Call, state_machine::Genesis,
 };
+use roadstead_config::genesis_sha256;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::{fmt::Debug, fs};

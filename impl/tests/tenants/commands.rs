@@ -1,11 +1,9 @@
 //! `roadstead tenant`, and the files that it writes.
 
 use crate::support::{Client, Fixture, until};
-use roadstead::{
-    config::NodeConfig,
-    tls::authority::{self, Authority},
-};
+use roadstead::config::NodeConfig;
 use roadstead_harness::cluster::free_endpoint;
+use roadstead_net::tls::authority::{self, Authority};
 use serde_json::json;
 use std::{
     collections::BTreeMap,
@@ -223,9 +221,8 @@ fn cluster_init_configures_the_domain_and_certifies_it() {
         roadstead(dir.path(), &line).output().unwrap().status.success()
     };
     assert_eq!(["db.test", "db.test", "other.test"].map(init), [true, true, false]);
-    let (config, extras) =
-        NodeConfig::load_all(&dir.path().join("cluster/n1/node.toml"), []).unwrap();
-    assert_eq!(extras.tenant_domain.unwrap().as_str(), "db.test");
+    let config = NodeConfig::load(&dir.path().join("cluster/n1/node.toml")).unwrap();
+    assert_eq!(config.tenant_domain.unwrap().as_str(), "db.test");
     let tls = config.tls.unwrap();
     assert!(authority::is_usable(&tls.cert, &tls.key, &["acme.db.test".to_owned()], 1));
 }

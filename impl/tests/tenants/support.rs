@@ -2,15 +2,12 @@
 
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
-use roadstead::{
-    config::CatalogOptions,
-    port::Stream,
-    tls::{
-        ClientTls,
-        authority::{self, Plan},
-    },
-};
+use roadstead::tls::ClientTls;
 use roadstead_harness::cluster::{Cluster, DEADLINE, free_endpoint};
+use roadstead_net::{
+    port::Stream,
+    tls::authority::{self, Plan},
+};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
@@ -32,10 +29,7 @@ use tonic::{
     transport::Channel,
 };
 
-pub(crate) use roadstead_harness::cluster::until;
-
-/// The server name `NAME.db.test` selects a tenant. No test resolves it.
-pub(crate) const DOMAIN: &str = "db.test";
+pub(crate) use roadstead_harness::{catalog::DOMAIN, cluster::until};
 
 /// A running cluster whose default group is 1. With four nodes or more, that group runs PBFT.
 pub(crate) struct Fixture {
@@ -57,15 +51,14 @@ impl Fixture {
         hosts.push(format!("*.{DOMAIN}"));
         let plan = Plan { nodes: nodes as u32, hosts, client: "client".to_owned(), days: 365 };
         authority::init(&fixture.path("tls"), &plan).unwrap();
-        let (catalog, members) = (CatalogOptions::table_for(nodes), Vec::from_iter(1..=nodes));
+        let members = Vec::from_iter(1..=nodes);
         let protocol = if nodes > 3 { "pbft" } else { "raft" };
         for node in &mut fixture.cluster.nodes {
             let (id, common) = (node.id, fs::read_to_string(node.config()).unwrap());
             let config = format!(
-                "{common}{catalog}\n\
+                "{common}\n\
                  [[group]]\nid = 1\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n\
                  [etcd]\ndefault_group = 1\n\
-                 [tenants]\ndomain = \"{DOMAIN}\"\n\
                  [tls]\nca = \"../tls/ca.pem\"\ncert = \"../tls/node-{id}.pem\"\n\
                  key = \"../tls/node-{id}-key.pem\"\n{extra}\n"
             );

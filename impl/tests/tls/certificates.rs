@@ -8,9 +8,10 @@ use rcgen::{
 };
 use roadstead::{
     Launcher, NodeId, NodeOptions,
-    tls::{ClientTls, Demands, NodeTls, Protection, TlsOptions},
+    tls::{ClientTls, Demands, Protection, TlsOptions},
 };
 use roadstead_harness::cluster::roadstead;
+use roadstead_net::tls::NodeTls;
 use roadstead_tools::{Tool, free_address, require};
 use rustls::{
     AlertDescription, ClientConfig, ClientConnection, RootCertStore, StreamOwned,

@@ -9,8 +9,11 @@ use crate::{
 };
 use roadstead::{
     client::{Client, ClientOptions, GroupClient},
+    tls::{ClientTls, Demands, TlsOptions},
+};
+use roadstead_net::{
     port::{Port, PortTimers},
-    tls::{ClientTls, Demands, NodeTls, TlsOptions},
+    tls::NodeTls,
 };
 use roadstead_spec::{
     GroupId, NodeId,

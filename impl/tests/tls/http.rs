@@ -7,8 +7,9 @@ use crate::{
 };
 use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
-    tls::{Demands, Protection, TlsOptions, authority::Signed},
+    tls::{Demands, Protection, TlsOptions},
 };
+use roadstead_net::tls::authority::Signed;
 use roadstead_tools::free_address;
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,

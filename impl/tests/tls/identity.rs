@@ -7,8 +7,11 @@ use crate::{
 };
 use roadstead::{
     NodeId,
+    tls::{Demands, Protection, TlsOptions},
+};
+use roadstead_net::{
     port::{LinkState, PortOptions},
-    tls::{Demands, NodeTls, Protection, TlsOptions},
+    tls::NodeTls,
 };
 use roadstead_spec::wire::{Lane, MessageType, Version};
 use roadstead_tools::free_address;

@@ -14,9 +14,12 @@ mod support;
 
 use roadstead::{
     NodeId,
+    tls::{ClientTls, Demands, TlsOptions},
+};
+use roadstead_net::{
     port::PortOptions,
     tls::{
-        ClientTls, Demands, NodeTls, TlsOptions,
+        NodeTls,
         authority::{Authority, Signed, files},
     },
 };

@@ -6,9 +6,9 @@ use crate::{
 };
 use roadstead::{
     client::{Client, ClientOptions, Outcome},
-    port::PortOptions,
-    tls::{ClientTls, Demands, NodeTls, Protection},
+    tls::{ClientTls, Demands, Protection},
 };
+use roadstead_net::{port::PortOptions, tls::NodeTls};
 use roadstead_spec::{GroupId, NodeId};
 use std::{net::SocketAddr, time::Duration};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -154,7 +154,10 @@ impl Session<'_> {
             Refusal::WrongNode { .. } => Some(sometimes::NODE),
             Refusal::WrongCluster { .. } => Some(sometimes::CLUSTER),
             Refusal::ByPeer(_) => Some(sometimes::BY_PEER),
-            Refusal::PeerIsLegacy | Refusal::NoCommonVersion { .. } => Some(sometimes::NO_VERSION),
+            Refusal::PeerIsLegacy
+            | Refusal::NoCommonVersion { .. }
+            | Refusal::Unsupported(_)
+            | Refusal::OldRelease { .. } => Some(sometimes::NO_VERSION),
             Refusal::Contradiction(_) | Refusal::Hello(_) => Some(sometimes::DAMAGED),
             Refusal::Frame(_) => Some(sometimes::BOUND),
             Refusal::UnknownNode(_) => Some(sometimes::STRANGER),

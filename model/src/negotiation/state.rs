@@ -2,9 +2,10 @@
 
 use roadstead_spec::{
     NodeId,
+    version::Release,
     wire::{
         AnswerQueue, ClusterId, Correlator, Place, Starts, StoreId, Version,
-        negotiation::{Acceptor, Caller, Dialer, Local, Policy},
+        negotiation::{Acceptor, Caller, Dialer, FEATURES, Local, Policy},
     },
 };
 
@@ -64,6 +65,7 @@ impl End {
             boot: boot.into(),
             starts: Starts::default(),
             features: features(self.node),
+            version: Release::PREVIOUS,
             policy,
         })
     }
@@ -84,7 +86,7 @@ impl End {
 
 /// Each end announces other features, so that a mix-up shows.
 pub(super) const fn features(node: u8) -> u64 {
-    0x100 + node as u64
+    FEATURES | (node as u64) << 16
 }
 
 /// What a stretch of a connection's bytes is, as an observer knows.

@@ -5,6 +5,7 @@ use crate::{
     GroupId, Incarnation, Index, NodeId,
     raft::{Goal, NodeSet},
     tenant::{TENANT, TenantId},
+    version::Release,
 };
 use alloc::{boxed::Box, collections::BTreeMap, format, string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -77,6 +78,9 @@ pub struct Settings {
     pub replace_after_ms: Option<u64>,
     /// How many groups change their members at a time, if not the default.
     pub moves: Option<u16>,
+    /// The [cluster version](crate::version), once it has risen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<Release>,
 }
 
 /// A node's record.
@@ -261,6 +265,11 @@ impl Intent {
     /// The settings.
     pub const fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// The [cluster version](crate::version).
+    pub fn version(&self) -> Release {
+        self.settings.version.unwrap_or(Release::PREVIOUS)
     }
 
     /// All nodes, including removed ones.

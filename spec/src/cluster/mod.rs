@@ -36,11 +36,11 @@ pub use intent::{
 pub use observed::{NodeReport, Observed, Presence, Replica, ReplicaState};
 pub use placement::catalog_founders;
 pub use rebalance::rebalance;
-pub use reconcile::{has_too_many_down, reconcile};
+pub use reconcile::{has_too_many_down, raise_version, reconcile};
 pub use refusal::{Refusal, TenantRefusal};
 pub use request::{GROUPS_MAX, NewGroups, Request, decide, decide_tenant};
 pub use rules::{Production, Rules};
 pub use tenant::{
     CERTIFICATES_MAX, Certificate, FIRST_TENANT_GROUP, Limit, Tenant, TenantChange, TenantInputs,
-    TenantRequest, TenantSettings, confirm_policy, expire_tenants,
+    TenantRequest, TenantSettings, confirm_policy, expire_tenants, is_ambiguous,
 };

@@ -6,6 +6,7 @@ use crate::{
     pbft::{self, Rules},
     priority,
     raft::{Goal, NodeSet},
+    version::Release,
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -43,6 +44,8 @@ pub struct NodeReport {
     pub reserved: BTreeSet<GroupId>,
     /// Its copy is that of an earlier catalog, whose actions it would still execute.
     pub has_replaced_catalog: bool,
+    /// The highest [cluster version](crate::version) that it allows. Release 0.4 reports none.
+    pub max_version: Option<Release>,
 }
 
 /// What a node reports about one of its replicas.

@@ -2,10 +2,10 @@
 
 use super::{
     Action, CATALOG, Group, GroupState, Intent, Node, NodeState, Observed, Operation, Plan,
-    Presence, Record, Replica, Rules, Wait,
+    Presence, Record, Replica, Rules, Settings, Wait,
     placement::{Planner, catalog_replicas},
 };
-use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal, tenant::TENANT};
+use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal, tenant::TENANT, version};
 use alloc::vec::Vec;
 use core::marker::PhantomData;
 
@@ -40,6 +40,17 @@ pub fn has_too_many_down(intent: &Intent, observed: &Observed) -> bool {
         active.partition(|it| observed.presence(**it) == Presence::Down);
     down.retain(|it| intent.load.of(*it) > 0);
     2 * down.len() > alive.len()
+}
+
+/// The record that raises the [cluster version](version), once every node allows a higher one. A
+/// node that is down may still run the previous release, and would be locked out.
+pub fn raise_version(intent: &Intent, observed: &Observed) -> Option<Record> {
+    let mut nodes = observed.known_nodes();
+    nodes.extend(intent.nodes().keys());
+    nodes.retain(|it| intent.nodes().get(it).is_none_or(|it| it.state != NodeState::Removed));
+    let allowed = version::lowest(nodes.iter().map(|it| observed.nodes().get(it)?.max_version));
+    let raised = Settings { version: Some(allowed), ..intent.settings().clone() };
+    (!nodes.is_empty() && allowed > intent.version()).then_some(Record::Settings(raised))
 }
 
 /// The records of nodes that are new, or have changed.

@@ -142,8 +142,6 @@ pub enum TenantRefusal {
          `Request::RemoveGroups`)"
     )]
     UnknownGroup(GroupId),
-    #[error("node {0} runs a release without tenants; upgrade all nodes first")]
-    OutdatedNode(NodeId),
     #[error("all group ids for tenants have been used")]
     NoGroupId,
 }
@@ -151,10 +149,10 @@ pub enum TenantRefusal {
 impl Refusal {
     /// Whether the same request may succeed once more nodes are up.
     pub const fn is_about_availability(&self) -> bool {
-        use TenantRefusal::{NotSealed, OutdatedNode, Pending, UnknownGroup, UnknownNode};
+        use TenantRefusal::{NotSealed, Pending, UnknownGroup, UnknownNode};
         matches!(
             self,
-            Self::Tenant(Pending(_) | NotSealed(_) | OutdatedNode(_))
+            Self::Tenant(Pending(_) | NotSealed(_))
                 | Self::Tenant(UnknownNode(_) | UnknownGroup(_))
                 | Self::NodeDown(_)
                 | Self::TooFewNodes { .. }

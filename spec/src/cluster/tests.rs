@@ -5,6 +5,7 @@ mod fake;
 mod placement;
 mod requests;
 mod tenants;
+mod version;
 
 use crate::{GroupId, NodeId, raft::NodeSet};
 

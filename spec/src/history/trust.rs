@@ -14,7 +14,7 @@ pub struct Peer {
     pub id: NodeId,
     /// Its boot nonce.
     pub boot: Option<u64>,
-    /// Whether its release sends summaries.
+    /// Whether it sends summaries, for which NuRaft's header has no room.
     pub sends_history: bool,
 }
 
@@ -127,8 +127,8 @@ impl Trust {
         Check::Same
     }
 
-    /// Whether an append proves another history without the help of openings, which older releases
-    /// omit. This covers every append on which the core would halt: its term has another leader, or
+    /// Whether an append proves another history without the help of openings, which older logs
+    /// lack. This covers every append on which the core would halt: its term has another leader, or
     /// its sender lacks an entry that is committed here.
     fn refutes(&self, state: &State, from: NodeId, term: Term, slice: &Slice) -> bool {
         let current = state.leader().map(|id| (id, state.hard.term));

@@ -23,9 +23,6 @@ use crate::GroupId;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-/// Feature bit of a hello: this node reads [`MessageType::Batch`].
-pub const FEATURE_BATCHES: u64 = 1 << 31;
-
 /// The largest body of a batch. A receiver can use no message before it has the whole frame, so a
 /// sender starts another batch after [`SMALL_BYTES_MAX`], and sends larger messages on their own.
 pub const BATCH_BYTES_MAX: usize = 2 * SMALL_BYTES_MAX + PREFIX_BYTES;
@@ -140,8 +137,8 @@ pub fn batched<'a>(
     })
 }
 
-/// Replaces each batch in these whole frames with one frame per message, for a peer without
-/// [`FEATURE_BATCHES`].
+/// Replaces each batch in these whole frames with one frame per message, for tools that inspect
+/// what a node sends.
 pub fn unbatch(frames: &[u8]) -> Result<Vec<u8>, WireError> {
     let (mut out, mut rest) = (Vec::with_capacity(frames.len()), Reader::new(frames));
     while rest.left() > 0 {

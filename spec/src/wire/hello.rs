@@ -95,14 +95,8 @@ pub struct Start {
 }
 
 impl Start {
-    /// A placeholder for any start of a peer that runs release 0.1.
+    /// Stands for the start of a peer in data format 1, which did not count them.
     pub const UNCOUNTED: Self = Self { boot: 1, number: 0 };
-
-    /// Returns whether the peer ran release 0.1, whose handshake has no start numbers and a random
-    /// `boot`.
-    pub const fn is_uncounted(self) -> bool {
-        self.boot != 0 && self.number == 0
-    }
 }
 
 impl ClusterId {
@@ -153,8 +147,8 @@ pub struct Hello {
     pub boot: u64,
     /// Drawn at random by the dialer for this connection; the answer repeats it.
     pub nonce: u64,
-    /// What else the sender understands; unknown bits are ignored. Given away: those of
-    /// [`super::Lane`], and [`super::FEATURE_TRANSFER`].
+    /// The [`super::Lane`] of an offer, [`super::FEATURE_PIECES`] of a client, and a node's
+    /// [release](crate::version::Release::announce). Unknown bits are ignored.
     pub features: u64,
     /// A node's newest starts.
     pub starts: Starts,
@@ -293,7 +287,7 @@ impl Hello {
         hello.check()
     }
 
-    /// The watermarks in bytes that [`Self::decode`] accepts. Nodes send them since release 0.4.
+    /// The watermarks in bytes that [`Self::decode`] accepts.
     pub(super) fn watermarks(bytes: &[u8]) -> Option<Pair> {
         let mut reader = Reader::new(bytes.get(HELLO_BYTES_NODE..)?);
         let mut read = || Some(Watermark { boot: reader.u64().ok()?, batch: reader.u64().ok()? });

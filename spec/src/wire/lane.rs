@@ -7,16 +7,8 @@ use super::message_type::MessageType;
 use crate::{GroupId, NodeId, watermark::Watermark};
 use alloc::vec::Vec;
 
-/// Feature bit of a hello: this end takes a second connection for bulk data, and gives and expects
-/// signs of life on both.
-pub const FEATURE_LANES: u64 = 1;
-/// Feature bit of an offer: this connection is the one for bulk data. Only to a peer that announced
-/// [`FEATURE_LANES`].
+/// Feature bit of an offer: this connection is the one for bulk data.
 const FEATURE_BULK: u64 = 2;
-
-/// Feature bit of a hello: this end knows [`MessageType::TimeoutNow`]. An older one would end the
-/// connection.
-pub const FEATURE_TRANSFER: u64 = 8;
 
 /// Most bytes of what counts as small: 5 ms on a link of 100 Mbit/s.
 pub const SMALL_BYTES_MAX: usize = 64 << 10;
@@ -86,12 +78,7 @@ mod tests {
     fn an_offer_names_its_lane() {
         for lane in Lane::ALL {
             assert_eq!(Lane::of_features(lane.offered_by(u64::MAX)), lane);
-            assert_eq!(Lane::of_features(lane.offered_by(FEATURE_LANES)), lane);
+            assert_eq!(Lane::of_features(lane.offered_by(0)), lane);
         }
-        assert_eq!(
-            Lane::of_features(0),
-            Lane::Control,
-            "an older release has one connection for everything"
-        );
     }
 }

@@ -33,8 +33,7 @@ pub mod negotiation;
 mod piece;
 mod sniff;
 
-pub use batch::{BATCH_BYTES_MAX, FEATURE_BATCHES, Frames, Sink, batched, unbatch};
-pub use body::{FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_MEMBERS, FEATURE_NUMBERS};
+pub use batch::{BATCH_BYTES_MAX, Frames, Sink, batched, unbatch};
 pub use correlator::{AnswerQueue, CorrelationError, Correlator, Place};
 pub use error::{BodyError, WireError};
 pub use frame::{FrameSpan, announced_frame, bytes_wanted, next_frame};
@@ -49,9 +48,7 @@ pub use hello::{
     ClusterId, HELLO_BYTES, HELLO_BYTES_MAX, HELLO_BYTES_NODE, HELLO_MAGIC, Hello, HelloError,
     HelloKind, STARTS_MAX, Start, Starts, StoreId,
 };
-pub use lane::{
-    FEATURE_LANES, FEATURE_TRANSFER, Lane, SMALL_BYTES_MAX, encode_alive, encode_watermark,
-};
+pub use lane::{Lane, SMALL_BYTES_MAX, encode_alive, encode_watermark};
 pub use message_type::{LEGACY_TYPE_MAX, MessageType};
 pub use piece::{FEATURE_PIECES, PIECE_BYTES_MAX, encode_piece};
 pub use sniff::{MARKER_PORT_SHARING_DRAFT, TLS_HANDSHAKE, Traffic, sniff};

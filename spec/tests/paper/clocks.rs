@@ -58,7 +58,7 @@ fn mutants_of_the_quorum_time_are_detected() {
 }
 
 #[test]
-fn members_of_an_older_release_complete_a_quorum_but_confirm_no_time() {
+fn members_with_the_legacy_header_complete_a_quorum_but_confirm_no_time() {
     let clocks = Clocks::from([(PROPOSER, NOW + YEAR), (NodeId(1), NOW)]);
     let times = [2, 3, 4].map(|quorum| with_old_members(&clocks, quorum, &[2]));
     assert_eq!(times, [Some(NOW), Some(NOW), None]);

@@ -1,5 +1,5 @@
 //! One whole frame per version 1 message, as bytes. A change here is a change of the wire format:
-//! it needs a new header version or a feature bit of the hello, a line in `docs/reference/wire.md` and one in
+//! it needs a new header version or a new cluster version, a line in `docs/reference/wire.md` and one in
 //! the changelog.
 
 use roadstead_spec::history::{History, Opening, Rank, Summary};
@@ -18,12 +18,13 @@ use roadstead_spec::wire::negotiation::{
     Acceptor, Dialer, FEATURES, Known, Local, Loss, Offer, Policy, Recollection, Target,
 };
 use roadstead_spec::wire::{
-    ClusterId, ExtendedHeader, FEATURE_LANES, Frames, Header, Lane, LegacyRequest, LegacyResponse,
-    Limits, MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
+    ClusterId, ExtendedHeader, Frames, Header, Lane, LegacyRequest, LegacyResponse, Limits,
+    MessageType, Start, Starts, StoreId, Version, encode_alive, encode_piece, next_frame,
 };
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term, priority, quiet};
 use roadstead_spec::{
     pbft::epoch::{Seat, Stage},
+    version::Release,
     wire::body::{Ballot, EpochBody, Resolution},
 };
 use std::collections::BTreeSet;
@@ -418,6 +419,7 @@ fn history_frames() -> Vec<(&'static str, Vec<u8>)> {
         boot: 1,
         starts: Starts::default().begin(11),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy: Policy::Auto,
     };
     let address = Address { version: 0, host_port: Some("10.0.0.1:7400".into()) };
@@ -580,6 +582,7 @@ fn local(node: u32) -> Local {
         boot: 0xb000 | u64::from(node),
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy: Policy::Auto,
     }
 }
@@ -601,7 +604,7 @@ fn negotiation_frames() -> Vec<(&'static str, Vec<u8>)> {
     let stranger = Local { cluster: ClusterId(1), ..local(2) };
     let bulk = encoded(|out| {
         Dialer::start(
-            Local { features: Lane::Bulk.offered_by(FEATURE_LANES), ..local(1) },
+            Local { features: Lane::Bulk.offered_by(FEATURES), ..local(1) },
             target,
             0x0102_0304_0506_0708,
             out,

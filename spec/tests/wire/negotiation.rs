@@ -2,6 +2,7 @@
 //! policies and with the bytes coming one by one.
 
 use roadstead_spec::NodeId;
+use roadstead_spec::version::Release;
 use roadstead_spec::watermark::{Pair, Watermark};
 use roadstead_spec::wire::legacy::{Entry, ValueType, flags};
 use roadstead_spec::wire::negotiation::{
@@ -29,6 +30,7 @@ fn local(node: u32, policy: Policy) -> Local {
         boot: node.into(),
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy,
     }
 }
@@ -303,21 +305,34 @@ fn a_node_below_its_reported_watermark_is_refused() {
     }
 }
 
-/// Release 0.1 sends a random `boot` and no starts.
+/// A data directory of format 1 did not count the starts of its peers.
 #[test]
-fn a_peer_of_release_0_1_restarts_and_is_upgraded_but_does_not_go_back() {
-    let old = |boot| Local { boot, starts: Starts::default(), ..local(1, Policy::Auto) };
-    let upgraded = Local { boot: 3, starts: Starts::default().begin(33), ..old(0) };
-    let (random, counted) = (Start { boot: 900, number: 0 }, Start { boot: 3, number: 33 });
-    for (met, peer, is_welcome) in [
-        (random, old(800), true),
-        (random, upgraded, true),
-        (Start::UNCOUNTED, upgraded, true),
-        (counted, old(800), false),
-    ] {
+fn a_peer_whose_last_start_was_not_counted_is_welcome() {
+    let peer = Local { boot: 3, starts: Starts::default().begin(33), ..local(1, Policy::Auto) };
+    for met in [Start { boot: 900, number: 0 }, Start::UNCOUNTED] {
         let known = Known::Peer { store: Some(StoreId(101)), start: Some(met) };
         let ends = connect(peer, target(2), local(2, Policy::Auto), known, 7);
-        assert_eq!(ends.acceptor.unwrap().is_ok(), is_welcome, "{met:?} {peer:?}");
+        assert!(ends.acceptor.unwrap().is_ok(), "{met:?}");
+    }
+}
+
+#[test]
+fn both_ends_refuse_a_release_before_the_cluster_version() {
+    const OF_0_3: u64 = 0xfff9;
+    const OF_0_4: u64 = 0xda30_fff9;
+    let (node, release, version) = (NodeId(1), Release::PREVIOUS, Release::CURRENT);
+    for (features, cluster_version, refusal) in [
+        (OF_0_3, release, Some(Refusal::Unsupported(node))),
+        (OF_0_4, release, None),
+        (OF_0_4, version, Some(Refusal::OldRelease { node, release, version })),
+        (version.announce(release), version, None),
+    ] {
+        let peer = Local { features, ..local(1, Policy::Auto) };
+        let own = Local { version: cluster_version, ..local(2, Policy::Auto) };
+        let accepted = connect(peer, target(2), own, known_store(101), 7);
+        assert_eq!(accepted.acceptor.unwrap().err(), refusal);
+        let dialled = connect(own, target(1), peer, known_store(102), 7);
+        assert_eq!(dialled.dialer.unwrap().err(), refusal);
     }
 }
 

@@ -3,6 +3,7 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use roadstead_spec::raft::{Behind, Message, ReadId, Round, Run, Slice};
+use roadstead_spec::version::Release;
 use roadstead_spec::wire::body::{
     Bundle, ClientRequest, ClientResponse, Consistency, EntryKind, Forward, ForwardResponse,
     NoSpace, NotTaken, Operation, PbftBody, RaftBody, Rejection, Route, SnapshotAnswer,
@@ -163,6 +164,7 @@ fn decode_all(bytes: &[u8], flags: u32, message_type: MessageType) {
         boot: 3,
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy: Policy::Auto,
     };
     let mut out = Vec::new();

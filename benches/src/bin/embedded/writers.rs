@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use roadstead::{launcher::Group, shard::Response};
+use roadstead::Response;
+use roadstead::launcher::Group;
 use std::{
     error::Error,
     fs,

@@ -9,7 +9,8 @@ use crate::sim::{
     world::{self, network},
 };
 use rand::{RngExt, seq::IndexedRandom};
-use roadstead::{api::types::GroupState, port::Frame};
+use roadstead::api::types::GroupState;
+use roadstead_net::port::Frame;
 use roadstead_spec::{
     GroupId, NodeId, Term,
     wire::{Header, MessageType, body::SnapshotChunk},

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use rand::RngExt;
 use roadstead::{
     Command, GroupOptions, NodeOptions, StateMachine, StateMachineError, StateRead, StateWrite,
-    shard::Operation,
 };
 use roadstead_base::{env::clock::unix_time, state_machine::Timed};
+use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, NodeId};
 
 pub(super) const GROUP: GroupId = GroupId::new(90).unwrap();

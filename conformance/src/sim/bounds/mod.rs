@@ -27,8 +27,8 @@ use rand::{
 use roadstead::{
     NodeOptions,
     service::kv::{PutRequest, Request},
-    shard::Operation,
 };
+use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 

@@ -4,11 +4,11 @@
 
 use super::LOG;
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead::store::{
+use roadstead_base::env::fs::{self, Mode};
+use roadstead_store::{
     engine::{Batch, Durability, Engine, Read, Space},
     segments::{self, SegmentEngine},
 };
-use roadstead_base::env::fs::{self, Mode};
 use std::{ops::ControlFlow, path::Path};
 
 /// Runs in the node's process. Returns which bit it was, or `None` if the log is still empty.

@@ -3,7 +3,7 @@
 use super::{Loss, Power};
 use bytes::Bytes;
 use rand::{RngExt, rngs::StdRng};
-use roadstead::store::{
+use roadstead_store::{
     engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
     memory::{MemoryEngine, Survivors},
 };

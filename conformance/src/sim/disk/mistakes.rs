@@ -2,10 +2,9 @@
 
 use crate::sim::bug::Bug;
 use bytes::Bytes;
-use roadstead::store::{
+use roadstead_store::{
     engine::{Batch, Change, Durability, Engine, EngineError, Read, Space, Visit},
-    fjall_engine::Kind,
-    open::Engines,
+    open::{Engines, Kind},
     prefix::Purpose,
 };
 use std::{

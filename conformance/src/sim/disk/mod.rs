@@ -20,11 +20,11 @@ use engine::SimEngine;
 use inode::{Inode, Tear};
 use names::{Edit, Names};
 use rand::{RngExt, rngs::StdRng};
-use roadstead::store::{
+use roadstead_base::env::worker::sleep;
+use roadstead_store::{
     engine::{Batch, Change, Durability, Engine, Read, Space},
     memory::MemoryEngine,
 };
-use roadstead_base::env::worker::sleep;
 use std::{
     collections::BTreeMap,
     fmt, io,

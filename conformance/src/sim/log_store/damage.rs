@@ -3,8 +3,8 @@
 use super::{Coverage, Result, in_process, model::History, recover, segment_files};
 use crate::sim::disk::{Disk, SECTOR_BYTES};
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead::store::segments;
 use roadstead_base::env::fs;
+use roadstead_store::segments;
 
 /// Damages the disk of a store that was closed. The store must refuse it, or be unaffected.
 pub(super) fn check(

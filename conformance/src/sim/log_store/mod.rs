@@ -20,8 +20,8 @@ use super::{
 use faults::Faults;
 use model::{History, Map};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::store::segments::{self, LoadError, SegmentEngine};
 use roadstead_spec::NodeId;
+use roadstead_store::segments::{self, LoadError, SegmentEngine};
 use std::{
     cell::Cell,
     error::Error,

@@ -2,7 +2,7 @@
 
 use super::Result;
 use bytes::Bytes;
-use roadstead::store::engine::{Batch, Change, Read, Space};
+use roadstead_store::engine::{Batch, Change, Read, Space};
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 pub(super) type Map = BTreeMap<(Space, Bytes), Bytes>;

@@ -9,11 +9,11 @@ use super::{
 use crate::sim::disk::{LOG, lock};
 use bytes::Bytes;
 use rand::{Rng, RngExt, rngs::StdRng, seq::IndexedRandom};
-use roadstead::store::{
+use roadstead_base::env::{Worker, channel, fs, worker::sleep};
+use roadstead_store::{
     engine::{Batch, Durability, Engine, EngineError, Space},
     segments::SegmentEngine,
 };
-use roadstead_base::env::{Worker, channel, fs, worker::sleep};
 use std::{
     path::Path,
     sync::{Arc, Mutex},

@@ -1,11 +1,11 @@
 //! What each disk holds of one Raft group now, and what it has lost.
 
 use super::logs::{Log, Logs};
-use roadstead::store::{Recovered, Write, entry::openings, registry::Change};
 use roadstead_spec::{
     EntryId, NodeId,
     raft::{Config, HardState, Limits, Params},
 };
+use roadstead_store::{Recovered, Write, entry::openings, registry::Change};
 use std::collections::BTreeMap;
 
 /// A group's part of one disk.

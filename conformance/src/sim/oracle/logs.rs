@@ -3,12 +3,12 @@
 //! It is built from the writes that reach the simulated disks, and is never compacted. A node that
 //! lost data can lead a term twice, so term and index do not identify an entry here.
 
-use roadstead::store::{Entry, EntryKind};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     history::{History, Opening},
     raft::{Config, Side},
 };
+use roadstead_store::{Entry, EntryKind};
 use std::{collections::BTreeMap, iter::successors};
 
 /// An entry, and the log that ends with it. The default is the empty log.

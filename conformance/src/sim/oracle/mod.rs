@@ -18,8 +18,8 @@ use super::{
 };
 use disks::{Disks, Replica};
 use logs::Log;
-use roadstead::store::{OpenedGroup, Submission, Write, registry::Change};
 use roadstead_spec::{EntryId, GroupId, NodeId};
+use roadstead_store::{OpenedGroup, Submission, Write, registry::Change};
 use std::collections::BTreeMap;
 
 /// A node could take part on a rolled-back disk.

@@ -1,7 +1,7 @@
 use super::*;
 use crate::sim::places::Placed;
-use roadstead::store::{Append, Entry, EntryKind, Write};
 use roadstead_spec::{Index, Term};
+use roadstead_store::{Append, Entry, EntryKind, Write};
 
 fn group() -> Group {
     let disks = Disks::new(&[1, 2, 3].map(NodeId));

@@ -1,13 +1,11 @@
 //! What reaches a node's event loop and its shard.
 
 use crate::sim::{aims::Thread, bug::Bug, cluster::Cluster, world};
-use roadstead::{
-    node::probe::View,
-    port::{PortEvent, Via},
-    shard::Input,
-    store::Backlog,
-};
+use roadstead_net::port::{PortEvent, Via};
+use roadstead_node::probe::View;
+use roadstead_shard::Input;
 use roadstead_spec::{NodeId, wire::Lane};
+use roadstead_store::Backlog;
 
 /// Submissions that fill the disk's queue. Its real limit is far beyond a simulation's load.
 const WAITING_MAX: usize = 64;

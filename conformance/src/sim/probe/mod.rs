@@ -15,13 +15,11 @@ use super::{
         network::{EndId, Wiretap},
     },
 };
-use roadstead::{
-    node::probe::{Inspector, Probe, View},
-    port::{ConnId, PortEvent},
-    shard::{Input, Outputs},
-    store::{Backlog, Completion, Local, Store, Submission, storage::RoundProbe},
-};
-use roadstead_spec::{GroupId, NodeId, wire::FEATURE_BATCHES};
+use roadstead_net::port::{ConnId, PortEvent};
+use roadstead_node::probe::{Inspector, Probe, View};
+use roadstead_shard::{Input, Outputs};
+use roadstead_spec::{GroupId, NodeId};
+use roadstead_store::{Backlog, Completion, Local, Store, Submission, storage::RoundProbe};
 use std::collections::BTreeMap;
 
 scoped_tls_hkt::scoped_thread_local!(static mut CLUSTER: Cluster);
@@ -96,14 +94,6 @@ impl Probe for Taps {
 
     fn reports_watermarks(&self) -> bool {
         observe(|cluster, id| cluster.plan.is_twin(id)) != Some(true)
-    }
-
-    /// In a third of the runs, every other process reads no batches.
-    fn withheld_features(&self) -> u64 {
-        let is_old = observe(|cluster, id| {
-            cluster.plan.seed.is_multiple_of(3) && cluster.running(id).number.is_multiple_of(2)
-        });
-        if is_old == Some(true) { FEATURE_BATCHES } else { 0 }
     }
 
     fn running(&self, inspector: Inspector) {

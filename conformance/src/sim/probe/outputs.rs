@@ -3,11 +3,10 @@
 use crate::sim::{
     bug::Bug,
     cluster::{Cluster, Event},
+    tally::Situation,
 };
-use roadstead::{
-    node::probe::View,
-    shard::{Lifecycle, Outputs, Response},
-};
+use roadstead_node::probe::View;
+use roadstead_shard::{Lifecycle, Outputs, Response};
 use roadstead_spec::NodeId;
 
 impl Cluster {
@@ -45,7 +44,9 @@ impl Cluster {
         match lifecycle {
             Lifecycle::Opened(group) => {
                 self.losses.set_aside += u64::from(self.running(id).yielding.remove(group));
+                self.note_controller(Situation::Placement, id, *group);
             }
+            Lifecycle::Removed(group) => self.note_controller(Situation::Move, id, *group),
             // Whoever lies may fall for it.
             Lifecycle::Failed(group, _)
                 if self.peek(id).damaged.is_some()

@@ -1,8 +1,8 @@
 //! What a node's storage worker writes.
 
 use crate::sim::{bug::Bug, cluster::Cluster};
-use roadstead::store::{Completion, Submission};
 use roadstead_spec::NodeId;
+use roadstead_store::{Completion, Submission};
 
 impl Cluster {
     pub(super) fn before_round(&mut self, id: NodeId, round: &mut Vec<Submission>) {

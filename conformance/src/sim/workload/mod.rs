@@ -1,6 +1,6 @@
 //! Programs that use the cluster as users do, beside the clients of `clients.rs`. Each has groups
-//! of its own, and judges only what a client can see. None has an excuse, so they do not run while
-//! nodes lose data or lie.
+//! of its own, and judges only what a client can see. None has an excuse, so they run only with
+//! faults that their groups must survive.
 
 pub(super) mod admin;
 pub(super) mod etcd;
@@ -12,10 +12,11 @@ use super::{
     plan::{Micros, Plan},
     probe::observe,
     progress::{BOUND, POLL},
-    tally::Check,
+    tally::{Check, Situation},
     world::{self, Pid},
 };
 use etcd::restore;
+use futures_util::future::{LocalBoxFuture, join_all};
 use rand::{
     RngExt,
     distr::uniform::{SampleRange, SampleUniform},
@@ -34,6 +35,8 @@ pub(super) struct Workloads {
     pub(super) doomed: std::collections::BTreeSet<(NodeId, GroupId)>,
     /// What each one that has not ended is waiting for.
     running: std::collections::BTreeMap<&'static str, String>,
+    /// What the controller has done to which replica. A node reports it again when it restarts.
+    controlled: std::collections::BTreeSet<(Situation, NodeId, GroupId)>,
     bystander_jobs: etcd::Jobs,
     shared_cache: etcd::tenants::SharedCache,
     library: library::Shared,
@@ -69,20 +72,34 @@ impl Cluster {
         if self.plan.has_admin {
             world::spawn_task(main, run(admin::NAME, Box::pin(admin::run(self.plan.clone()))));
         }
+        // The tenants' operator runs the restore workload's steps, which report under its name.
+        let mut operators = Vec::<LocalBoxFuture<'_, ()>>::new();
         if self.plan.has_tenants {
-            let operator = etcd::tenants::run(self.plan.clone());
-            world::spawn_task(main, run(restore::NAME, Box::pin(operator)));
+            operators.push(Box::pin(etcd::tenants::run(self.plan.clone())));
         } else if self.plan.has_controller {
             let operator = admin::controller::run(self.plan.clone());
             world::spawn_task(main, run(admin::NAME, Box::pin(operator)));
         }
         if self.plan.has_restores {
-            world::spawn_task(main, run(restore::NAME, Box::pin(restore::run(self.plan.clone()))));
+            operators.push(Box::pin(restore::run(self.plan.clone())));
         } else if self.plan.has_etcd_clients {
             world::spawn_task(main, run(etcd::NAME, Box::pin(etcd::run(self.plan.clone()))));
         }
+        if !operators.is_empty() {
+            let all = async { drop(join_all(operators).await) };
+            world::spawn_task(main, run(restore::NAME, Box::pin(all)));
+        }
         if self.plan.has_programs {
             world::spawn_task(main, run(library::NAME, Box::pin(library::run(self.plan.clone()))));
+        }
+    }
+
+    /// Counts a change of a replica, if only the controller can have made it.
+    pub(super) fn note_controller(&mut self, what: Situation, node: NodeId, group: GroupId) {
+        if self.plan.is_placed_by_controller(group)
+            && self.workloads.controlled.insert((what, node, group))
+        {
+            self.tally.reach(what, 1);
         }
     }
 
@@ -122,6 +139,10 @@ fn check(check: Check, holds: bool, why: impl FnOnce() -> String) {
 /// Notes that this run calls for these checks.
 fn expect(checks: &[Check]) {
     with_cluster(|it| checks.iter().for_each(|check| it.tally.decide(*check, 0)));
+}
+
+fn reach(situation: Situation) {
+    with_cluster(|it| it.tally.reach(situation, 1));
 }
 
 fn draw<T: SampleUniform>(range: impl SampleRange<T>) -> T {

@@ -131,7 +131,7 @@ impl World {
             if let Err(panic) = catch_unwind(AssertUnwindSafe(work))
                 && !is_killing()
             {
-                let text = format!("panic in {name}: {}", roadstead::applier::panic_text(&*panic));
+                let text = format!("panic in {name}: {}", roadstead_applier::panic_text(&*panic));
                 with(|world| world.scheduler.panic = Some(text));
             }
         });

@@ -1,14 +1,13 @@
 //! What release 0.3 stored for a `Database` machine opens whole. The fixture is the scenario
 //! `database` of `conformance/releases/scenarios.py`.
 
-use roadstead::{
-    GroupId, GroupOptions, Launcher, NodeId, NodeOptions, config::NodeConfig, node::Restoring,
-};
+use roadstead::{GroupId, GroupOptions, Launcher, NodeId, NodeOptions, config::NodeConfig};
 use roadstead_backup::{Plan, Source, persist};
 use roadstead_harness::{
     admin,
     cluster::{DEADLINE, free_endpoint, until},
 };
+use roadstead_node::Restoring;
 use serde_json::{Value as Json, json};
 use sqlite_tenants::{Answer, Value, decode, encode, services};
 use std::{fs, path::Path, process::Command, sync::Arc};

@@ -90,8 +90,7 @@ fn split(record: [u8; APPLIED_BYTES]) -> ([u64; 2], u32) {
     ([term, index], u32::from_be_bytes([q, r, s, t]))
 }
 
-/// Behind the key of the applied entry, so it goes with its epoch, and with no snapshot. Release
-/// 0.2 knows no such key, and does not open the group either.
+/// Behind the key of the applied entry, so it goes with its epoch, and with no snapshot.
 const CORRUPT: &[u8] = b"corrupt";
 
 /// Says that the data of this epoch was outvoted after an entry.

@@ -40,7 +40,6 @@ pub struct SliceDigest {
 }
 
 /// The last entry that is applied in this view, and the digest of all its data.
-#[doc(hidden)]
 pub fn digest(
     view: &dyn Read,
     local: Local,

@@ -56,7 +56,6 @@ enum Record {
 // Their keys lie behind that of the applied entry.
 const BUNDLES: &[u8] = b"executed";
 const HORIZON: &[u8] = b"horizon";
-/// Release 0.2 knows no such key, and does not open the group either.
 const RESTORE: &[u8] = b"restore";
 const REPLACEMENT: &[u8] = b"replacement";
 const SESSION: u8 = b's';

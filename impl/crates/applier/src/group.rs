@@ -20,9 +20,9 @@ use super::{
     transaction::{Keys, Transaction, View},
 };
 use roadstead_base::{
-    answer_limit::{self, AnswerBatch},
+    answer::{Answer, AnswerBatch, Withheld},
     engine::{Batch, EngineError, Read},
-    outcome, restore,
+    restore,
     state_machine::StateMachine,
 };
 use roadstead_store::{entry::Entry, pool::Pool, prefix};
@@ -95,7 +95,7 @@ pub(super) struct Buffers {
     encoder: data::Encoder,
     taken: Taken,
     entries: Pool<Entry>,
-    answers: Pool<(Index, Bytes)>,
+    answers: Pool<(Index, Answer)>,
 }
 
 /// Jobs that are committed together.
@@ -455,34 +455,35 @@ impl Group {
 
     /// Whether the machine says that a query takes long.
     pub(super) fn takes_long(&self, query: &[u8], read: &dyn Read) -> bool {
-        let (_, query) = answer_limit::detach(query);
         let machine = self.serving().filter(|_| !restore::is_message(query));
         machine.is_some_and(|machine| machine.takes_long(query, &View::new(read, &self.keys)))
     }
 
     /// Asks the machine, whose data must be committed.
-    pub(super) fn query(&self, query: &[u8], read: &dyn Read) -> Result<Bytes, Failure> {
-        let (bytes_max, query) = answer_limit::detach(query);
+    pub(super) fn query(
+        &self,
+        query: &[u8],
+        bytes_max: Option<u64>,
+        read: &dyn Read,
+    ) -> Result<Answer, Failure> {
         let (view, record) = (View::new(read, &self.keys), &self.executed.restore);
         match &self.machine {
             Machine::Running(machine) if restore::is_message(query) => {
-                record.query(query, machine, &view, self.applied)
+                record.query(query, machine, &view, self.applied).map(Ok)
             }
             Machine::Running(machine)
                 if record.is_closed()
                     && let Some(it) = record.closure() =>
             {
                 let answer = machine.query_while_closed(query, &view, self.applied)?;
-                Ok(answer.map_or_else(|| it.refusal(), outcome::escape))
+                Ok(answer.ok_or_else(|| it.refusal()))
             }
             Machine::Running(machine)
                 if let Some(size) = machine.oversized_answer(query, &view, bytes_max) =>
             {
-                Ok(answer_limit::omitted(size))
+                Ok(Err(Withheld::TooLarge(size)))
             }
-            Machine::Running(machine) => {
-                machine.query(query, &view, self.applied).map(outcome::escape)
-            }
+            Machine::Running(machine) => machine.query(query, &view, self.applied).map(Ok),
             Machine::Failed(failure) => Err(failure.clone()),
         }
     }

@@ -97,7 +97,6 @@ impl Applier {
     /// Keeps no earlier chunks of a snapshot, for a caller that holds them until they are
     /// acknowledged, as the shard does.
     #[must_use]
-    #[doc(hidden)]
     pub fn reading_chunks_once(mut self) -> Self {
         self.views.reads_once = true;
         self
@@ -189,9 +188,17 @@ impl Applier {
                 }
                 Err(failed) => self.done.push(failed),
             },
-            Work::Query { id, min_applied, query } => {
+            Work::Query { id, min_applied, query, bytes_max } => {
                 let behind = self.groups.get(&key.local).map_or(Index(0), |it| it.queued_through());
-                self.queue_query(Query { group: key, id, min_applied, behind, query, since });
+                self.queue_query(Query {
+                    group: key,
+                    id,
+                    min_applied,
+                    behind,
+                    query,
+                    bytes_max,
+                    since,
+                });
             }
             Work::SnapshotOpen { transfer, to, chunk_bytes } => {
                 self.snapshot_open(key, transfer, to, chunk_bytes)?

@@ -8,7 +8,7 @@ use roadstead_spec::{
 use std::{fmt, time::Duration};
 
 use super::{chunk::Chunk, database::Export, digest::SliceDigest, failure::Failure};
-use roadstead_base::state_machine::StateMachine;
+use roadstead_base::{answer::Answer, state_machine::StateMachine};
 use roadstead_store::{entry::Entry, prefix::Local};
 
 /// Identifies a group on this node: its number in the store, never reused, and its incarnation,
@@ -99,6 +99,8 @@ pub enum Work {
         min_applied: Index,
         /// What to ask.
         query: Bytes,
+        /// An answer that the machine knows to be larger is not built.
+        bytes_max: Option<u64>,
     },
     /// Take a consistent view of the group's data at its applied entry, to be sent. Answer:
     /// [`Outcome::SnapshotOpened`] or [`Outcome::SnapshotGone`].
@@ -168,7 +170,6 @@ pub enum Work {
     /// Answer: [`Outcome::OutageNoted`].
     Outage,
     /// Sync the group's database behind all applies that came before, and take a snapshot of it.
-    #[doc(hidden)]
     Export(OnExport),
     /// Drop machine, views and receptions; the data stays. Answer: [`Outcome::Closed`].
     Close,
@@ -195,7 +196,7 @@ impl Done {
     /// Bytes of the answer, if it is one to a query.
     pub fn answer_bytes(&self) -> usize {
         match self {
-            Self::Group(_, Outcome::Answered { answer, .. }) => answer.len(),
+            Self::Group(_, Outcome::Answered { answer: Ok(answer), .. }) => answer.len(),
             Self::Group(..) | Self::Checkpoint { .. } => 0,
         }
     }
@@ -214,7 +215,7 @@ pub enum Outcome {
         /// The last of them.
         through: EntryId,
         /// One per command from `answers_from` on; that of a numbered one is a receipt.
-        answers: Vec<(Index, Bytes)>,
+        answers: Vec<(Index, Answer)>,
         /// All of them, as their bytes were, if the run is recorded; otherwise nothing.
         content: Content,
     },
@@ -230,7 +231,7 @@ pub enum Outcome {
         /// Which query.
         id: QueryId,
         /// What the machine said.
-        answer: Bytes,
+        answer: Answer,
         /// Applied at least this far when it was asked.
         applied: EntryId,
     },
@@ -309,7 +310,6 @@ pub enum Outcome {
     /// The machine makes no further proposal without knowing of the outage.
     OutageNoted,
     /// The group is closed to its clients, or open again. Nothing asks for this.
-    #[doc(hidden)]
     Closure(Option<roadstead_base::restore::Closure>),
     /// The group is closed.
     Closed,

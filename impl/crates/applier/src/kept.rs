@@ -72,7 +72,6 @@ pub(super) fn is_page(key: &[u8]) -> bool {
 }
 
 /// The end of the state machine's own keys under a prefix of state data.
-#[doc(hidden)]
 pub fn data_end(prefix: Prefix) -> Bytes {
     prefix.key(&key(0, 0))
 }

@@ -61,25 +61,21 @@ mod transaction;
 use std::time::Duration;
 
 pub use chunk::Chunk;
+pub use database::{image::Export, machine::prepare};
 pub use digest::SliceDigest;
-#[doc(hidden)]
 pub use digest::digest;
 pub use failure::Failure;
 pub use host::Applier;
 pub use job::{
     Done, Gone, GroupKey, Job, JobName, Outcome, QueryId, Refusal, StateEpoch, TransferId, Work,
 };
-#[doc(hidden)]
 pub use kept::data_end;
-#[doc(hidden)]
 pub use machine::panic_text;
-#[doc(hidden)]
 pub use restore::{Standing, standing};
+pub use roadstead_base::env::worker::lower_priority;
 pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
-#[doc(hidden)]
-pub use {roadstead_base::env::worker::lower_priority, transaction::read_state};
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

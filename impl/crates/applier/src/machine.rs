@@ -2,7 +2,7 @@
 //! [`Failure`] of that group only.
 
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation};
+use roadstead_spec::{EntryId, Incarnation, Index};
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -183,6 +183,11 @@ impl Fenced {
         }
     }
 
+    /// See [`StateMachine::take_omitted`].
+    pub(super) fn take_omitted(&mut self, applied: EntryId) -> Result<Vec<(Index, u64)>, Failure> {
+        fence("apply commands", applied, || Ok(self.machine.take_omitted()))
+    }
+
     /// Drops the machine, whose destructor is foreign code too.
     pub(super) fn discard(self) {
         // There is nothing left to fail: the group is closed or has failed already.
@@ -205,7 +210,6 @@ fn fence<T>(
 }
 
 /// What a panic says.
-#[doc(hidden)]
 pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned())

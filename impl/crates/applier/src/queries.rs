@@ -27,6 +27,7 @@ pub(super) struct Query {
     /// The last entry that was queued before it: it is asked behind that.
     pub(super) behind: Index,
     pub(super) query: Bytes,
+    pub(super) bytes_max: Option<u64>,
     /// When the applier got it.
     pub(super) since: Duration,
 }
@@ -147,7 +148,7 @@ pub(super) fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done 
     if group.applied.index < query.min_applied {
         return Done::Group(key, Outcome::Behind { id, applied: group.applied });
     }
-    match group.query(&query.query, read) {
+    match group.query(&query.query, query.bytes_max, read) {
         Ok(answer) => Done::Group(key, Outcome::Answered { id, answer, applied: group.applied }),
         Err(reason) => {
             group.fail(reason.clone());

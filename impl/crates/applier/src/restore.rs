@@ -44,7 +44,7 @@ pub(super) struct Restore {
     /// The last one that has begun.
     last: Option<(Hash, Stage)>,
     pub(super) origin: Option<Origin>,
-    /// Stored separately, so that release 0.3 can read the rest.
+    /// Stored under a key of its own.
     #[serde(skip)]
     pub(super) replacement: Replacement,
 }
@@ -379,7 +379,6 @@ impl Applier {
 /// What a backup must know of a group beside its keys and values.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Standing {
     /// The last entry that the data includes.
     pub applied: Index,
@@ -392,7 +391,6 @@ pub struct Standing {
 }
 
 /// How a group stands in this view of the state database.
-#[doc(hidden)]
 pub fn standing(view: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Standing, Failure> {
     let (applied, restore) =
         (data::applied(view, local, epoch)?.index, Executed::read(view, local, epoch)?.restore);

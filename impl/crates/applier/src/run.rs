@@ -4,7 +4,11 @@ use super::{
     executed::Executed, failure::Failure, machine::Fenced, restore::Place, transaction::Transaction,
 };
 use bytes::Bytes;
-use roadstead_base::{answer_limit::AnswerBatch, outcome, restore, state_machine::Command};
+use roadstead_base::{
+    answer::{Answer, AnswerBatch, Withheld},
+    restore,
+    state_machine::Command,
+};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     wire::body::{Bundle, Numbered, Receipt, Resolution},
@@ -18,7 +22,7 @@ pub(super) struct Scratch {
     commands: Vec<Command>,
     answers: Vec<Bytes>,
     /// Answers that somebody waits for, ascending.
-    pub(super) awaited: Vec<(Index, Bytes)>,
+    pub(super) awaited: Vec<(Index, Answer)>,
     /// Bounds their size.
     pub(super) batch: AnswerBatch,
     /// Commands that are left of a bundle that was executed before.
@@ -77,7 +81,7 @@ impl Run<'_> {
                     self.flush()?;
                     self.commit_before_snapshot(&payload, previous)?;
                     let answer = self.restore(&payload)?;
-                    self.answer(awaited, answer);
+                    self.answer(awaited, Ok(answer));
                 }
                 // A piece has its effect once without a number, too. No client may begin a restore.
                 EntryKind::Numbered
@@ -86,15 +90,15 @@ impl Run<'_> {
                 {
                     let command = if restore::is_begin(command) { &[] } else { command };
                     let answer = self.restore(command)?;
-                    self.answer(awaited, Receipt::Answer(self.last, &answer).to_bytes().into());
+                    self.answer(awaited, Ok(Receipt::Answer(self.last, &answer).to_bytes().into()));
                 }
                 EntryKind::Command if let Some(closure) = self.executed.restore.closure() => {
                     let state = &mut self.transaction;
                     let answer = self.machine.apply_while_closed(&payload, state, self.applied)?;
-                    self.answer(awaited, answer.map_or_else(|| closure.refusal(), outcome::escape));
+                    self.answer(awaited, answer.ok_or_else(|| closure.refusal()));
                 }
                 EntryKind::Numbered if let Some(closure) = self.executed.restore.closure() => {
-                    self.answer(awaited, closure.refusal());
+                    self.answer(awaited, Err(closure.refusal()));
                 }
                 EntryKind::Command => {
                     self.scratch.commands.push(Command { id: self.last, payload, awaited })
@@ -105,7 +109,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn answer(&mut self, is_awaited: bool, answer: Bytes) {
+    fn answer(&mut self, is_awaited: bool, answer: Answer) {
         self.scratch.awaited.extend(is_awaited.then_some((self.last.index, answer)));
     }
 
@@ -121,11 +125,15 @@ impl Run<'_> {
         let Scratch { commands, answers, awaited, batch, .. } = self.scratch;
         if !commands.is_empty() {
             self.machine.apply(commands, &mut self.transaction, answers, self.applied)?;
-            let all = commands.drain(..).zip(answers.drain(..));
-            awaited.extend(
-                all.filter(|(it, _)| it.awaited)
-                    .map(|(it, answer)| (it.id.index, batch.admit(outcome::escape(answer)))),
-            );
+            let mut omitted = self.machine.take_omitted(self.applied)?.into_iter().peekable();
+            for (command, answer) in commands.drain(..).zip(answers.drain(..)) {
+                let index = command.id.index;
+                let omitted = omitted.next_if(|it| it.0 == index);
+                if command.awaited {
+                    let answer = omitted.map_or_else(|| batch.admit(answer), |it| Err(it.1));
+                    awaited.push((index, answer.map_err(Withheld::TooLarge)));
+                }
+            }
         }
         Ok(())
     }
@@ -141,7 +149,8 @@ impl Run<'_> {
             Ok(answers.pop().unwrap_or_default())
         };
         let answer = |receipt: Receipt<'_>| {
-            awaited.extend(is_awaited.then(|| (id.index, batch.admit(receipt.to_bytes().into()))));
+            let answer = is_awaited.then(|| batch.admit(receipt.to_bytes().into()));
+            awaited.extend(answer.map(|it| (id.index, it.map_err(Withheld::TooLarge))));
         };
         self.executed.once(id, payload, execute, answer)
     }

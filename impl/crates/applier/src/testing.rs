@@ -162,7 +162,7 @@ impl StateMachineHarness {
         match self.run(Work::Apply { first, entries, answers_from: Some(first) })? {
             Outcome::Applied { through, answers, .. } => {
                 self.applied = through;
-                Ok(answers.into_iter().map(|(_, answer)| answer).collect())
+                answers.into_iter().map(|(_, it)| it.map_err(|why| unexpected(&why))).collect()
             }
             other => Err(unexpected(&other)),
         }
@@ -174,8 +174,9 @@ impl StateMachineHarness {
             id: QueryId(0),
             min_applied: self.applied.index,
             query: query.into(),
+            bytes_max: None,
         })? {
-            Outcome::Answered { answer, .. } => Ok(answer),
+            Outcome::Answered { answer: Ok(answer), .. } => Ok(answer),
             other => Err(unexpected(&other)),
         }
     }
@@ -276,7 +277,7 @@ impl StateMachineHarness {
     }
 }
 
-fn unexpected(outcome: &Outcome) -> HarnessError {
+fn unexpected(outcome: &impl fmt::Debug) -> HarnessError {
     HarnessError::Unexpected(format!("{outcome:?}"))
 }
 

@@ -65,17 +65,6 @@ pub(super) fn fits(key: &[u8], value: &[u8]) -> bool {
     key.len() <= KEY_BYTES_MAX && value.len() <= VALUE_BYTES_MAX
 }
 
-/// Shows `read` what a group's state machine would see in this view of the state database.
-#[doc(hidden)]
-pub fn read_state<T>(
-    view: &dyn Read,
-    local: roadstead_store::Local,
-    epoch: super::StateEpoch,
-    read: impl FnOnce(&dyn StateRead) -> T,
-) -> T {
-    read(&View::new(view, &Keys::new(roadstead_store::prefix::state_data(local, epoch.0))))
-}
-
 /// Reads of one group's data.
 pub(super) struct View<'a> {
     read: &'a dyn Read,
@@ -395,11 +384,9 @@ mod tests {
     #[test]
     fn keys_beyond_the_limit_are_absent_and_bounds_beyond_it_still_separate() {
         let folder = tempfile::tempdir().unwrap();
-        let engine = roadstead_store::fjall_engine::FjallEngine::open(
-            folder.path(),
-            roadstead_store::fjall_engine::Kind::State,
-        )
-        .unwrap();
+        let engine =
+            roadstead_store::state_engine::StateEngine::open(folder.path(), Default::default())
+                .unwrap();
         let keys = keys_of(1, 1);
         let mut overlay = Overlay::default();
         let longest = vec![b'k'; KEY_BYTES_MAX];

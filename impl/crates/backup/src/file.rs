@@ -131,7 +131,6 @@ fn checksum(position: u64, record: &[u8]) -> u32 {
 #[derive(Debug)]
 pub struct Writer<W> {
     to: W,
-    format: u32,
     position: u64,
     /// Of [`Writer::item`].
     gathered: Vec<u8>,
@@ -140,16 +139,11 @@ pub struct Writer<W> {
 
 impl<W: Write> Writer<W> {
     /// Writes the first line.
-    pub fn new(to: W) -> io::Result<Self> {
-        Self::with_format(to, FORMAT)
-    }
-
-    /// The same for a reader of an earlier release. Records that it does not know are left out.
-    pub fn with_format(mut to: W, format: u32) -> io::Result<Self> {
-        let line = [MAGIC, format!("{format}\n").as_bytes()].concat();
+    pub fn new(mut to: W) -> io::Result<Self> {
+        let line = [MAGIC, format!("{FORMAT}\n").as_bytes()].concat();
         to.write_all(&line)?;
         let position = line.len() as u64;
-        Ok(Self { to, format, position, gathered: Vec::new(), sum: Sum::default() })
+        Ok(Self { to, position, gathered: Vec::new(), sum: Sum::default() })
     }
 
     /// Adds a group. The errors are those of [`Export::scan`]; after the inner one the file is
@@ -167,9 +161,6 @@ impl<W: Write> Writer<W> {
 
     /// Writes a record as it is, and forgets items that were only gathered.
     pub fn record(&mut self, record: &Record) -> io::Result<()> {
-        if self.format < 2 && matches!(record, Record::Provenance(_) | Record::Manifest(_)) {
-            return Ok(());
-        }
         self.gathered.clear();
         if matches!(record, Record::Group(_)) {
             self.sum = Sum::default();

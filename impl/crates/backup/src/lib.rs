@@ -21,6 +21,7 @@ pub mod file;
 mod load;
 mod location;
 mod manifest;
+mod old_formats;
 mod plan;
 mod procedure;
 mod s3;

@@ -29,7 +29,7 @@ pub enum Fault {
     /// It will not.
     #[error("{0}")]
     Final(String),
-    /// The caller is no operator, or a node runs a release without restores.
+    /// The caller is no operator, or the group cannot be closed, as beside a NuRaft server.
     #[error("{0}")]
     Unsupported(String),
 }

@@ -18,8 +18,8 @@ const FILLING_BYTES: usize = 16 << 20;
 /// What an item takes beside its key and value, in memory and so also in a piece.
 const ITEM_BYTES: usize = 64;
 
-/// The largest value that release 0.3 stores.
-const VALUE_BYTES_MAX_OF_0_3: usize = 8 << 20;
+/// Larger values are sent in parts, and joined. The id of a restore depends on this.
+const UNJOINED_BYTES_MAX: usize = 8 << 20;
 
 /// All that a restore will write.
 #[derive(Debug)]
@@ -37,9 +37,6 @@ pub(super) struct Chain {
     /// For each piece, the link of the one behind it.
     pub(super) next: Vec<Hash>,
     items: u64,
-    /// Whether it has a value that release 0.3 cannot store.
-    #[serde(skip)]
-    pub(super) has_large_value: bool,
 }
 
 impl Plan {
@@ -60,15 +57,9 @@ impl Plan {
             // A tenant's genesis is its identity, which no restore changes.
             let saved = part.saved.as_ref().filter(|_| part.tenant.is_none());
             let origin = saved.map(|(header, _)| header.origin.clone());
-            let (items, largest) =
+            let items =
                 items.ok_or_else(|| damaged(format!("group {} has no end marker", part.group)))?;
-            let has_large_value = largest > VALUE_BYTES_MAX_OF_0_3;
-            plan.chains.push(Chain {
-                begin: Begin { first, origin },
-                next,
-                items,
-                has_large_value,
-            });
+            plan.chains.push(Chain { begin: Begin { first, origin }, next, items });
         }
         Ok(plan)
     }
@@ -127,11 +118,11 @@ impl Plan {
     }
 
     /// Hands out each piece with the index of its part. For each part that ended, returns the
-    /// number of its items and the size of its largest value.
+    /// number of its items.
     pub(super) fn pieces(
         &self,
         emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
-    ) -> Result<Vec<Option<(u64, usize)>>, Error> {
+    ) -> Result<Vec<Option<u64>>, Error> {
         let parts = self.parts();
         let at_once = if self.source.format == Format::Etcd { parts.len().max(1) } else { 1 };
         let room = (FILLING_BYTES / at_once).clamp(2 * KEY_BYTES_MAX, PIECE_BYTES);
@@ -151,7 +142,7 @@ impl Plan {
                     filling.add((key, value), room, &mut |body| emit(part, body))
                 }
                 Event::End(opening) => {
-                    ended[part] = Some((filling.count, filling.largest));
+                    ended[part] = Some(filling.count);
                     emit(part, filling.take(false))?;
                     let command = opening.map(|it| Opening { bump: self.bump, ..it }.command());
                     emit(part, Body::Open(Vec::from_iter(command)).encode())
@@ -169,7 +160,6 @@ struct Filling {
     continues: bool,
     bytes: usize,
     count: u64,
-    largest: usize,
 }
 
 impl Filling {
@@ -180,8 +170,7 @@ impl Filling {
         room: usize,
         emit: &mut dyn FnMut(Bytes) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        self.largest = self.largest.max(value.len());
-        if value.len() > VALUE_BYTES_MAX_OF_0_3 {
+        if value.len() > UNJOINED_BYTES_MAX {
             return self.add_in_parts((key, value), room, emit);
         }
         let around = key.len() + ITEM_BYTES;

@@ -134,18 +134,13 @@ impl Plan {
             probe(*target, time).await?;
         }
         for &(part, target) in &ordered {
-            let (chain, status) = (&self.chains[part], &mut statuses[part]);
-            let (begin, id) = (&chain.begin, chain.begin.id());
+            let (begin, status) = (self.begin(part), &mut statuses[part]);
+            let id = begin.id();
             if needs_replacing(status) {
                 let run = run.max(settle(target, id, *status, time).await?.run + 1);
                 *status =
                     give(target, &Order::Replace { run, begin: begin.clone() }, run, time).await?;
             } else if !is_replaced(status) {
-                if chain.has_large_value && status.progress == Progress::NotBegun {
-                    // Unlike `begin`, this fails if a member could not store the value.
-                    persist(time, async || target.order(&Order::Begin(begin.clone())).await)
-                        .await?;
-                }
                 close(target, begin, &mut status.progress, time).await?;
             }
         }
@@ -235,8 +230,8 @@ fn choose_run(statuses: &[Status], start_over: bool) -> u64 {
     }
 }
 
-/// Gives an order that has no effect, and fails like any other if the caller lacks permission or a
-/// member is too old. Such a refusal must come before the first group is closed.
+/// Gives an order that has no effect, and fails like any other if the caller lacks permission.
+/// Such a refusal must come before the first group is closed.
 pub(super) async fn probe(target: &impl Restorable, time: Duration) -> Result<(), Fault> {
     persist(time, async || target.order(&Order::Undo { run: 0 }).await).await
 }

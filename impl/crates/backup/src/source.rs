@@ -2,7 +2,6 @@
 //! and values.
 
 mod merge;
-mod state;
 mod tenants;
 #[cfg(test)]
 mod tests;
@@ -10,10 +9,11 @@ mod tests;
 use super::{
     Error, Location, Manifest, damaged,
     file::{self, Contents, Header, Provenance, Reader, Record, Totals},
+    old_formats,
 };
 use bytes::Bytes;
 use roadstead_base::{catalog::Catalog, env::fs};
-use roadstead_kv::{BackupError, BackupReader, restore, restore::Opening};
+use roadstead_kv::restore::Opening;
 use roadstead_spec::{cluster::Tenant, tenant::TENANT};
 use std::{
     collections::BTreeMap,
@@ -119,17 +119,7 @@ pub(super) enum Event {
 pub(super) type Sink<'a> = &'a mut dyn FnMut(usize, Event) -> Result<(), Error>;
 
 /// Maps places in a file to indices of parts.
-type Wanted = BTreeMap<usize, usize>;
-
-impl From<BackupError> for Error {
-    fn from(error: BackupError) -> Self {
-        match error {
-            BackupError::Io(error) => error.into(),
-            BackupError::Foreign => Self::Foreign,
-            BackupError::Damaged => damaged("checksum mismatch, or the file is truncated"),
-        }
-    }
-}
+pub(super) type Wanted = BTreeMap<usize, usize>;
 
 impl Source {
     /// Reads and checks all of a file. `needs_hash`: whether a database of etcd must end with the
@@ -160,18 +150,10 @@ impl Source {
         if start.starts_with(file::MAGIC) || file::MAGIC.starts_with(&start) {
             return Self::open_backup(location);
         }
-        if start.starts_with(state::MAGIC) {
-            state::read(&location, &mut |_, _| Ok(()))?;
-            let part = Part { service: String::new(), ..Part::of_keys(0, state::group(&location)) };
-            return Ok(Self::new(location, Format::State, vec![part]));
-        }
-        let (mut pages, mut parts) = (BackupReader::of_file(location.open()?)?, Vec::<Part>::new());
-        while let Some((group, _)) = pages.page()? {
-            if parts.last().is_none_or(|last| last.group != group.get()) {
-                parts.push(Part::of_keys(parts.len(), group.get()));
-            }
-        }
-        Ok(Self::new(location, Format::Keys, parts))
+        let (format, groups) = old_formats::open(&location, &start)?;
+        let service = if format == Format::State { "" } else { KV };
+        let part = |(place, id)| Part { service: service.to_owned(), ..Part::of_keys(place, id) };
+        Ok(Self::new(location, format, groups.into_iter().enumerate().map(part).collect()))
     }
 
     fn new(location: Location, format: Format, parts: Vec<Part>) -> Self {
@@ -294,9 +276,8 @@ impl Source {
             wanted.entry(file).or_default().insert(place, index);
         }
         wanted.iter().try_for_each(|(file, wanted)| match (self.format, &self.files[*file]) {
-            (Format::Keys, file) => Self::read_keys(file, wanted, sink),
-            (Format::State, file) => state::read(file, sink),
-            (_, file) => Self::read_backup(file, wanted, sink),
+            (Format::Backup, file) => Self::read_backup(file, wanted, sink),
+            (format, file) => old_formats::read(format, file, wanted, sink),
         })
     }
 
@@ -323,35 +304,6 @@ impl Source {
                 }
                 (Record::Whole(_), Some(part)) => sink(part, Event::End(opening.take()))?,
                 _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    fn read_keys(from: &Location, wanted: &Wanted, sink: Sink<'_>) -> Result<(), Error> {
-        let (mut pages, mut place, mut opening) = (BackupReader::of_file(from.open()?)?, 0, None);
-        while let Some((_, page)) = pages.page()? {
-            let (part, is_last) = (wanted.get(&place).copied(), page.through.is_empty());
-            place += usize::from(is_last);
-            let Some(part) = part else { continue };
-            // The file has no history. That of a group without items may be read from its start.
-            let compacted = if page.revision > 1 { page.revision } else { 0 };
-            opening.get_or_insert(Opening {
-                users: page.users,
-                revision: page.revision,
-                compacted,
-                bump: 0,
-            });
-            if !page.items.iter().all(|(key, value)| restore::is_sound(key, value)) {
-                return Err(damaged("a key-value record cannot be decoded"));
-            }
-            let leases =
-                page.leases.into_iter().flat_map(|(id, ttl)| restore::lease(id, ttl, None));
-            leases
-                .chain(page.items)
-                .try_for_each(|(key, value)| sink(part, Event::Item(key, value)))?;
-            if is_last {
-                sink(part, Event::End(opening.take()))?;
             }
         }
         Ok(())

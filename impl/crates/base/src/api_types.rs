@@ -14,66 +14,17 @@ mod members;
 mod nuraft;
 mod transfers;
 
-pub use alarms::{AlarmsCleared, NamedAlarm};
+pub use alarms::{Alarm, AlarmsCleared};
 pub use approvals::{Approval, Approvals, PendingChange};
 pub use members::{Configuration, HAS_QUORUM, MembersChange, NodeAddress, NodePriority};
 pub use nuraft::{NuRaftStatus, TakeOver};
 pub use transfers::TransferStatus;
 
+use roadstead_spec::version::Release;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, ops::Deref};
+use std::collections::BTreeMap;
 
-/// Response to `GET /v1/status`: the fields of [`NodeStatus`], plus those added by later releases.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StatusAnswer {
-    /// The fields that every release reports.
-    #[serde(flatten)]
-    pub status: NodeStatus,
-    /// The format version of the data directory; absent before release 0.3.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub data_format: Option<u32>,
-    /// Active alarms whose kinds [`NodeStatus::alarms`] cannot represent.
-    #[serde(default)]
-    pub named_alarms: Vec<NamedAlarm>,
-    /// The `zone` of the node's configuration.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub zone: Option<String>,
-    /// The node's priority in its Raft groups, unless that is the default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub priority: Option<u8>,
-    /// Per-group priorities, which override `priority`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub group_priorities: BTreeMap<i32, u8>,
-    /// This node's transfers to replicas that are catching up: at most 1,000, running ones first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub transfers: Vec<TransferStatus>,
-}
-
-impl StatusAnswer {
-    #[doc(hidden)]
-    pub fn new(status: NodeStatus, data_format: u32, named_alarms: Vec<NamedAlarm>) -> Self {
-        Self {
-            status,
-            data_format: Some(data_format),
-            named_alarms,
-            zone: None,
-            priority: None,
-            group_priorities: BTreeMap::new(),
-            transfers: Vec::new(),
-        }
-    }
-}
-
-impl Deref for StatusAnswer {
-    type Target = NodeStatus;
-
-    fn deref(&self) -> &NodeStatus {
-        &self.status
-    }
-}
-
-/// A summary of a node, its peers, its disk and its groups.
+/// A summary of a node, its peers, its disk and its groups: the response to `GET /v1/status`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// The node id.
@@ -94,46 +45,36 @@ pub struct NodeStatus {
     pub storage: StorageStatus,
     /// The number of groups in each state.
     pub groups: GroupCounts,
-    /// Active alarms; empty if the node is healthy. An alarm clears when its cause is resolved.
+    /// The alarm [`Alarm::NO_SPACE`], if it is active.
     #[serde(default)]
     pub alarms: Vec<Alarm>,
+    /// The format version of the data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_format: Option<u32>,
+    /// The cluster version, as this node knows it. A node of release 0.4 reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_version: Option<Release>,
+    /// The active alarms of all other kinds.
+    #[serde(default)]
+    pub named_alarms: Vec<Alarm>,
+    /// The `zone` of the node's configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The node's priority in its Raft groups, unless that is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u8>,
+    /// Per-group priorities, which override `priority`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub group_priorities: BTreeMap<i32, u8>,
+    /// This node's transfers to replicas that are catching up: at most 1,000, running ones first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<TransferStatus>,
 }
 
-/// An ongoing condition that needs an operator's attention.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Alarm {
-    /// The kind of alarm.
-    pub kind: AlarmKind,
-    /// How long the alarm has been active, in seconds.
-    pub seconds: f64,
-    /// A description of the problem and how to resolve it.
-    pub reason: String,
-}
-
-/// The kinds of alarm.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum AlarmKind {
-    /// Free disk space is below the reserve, so groups that this node leads reject writes.
-    /// Corresponds to etcd's NOSPACE.
-    NoSpace,
-}
-
-impl AlarmKind {
-    /// Every kind.
-    pub const ALL: [Self; 1] = [Self::NoSpace];
-
-    /// Returns the name used in JSON, metrics and messages.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::NoSpace => "no_space",
-        }
-    }
-}
-
-impl fmt::Display for AlarmKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+impl NodeStatus {
+    /// Returns the active alarms of every kind; none if the node is healthy.
+    pub fn all_alarms(&self) -> impl Iterator<Item = &Alarm> {
+        self.alarms.iter().chain(&self.named_alarms)
     }
 }
 
@@ -520,7 +461,7 @@ pub struct RoutedPart {
 }
 
 impl RoutedPart {
-    #[doc(hidden)]
+    /// The keys of a range that one group serves, if any does.
     pub fn new(key: String, range_end: String, group: Option<i32>) -> Self {
         Self { key, range_end, group }
     }

@@ -18,7 +18,7 @@ pub struct Call<T, E> {
 }
 
 impl<T: DeserializeOwned, E: DeserializeOwned> Call<T, E> {
-    #[doc(hidden)]
+    /// An encoded request, whose answer begins with the byte `format`.
     pub const fn new(format: u8, bytes: Bytes, writes: bool) -> Self {
         Self { bytes, writes, format, answer: PhantomData }
     }
@@ -31,7 +31,6 @@ impl<T: DeserializeOwned, E: DeserializeOwned> Call<T, E> {
 
 /// Why a state machine has no result for a request.
 #[derive(Debug)]
-#[doc(hidden)]
 pub enum Stop<E> {
     /// The request is at fault, and nothing has changed.
     Refused(E),
@@ -46,7 +45,6 @@ impl<E> From<StateMachineError> for Stop<E> {
 }
 
 /// What [`Call::read`] reads.
-#[doc(hidden)]
 pub fn answer<T: Serialize, E: Serialize>(
     format: u8,
     result: Result<T, Stop<E>>,
@@ -59,27 +57,25 @@ pub fn answer<T: Serialize, E: Serialize>(
     Ok(encode(format, &answer))
 }
 
-#[doc(hidden)]
+/// The format byte, and then the message in postcard.
 pub fn encode(format: u8, message: &impl Serialize) -> Bytes {
     // Nothing can fail with a vector; and every reader would refuse the empty message.
     postcard::to_extend(message, vec![format]).unwrap_or_default().into()
 }
 
-#[doc(hidden)]
+/// The inverse of [`encode`].
 pub fn decode<T: DeserializeOwned>(format: u8, bytes: &[u8]) -> Option<T> {
     let (message, rest) = postcard::take_from_bytes(bytes.strip_prefix(&[format])?).ok()?;
     rest.is_empty().then_some(message)
 }
 
 /// Decodes what a machine has stored.
-#[doc(hidden)]
 pub fn stored<T: DeserializeOwned>(format: u8, bytes: &[u8]) -> Result<T, StateMachineError> {
     let corrupt = || format!("a stored {} is malformed", std::any::type_name::<T>());
     decode(format, bytes).ok_or_else(|| StateMachineError::Corrupt(corrupt()))
 }
 
 /// Reads and decodes what a machine has stored under a key.
-#[doc(hidden)]
 pub fn load<T: DeserializeOwned>(
     format: u8,
     state: &dyn StateRead,

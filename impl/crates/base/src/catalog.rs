@@ -64,13 +64,10 @@ pub struct Applied {
     pub groups: Vec<GroupId>,
 }
 
-impl Applied {
-    /// Without the head.
-    #[doc(hidden)]
-    pub fn of(records: &[Record]) -> Self {
-        let id = |it: &Record| if let Record::Group(id, _) = it { Some(*id) } else { None };
-        Self { groups: records.iter().filter_map(id).collect(), ..Self::default() }
-    }
+/// The response to a change with these records, without the head.
+pub fn applied(records: &[Record]) -> Applied {
+    let id = |it: &Record| if let Record::Group(id, _) = it { Some(*id) } else { None };
+    Applied { groups: records.iter().filter_map(id).collect(), ..Applied::default() }
 }
 
 /// The remaining work of the controller, which reconciles the cluster with the catalog.
@@ -92,25 +89,21 @@ pub struct Progress {
     pub tasks: BTreeMap<GroupId, Task>,
 }
 
-impl Progress {
-    /// Without the node and the head.
-    #[doc(hidden)]
-    pub fn of(controller: &Controller, now_ms: u64, groups: RangeInclusive<GroupId>) -> Self {
-        let observed = controller.observed();
-        let nodes = observed.known_nodes().into_iter().map(|it| (it, observed.presence(it)));
-        let mut progress = Self { now_ms, nodes: nodes.collect(), ..Self::default() };
-        let tasks =
-            controller.tasks().range(groups.start()..).take_while(|it| it.0 <= groups.end());
-        let (started, queued): (Vec<_>, Vec<_>) = tasks.partition(|it| it.1.started_ms.is_some());
-        for (id, task) in started.into_iter().chain(queued) {
-            let count = progress.waiting.entry(task.wait).or_default();
-            *count += 1;
-            if *count <= TASKS_MAX {
-                progress.tasks.insert(*id, task.clone());
-            }
+/// The controller's work on these groups, without the node and the head.
+pub fn progress(controller: &Controller, now_ms: u64, groups: RangeInclusive<GroupId>) -> Progress {
+    let observed = controller.observed();
+    let nodes = observed.known_nodes().into_iter().map(|it| (it, observed.presence(it)));
+    let mut progress = Progress { now_ms, nodes: nodes.collect(), ..Progress::default() };
+    let tasks = controller.tasks().range(groups.start()..).take_while(|it| it.0 <= groups.end());
+    let (started, queued): (Vec<_>, Vec<_>) = tasks.partition(|it| it.1.started_ms.is_some());
+    for (id, task) in started.into_iter().chain(queued) {
+        let count = progress.waiting.entry(task.wait).or_default();
+        *count += 1;
+        if *count <= TASKS_MAX {
+            progress.tasks.insert(*id, task.clone());
         }
-        progress
     }
+    progress
 }
 
 impl From<&GroupStatus> for Replica {

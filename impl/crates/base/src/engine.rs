@@ -91,19 +91,16 @@ pub trait Read {
         visit: Visit<'_>,
     ) -> Result<(), EngineError>;
     /// A cursor that outlives this view, if that costs less than keeping the view. Use [`cursor`].
-    #[doc(hidden)]
     fn detach(&self, _: Space, _: Range<&[u8]>) -> Option<Cursor> {
         None
     }
 }
 
 /// The keys and values of a range at one moment, in ascending order.
-#[doc(hidden)]
 pub type Cursor = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + Send>;
 
 /// Trades a view for a cursor over one range. Whoever reads at the pace of a network must do so:
 /// while a view exists, an engine may keep all later writes in memory.
-#[doc(hidden)]
 pub fn cursor(
     view: impl Into<Arc<dyn Read + Send + Sync>>,
     space: Space,
@@ -138,13 +135,11 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     }
     /// Reclaims space if the engine considers it worthwhile; called every few seconds. Returns the
     /// size of the data in bytes if it has at least halved since the last call.
-    #[doc(hidden)]
     fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
         let _ = spare;
         Ok(None)
     }
     /// A hint: what is being written will not be read soon, and need not stay in memory.
-    #[doc(hidden)]
     fn flush_early(&self) {}
     /// How long a memtable has been waiting to be flushed, counted from the first call that saw it
     /// waiting. Commits block when too many wait. Wrappers must forward this call.

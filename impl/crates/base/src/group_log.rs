@@ -36,7 +36,7 @@ macro_rules! group_warn {
     ($($line:tt)+) => { $crate::group_event!(warn, WARN, $($line)+) };
 }
 
-#[doc(hidden)]
+/// Logs an event about a group, unless it goes into a summary.
 #[macro_export]
 macro_rules! group_event {
     (@message , $text:literal $($arguments:tt)*) => { ::std::format!($text $($arguments)*) };

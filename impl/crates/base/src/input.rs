@@ -97,7 +97,7 @@ pub fn size(text: &str) -> Option<u64> {
 /// Why it means no place.
 pub fn path(folder: &Path, text: &str) -> Result<PathBuf, String> {
     let literal = folder.join(text);
-    // Releases up to 0.2 took every path to the letter, so data may lie in a folder named `~`.
+    // Data may lie in a directory that is really named `~`, as releases up to 0.2 created it.
     if fs::kind(&literal).is_ok() {
         return Ok(literal);
     }

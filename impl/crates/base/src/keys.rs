@@ -148,7 +148,6 @@ impl SecretKey {
     }
 
     /// Another key, which takes both this one and `salt` to compute.
-    #[doc(hidden)]
     pub fn derive(&self, salt: u128) -> Self {
         let hash = Sha256::new_with_prefix(b"roadstead derived key 1");
         let hash = hash.chain_update(self.0.as_bytes()).chain_update(salt.to_le_bytes());
@@ -169,7 +168,6 @@ impl fmt::Debug for SecretKey {
 }
 
 /// Bytes that nobody can guess.
-#[doc(hidden)]
 pub fn random() -> Result<[u8; 32], KeyError> {
     let mut bytes = [0; 32];
     random::fill(&mut bytes).map_err(KeyError::Random)?;
@@ -177,7 +175,6 @@ pub fn random() -> Result<[u8; 32], KeyError> {
 }
 
 /// Writes a line into a new file that only its owner may read.
-#[doc(hidden)]
 pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
     let failed = |source: io::Error| match source.kind() {
         io::ErrorKind::AlreadyExists => KeyError::Exists(file.to_owned()),
@@ -188,7 +185,6 @@ pub fn write_secret(file: &Path, line: &str) -> Result<(), KeyError> {
 }
 
 /// Reads such a file.
-#[doc(hidden)]
 pub fn read_secret(file: &Path) -> Result<String, KeyError> {
     let unreadable = |source| KeyError::Unreadable { file: file.to_owned(), source };
     let text = crate::input::read_text(file).map_err(unreadable)?;
@@ -228,7 +224,6 @@ impl Keyring {
     }
 
     /// How signatures are checked.
-    #[doc(hidden)]
     pub fn verify(&self) -> Verify {
         self.verify
     }

@@ -10,7 +10,7 @@
     )
 )]
 
-pub mod answer_limit;
+pub mod answer;
 pub mod api_types;
 pub mod call;
 pub mod catalog;

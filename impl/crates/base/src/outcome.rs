@@ -1,14 +1,14 @@
 //! How a request ended, as the inside of a node sees it.
 //!
-//! The public [`Rejection`] takes no further variants, so several causes share one and differ only
+//! Several causes share one [`Rejection`], because callers treat them alike, and differ only
 //! in their message. An [`Outcome`] keeps them apart. It becomes a [`Response`] at the edge.
 
 use crate::{
-    answer_limit,
+    answer::{Answer, Withheld},
     response::{Rejection, Response},
     restore::{CLOSED, FOLLOWS},
 };
-use bytes::Bytes;
+use roadstead_spec::{EntryId, wire::ExtendedHeader};
 
 pub use roadstead_spec::wire::body::Reason;
 
@@ -38,29 +38,37 @@ impl Outcome {
         if let Self::Unavailable(reason) = self { Some(*reason) } else { None }
     }
 
-    /// Decodes a peer's response. `code` is `None` if the peer's release sends no reason codes.
-    pub fn from_peer(response: Response, code: Option<u64>) -> Self {
-        let reason = match (&response, code) {
-            (Response::Rejected(_), Some(code)) => Reason::from_code(code),
-            (Response::Rejected(Rejection::GroupFailed(text)), None) => reason_of_v0_3(text),
-            _ => None,
-        };
+    /// Decodes a peer's response. The header of a rejection has the reason code in place of a term.
+    pub fn from_peer(response: Response, header: &ExtendedHeader) -> Self {
+        let is_rejected = matches!(response, Response::Rejected(_)) && !header.accepted;
+        let reason = Reason::from_code(header.term).filter(|_| is_rejected);
         reason.map_or(Self::Plain(response), Self::Unavailable)
     }
 
-    /// Decodes a response whose answer comes from the applier. Call it exactly once.
+    /// How the write in this entry ended.
     #[inline]
-    pub fn from_applier(mut response: Response) -> Self {
-        if let Response::Committed { answer, .. } | Response::Answered { answer, .. } =
-            &mut response
-            && let Some(code) = code_of(answer)
-        {
-            if let Some(reason) = Reason::from_code(code.into()) {
-                return Self::Unavailable(reason);
+    pub fn of_write(EntryId { index, term }: EntryId, answer: Answer) -> Self {
+        match answer {
+            Ok(answer) => Response::Committed { index, term, answer }.into(),
+            Err(Withheld::Closed(reason)) => reason.into(),
+            Err(Withheld::TooLarge(size)) => {
+                let why = format!(
+                    "the write is committed, but there was not enough memory for its response of \
+                     {size} bytes"
+                );
+                Response::Unknown { why }.into()
             }
-            *answer = answer.slice(TAG.len() + 1..);
         }
-        Self::Plain(response.unless_omitted())
+    }
+
+    /// How a query ended that saw the state after this entry.
+    #[inline]
+    pub fn of_query(EntryId { index: applied, term }: EntryId, answer: Answer) -> Self {
+        match answer {
+            Ok(answer) => Response::Answered { applied, term, answer }.into(),
+            Err(Withheld::Closed(reason)) => reason.into(),
+            Err(Withheld::TooLarge(size)) => Rejection::AnswerTooLarge { size }.into(),
+        }
     }
 }
 
@@ -92,7 +100,7 @@ impl From<Outcome> for Response {
     }
 }
 
-/// What callers and earlier releases get for a reason.
+/// What callers get for a reason.
 pub fn public_rejection(reason: Reason) -> Rejection {
     match reason {
         Reason::AwaitsUsers => Rejection::NotLeader { leader: None },
@@ -113,81 +121,5 @@ pub fn message(reason: Reason) -> &'static str {
         Reason::Restoring => CLOSED,
         Reason::FollowsNuRaft => FOLLOWS,
         _ => "this member is not ready",
-    }
-}
-
-/// Decodes the texts that the formats of release 0.3 have in place of a code. Never reword them.
-pub fn reason_of_v0_3(text: &str) -> Option<Reason> {
-    const RESTORING: &str =
-        "it is being restored from a backup; if that has broken off, repeat the restore";
-    const FOLLOWS_NURAFT: &str = "it follows a NuRaft cluster, and serves only stale reads until \
-                                  the takeover; see `roadstead nuraft status`";
-    match text {
-        RESTORING => Some(Reason::Restoring),
-        FOLLOWS_NURAFT => Some(Reason::FollowsNuRaft),
-        _ => None,
-    }
-}
-
-/// The applier's public types carry an answer as plain bytes. So a refusal is this tag and a reason
-/// code, and an answer that begins with the tag is escaped with code 0. Neither leaves the process.
-const TAG: &[u8] = b"\xff\0roadstead reason\0\xff";
-
-#[inline]
-fn code_of(answer: &[u8]) -> Option<u8> {
-    answer.strip_prefix(TAG)?.first().copied()
-}
-
-pub(crate) fn refusal(reason: Reason) -> Bytes {
-    [TAG, &[reason.code()]].concat().into()
-}
-
-/// Encodes a state machine's answer for [`Outcome::from_applier`].
-#[inline]
-pub fn escape(answer: Bytes) -> Bytes {
-    if answer.starts_with(TAG) { [TAG, &[0], &answer].concat().into() } else { answer }
-}
-
-/// Whether [`Outcome::from_applier`] leaves this answer as it is.
-pub fn is_verbatim(answer: &[u8]) -> bool {
-    code_of(answer).is_none() && answer_limit::omitted_size(answer).is_none()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use roadstead_spec::{Index, Term};
-
-    fn committed(answer: Bytes) -> Response {
-        Response::Committed { index: Index(1), term: Term(1), answer }
-    }
-
-    #[test]
-    fn a_copied_refusal_is_still_a_refusal() {
-        for &reason in Reason::ALL {
-            let copy = Bytes::copy_from_slice(&refusal(reason));
-            assert_eq!(Outcome::from_applier(committed(copy)), reason.into());
-        }
-    }
-
-    #[test]
-    fn a_machine_cannot_answer_a_refusal() {
-        let refusal = refusal(Reason::Restoring);
-        for answer in [escape(refusal.clone()), refusal, TAG.into(), CLOSED.into(), Bytes::new()] {
-            let decoded = Outcome::from_applier(committed(escape(answer.clone())));
-            assert_eq!(decoded, committed(answer).into());
-        }
-    }
-
-    /// Release 0.3 and `backup restore` read these texts, so this also fails if they are reworded.
-    #[test]
-    fn a_text_counts_only_from_a_peer_without_codes() {
-        for reason in [Reason::Restoring, Reason::FollowsNuRaft] {
-            let sent = Response::Rejected(public_rejection(reason));
-            assert_eq!(Outcome::from_peer(sent.clone(), None), reason.into());
-            for unknown in [0, 200] {
-                assert_eq!(Outcome::from_peer(sent.clone(), Some(unknown)).reason(), None);
-            }
-        }
     }
 }

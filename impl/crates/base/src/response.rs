@@ -133,37 +133,17 @@ pub enum Rejection {
     /// group 0.
     #[error("{0}")]
     PeerIsLegacy(String),
-    /// A member's release does not support exactly-once writes.
+    /// A member speaks only NuRaft's header, which cannot carry exactly-once writes.
     #[error(
-        "a member runs a release that does not support exactly-once writes; upgrade that member, \
-         or use a plain write"
+        "a member speaks only the legacy header, which has no exactly-once writes; set `header = \
+         \"auto\"` on all members, or use a plain write"
     )]
     Unnumbered,
 }
 
 impl Response {
-    /// Turns the marker of an omitted answer into the outcome that it stands for.
-    #[doc(hidden)]
-    pub fn unless_omitted(self) -> Self {
-        use crate::answer_limit::omitted_size;
-        match &self {
-            Self::Answered { answer, .. } if let Some(size) = omitted_size(answer) => {
-                Self::Rejected(Rejection::AnswerTooLarge { size })
-            }
-            Self::Committed { answer, .. } if let Some(size) = omitted_size(answer) => {
-                let why = format!(
-                    "the write is committed, but there was not enough memory for its response of \
-                     {size} bytes"
-                );
-                Self::Unknown { why }
-            }
-            _ => self,
-        }
-    }
-
     /// What can travel: an answer that no frame carries costs its request, and not the connection
     /// with all that others wait for.
-    #[doc(hidden)]
     pub fn that_travels(self) -> Self {
         let (Self::Committed { answer, .. } | Self::Answered { answer, .. }) = &self else {
             return self;
@@ -202,7 +182,6 @@ impl Response {
     }
 
     /// Bytes of the state machine's answer; 0 if there is none.
-    #[doc(hidden)]
     pub fn answer_bytes(&self) -> usize {
         match self {
             Self::Committed { answer, .. } | Self::Answered { answer, .. } => answer.len(),
@@ -231,13 +210,11 @@ impl Response {
 
 impl Rejection {
     /// Larger than this node takes from clients.
-    #[doc(hidden)]
     pub fn too_large(limits: &Limits) -> Self {
         Self::TooLarge { limit: limits.max_entry_bytes.try_into().unwrap_or(u32::MAX) }
     }
 
     /// These peers speak the legacy header: refused by name, with what to do.
-    #[doc(hidden)]
     pub fn peer_is_legacy(peers: &[NodeId]) -> Self {
         let names: Vec<String> = peers.iter().map(ToString::to_string).collect();
         let (nodes, speak) = if peers.len() == 1 { ("node", "speaks") } else { ("nodes", "speak") };

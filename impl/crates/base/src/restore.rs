@@ -5,12 +5,9 @@
 //! the next one. So anybody may send pieces, in any order and repeatedly: only the next one of the
 //! backup that an operator has chosen has an effect.
 
-use crate::outcome::{self, Reason};
+use crate::{answer::Withheld, outcome::Reason};
 use bytes::Bytes;
-use roadstead_spec::{
-    restore::Stage,
-    wire::body::{FEATURE_FORMAT_3, FEATURE_RESTORE},
-};
+use roadstead_spec::restore::Stage;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -25,7 +22,7 @@ pub type Hash = [u8; 32];
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Command: closes a group that is unused or closed, and deletes some of what it holds.
+    /// Only in stored logs: does what [`Order::Begin`] does.
     Begin(Begin),
     /// Command: a piece of the backup.
     Piece {
@@ -79,7 +76,7 @@ pub enum Order {
     Discard { run: u64 },
     /// Closes a live group, keeps its data, and restores a backup in its place.
     Replace { run: u64, begin: Begin },
-    /// Like [`Message::Begin`]. Older releases never receive it, so it needs only a quorum.
+    /// Closes a group that is unused or closed, and deletes some of what it holds.
     Begin(Begin),
 }
 
@@ -133,7 +130,7 @@ impl Status {
         encode(PREFIX, &self)
     }
 
-    /// `None` if an earlier release has responded.
+    /// `None` if this is another response.
     pub fn decode(response: &[u8]) -> Option<Self> {
         postcard::from_bytes(response.strip_prefix(PREFIX)?).ok()
     }
@@ -181,7 +178,7 @@ pub enum Body {
     /// The last piece: the state machine opens the data, and applies these commands.
     Open(Vec<Bytes>),
     /// Replaces earlier items by one whose value is theirs, concatenated. A value that `continues`
-    /// is rewritten with each piece, which is too slow for those that release 0.3 could not store.
+    /// is rewritten with each piece, which is too slow for the largest ones.
     Join {
         /// The key of the new item.
         key: Bytes,
@@ -198,7 +195,7 @@ pub enum Progress {
     NotBegun,
     /// It may not: clients have written to the group.
     InUse,
-    /// The group is closed. It wants [`Message::Begin`] again, to delete more.
+    /// The group is closed. It wants [`Order::Begin`] again, to delete more.
     Clearing,
     /// The group is closed, and has so many pieces.
     Loading(u64),
@@ -269,7 +266,7 @@ impl Progress {
         encode(PREFIX, &self)
     }
 
-    /// `None` if a state machine has answered: its node runs a release without restores.
+    /// `None` if this is another response.
     pub fn decode(answer: &[u8]) -> Option<Self> {
         postcard::from_bytes(answer.strip_prefix(PREFIX)?).ok()
     }
@@ -286,24 +283,15 @@ pub fn is_begin(bytes: &[u8]) -> bool {
     bytes.strip_prefix(PREFIX).is_some_and(|rest| !matches!(rest.first(), Some(1 | 2 | 4 | 5)))
 }
 
-/// The features that all members need to apply a message.
-pub fn required_features(bytes: &[u8]) -> u64 {
-    match bytes.strip_prefix(PREFIX) {
-        _ if !is_begin(bytes) || is_later_step(bytes) => 0,
-        Some([0 | 3, ..]) => FEATURE_RESTORE,
-        _ => FEATURE_FORMAT_3,
-    }
+/// Whether a command is an [`Order`] or [`Message::Users`], whose size the node that builds it bounds.
+pub fn has_own_size_limit(bytes: &[u8]) -> bool {
+    is_begin(bytes) && !matches!(bytes.strip_prefix(PREFIX), Some([0 | 3, ..]))
 }
 
 /// Whether a command is a step of an undo or a discard. These must work after a restore has filled
 /// the disk.
 pub fn may_use_reserve(bytes: &[u8]) -> bool {
     matches!(bytes.strip_prefix(PREFIX), Some([5, ..] | [6, 0 | 1, ..]))
-}
-
-/// Whether a command is a step of a group that follows NuRaft already.
-pub fn is_later_step(bytes: &[u8]) -> bool {
-    matches!(bytes.strip_prefix(PREFIX), Some([3, 1..=u8::MAX, ..]))
 }
 
 /// Why a closed group serves nobody.
@@ -333,8 +321,8 @@ impl Closure {
     }
 
     /// What the applier answers in the place of the state machine.
-    pub fn refusal(self) -> Bytes {
-        outcome::refusal(self.into())
+    pub fn refusal(self) -> Withheld {
+        Withheld::Closed(self.into())
     }
 }
 
@@ -356,20 +344,16 @@ mod tests {
         let (id, begin) = ([0; 32], Begin { first: [7; 32], origin: None });
         let order = |order| Message::Order { order, founding: None };
         for (message, expected) in [
-            (Message::Begin(begin.clone()), (true, FEATURE_RESTORE, false)),
-            (Message::Status { id }, (false, 0, false)),
-            (Message::Advance { id }, (false, 0, true)),
-            (order(Order::Undo { run: 1 }), (true, FEATURE_FORMAT_3, true)),
-            (order(Order::Discard { run: 1 }), (true, FEATURE_FORMAT_3, true)),
-            (order(Order::Replace { run: 1, begin }), (true, FEATURE_FORMAT_3, false)),
-            (Message::Users(Bytes::new()), (true, FEATURE_FORMAT_3, false)),
+            (Message::Begin(begin.clone()), (true, false)),
+            (Message::Status { id }, (false, false)),
+            (Message::Advance { id }, (false, true)),
+            (order(Order::Undo { run: 1 }), (true, true)),
+            (order(Order::Discard { run: 1 }), (true, true)),
+            (order(Order::Replace { run: 1, begin }), (true, false)),
+            (Message::Users(Bytes::new()), (true, false)),
         ] {
             let it = &message.encode();
-            assert_eq!(
-                (is_begin(it), required_features(it), may_use_reserve(it)),
-                expected,
-                "{message:?}"
-            );
+            assert_eq!((is_begin(it), may_use_reserve(it)), expected, "{message:?}");
         }
     }
 

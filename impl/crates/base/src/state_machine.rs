@@ -19,7 +19,7 @@
 //! `roadstead::applier::testing::StateMachineHarness` runs a machine in a unit test.
 
 use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation};
+use roadstead_spec::{EntryId, Incarnation, Index};
 use sha2::{Digest, Sha256};
 use std::{
     ops::{Add, ControlFlow, Range},
@@ -86,7 +86,6 @@ pub trait StateWrite: StateRead {
     fn delete(&mut self, key: Bytes);
     /// For the built-in services: a put, or with `None` a delete. The host copies every key behind
     /// its group's prefix, so the caller need not allocate one.
-    #[doc(hidden)]
     fn write_borrowed(&mut self, key: &[u8], value: Option<Bytes>) {
         let key = Bytes::copy_from_slice(key);
         match value {
@@ -99,18 +98,13 @@ pub trait StateWrite: StateRead {
 /// A predicate on an encoded command or query. It must be fast, because it runs on the event loop.
 pub type Predicate = fn(&[u8]) -> bool;
 
-/// An alias of [`Predicate`].
-pub type Tells = Predicate;
-
 /// Describes a command in one line; returns `None` if the command is malformed.
 pub type Describes = fn(&[u8]) -> Option<String>;
 
 /// A lease, and the index of its last renewal.
-#[doc(hidden)]
 pub type Expiry = (i64, u64);
 
 /// Reads the commands that rest on a member's clock, so that other PBFT members can check them.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Timed {
     /// The time that a command sets, in seconds since 1970.
@@ -205,20 +199,17 @@ impl SizeGauge {
     }
 
     /// For the key-value service.
-    #[doc(hidden)]
     pub fn set_leases_and_alarm(&self, leases: u64, is_out_of_space: bool) {
         self.0.leases.store(leases, Relaxed);
         self.0.is_out_of_space.store(is_out_of_space, Relaxed);
     }
 
     /// The number of leases.
-    #[doc(hidden)]
     pub fn leases(&self) -> u64 {
         self.0.leases.load(Relaxed)
     }
 
     /// Whether the `NOSPACE` alarm is raised.
-    #[doc(hidden)]
     pub fn is_out_of_space(&self) -> bool {
         self.0.is_out_of_space.load(Relaxed)
     }
@@ -290,7 +281,6 @@ pub trait StateMachine: Send + 'static {
 
     /// For the built-in services: whether a key belongs to the cluster rather than to the data, so
     /// that a restore leaves it.
-    #[doc(hidden)]
     fn outlasts_restore(&self, key: &[u8]) -> bool {
         let _ = key;
         false
@@ -372,24 +362,35 @@ pub trait StateMachine: Send + 'static {
         |_| false
     }
 
-    /// For the built-in services: the feature bits that every member must have announced before a
-    /// command enters the log. A member of an earlier release would take the command for malformed,
-    /// and hold other data than the rest from then on.
-    #[doc(hidden)]
-    fn required_features(&self) -> fn(&[u8]) -> u64 {
-        |_| 0
+    /// Takes the index and the size of each response that the last [`StateMachine::apply`] left
+    /// empty to bound its memory, in order. Their writers learn that the outcome is unknown. By
+    /// default there are none.
+    fn take_omitted(&mut self) -> Vec<(Index, u64)> {
+        Vec::new()
+    }
+
+    /// For the built-in services: commands that only nodes build, and whose size the node has
+    /// checked. They may exceed `max_entry_bytes`.
+    fn has_own_size_limit(&self) -> Predicate {
+        |_| false
+    }
+
+    /// Returns a function that chooses a command to propose immediately before a client's write,
+    /// for example to initialize the state. It receives the write, and whether that is the first
+    /// that this member has accepted since it opened. Its command may be applied any number of
+    /// times. By default there is none.
+    fn prelude(&self) -> fn(&[u8], bool) -> Option<Bytes> {
+        |_, _| None
     }
 
     /// For the built-in services: makes a command that has this time. A member that takes a write
     /// into the log puts it first, unless it is the same as the last. So an idle group needs no
     /// entries to keep its time.
-    #[doc(hidden)]
     fn clock(&self) -> Option<fn(u64) -> Bytes> {
         None
     }
 
     /// For the built-in services.
-    #[doc(hidden)]
     fn timed(&self) -> Option<Timed> {
         None
     }
@@ -408,7 +409,6 @@ pub trait StateMachine: Send + 'static {
 
     /// For the built-in services: if the answer to a query would exceed `bytes_max`, a lower bound
     /// of its size. The query is then rejected without being run.
-    #[doc(hidden)]
     fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
         let _ = (query, state, bytes_max);
         None
@@ -433,7 +433,6 @@ pub trait StateMachine: Send + 'static {
 
     /// For the built-in services: whether the machine has work that it proposes piece by piece.
     /// [`StateMachine::time_passed`] is then called ten times a second.
-    #[doc(hidden)]
     fn has_background_work(&self) -> bool {
         false
     }

@@ -55,32 +55,29 @@ pub struct TenantInfo {
     pub causes: Vec<String>,
 }
 
-impl TenantInfo {
-    /// The tenant in a group's record.
-    #[doc(hidden)]
-    pub fn of(id: GroupId, group: &Group) -> Option<Self> {
-        let tenant = group.tenant.as_deref()?;
-        Some(Self {
-            name: tenant.policy.name.clone(),
-            id: tenant.policy.id,
-            group: id,
-            state: tenant.policy.state,
-            is_effective: tenant.is_effective(),
-            is_purging: !group.is_listed(),
-            protocol: if group.is_pbft { "pbft" } else { "raft" }.to_owned(),
-            replicas: group.replicas,
-            members: group.members.voters.iter().chain(group.members.learners.iter()).collect(),
-            limits: tenant.policy.limits,
-            is_public: tenant.policy.is_public,
-            certificates: tenant.certificates.clone(),
-            created_at: tenant.created_at,
-            deleted_at: tenant.deleted_at,
-            purge_at: tenant.purge_at,
-            usage: None,
-            health: None,
-            causes: Vec::new(),
-        })
-    }
+/// The tenant in a group's record.
+pub fn describe(id: GroupId, group: &Group) -> Option<TenantInfo> {
+    let tenant = group.tenant.as_deref()?;
+    Some(TenantInfo {
+        name: tenant.policy.name.clone(),
+        id: tenant.policy.id,
+        group: id,
+        state: tenant.policy.state,
+        is_effective: tenant.is_effective(),
+        is_purging: !group.is_listed(),
+        protocol: if group.is_pbft { "pbft" } else { "raft" }.to_owned(),
+        replicas: group.replicas,
+        members: group.members.voters.iter().chain(group.members.learners.iter()).collect(),
+        limits: tenant.policy.limits,
+        is_public: tenant.policy.is_public,
+        certificates: tenant.certificates.clone(),
+        created_at: tenant.created_at,
+        deleted_at: tenant.deleted_at,
+        purge_at: tenant.purge_at,
+        usage: None,
+        health: None,
+        causes: Vec::new(),
+    })
 }
 
 /// Response to `GET /v1/tenants`.

@@ -1,7 +1,7 @@
 //! `roadstead cluster`: creates the catalog, and changes its settings.
 
 use crate::{block_on, endpoints::Writer, failure::Failure, init, members::Nodes, output::Output};
-use roadstead_base::{api_types::ErrorCode, catalog::Applied, input};
+use roadstead_base::{catalog::Applied, input};
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::cluster::Request;
 use serde_json::json;
@@ -99,13 +99,8 @@ async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Res
         let (node, _) =
             nodes.admin.get_any::<serde_json::Value>(&writer.endpoints, "/v1/status").await?;
         let path = if rebuild { "/v1/catalog/rebuild" } else { "/v1/catalog" };
-        let id = match nodes.admin.patient().post::<Applied>(&node, path, &Request::Adopt).await {
-            Err(error) if error.code() == Some(ErrorCode::NotFound) => {
-                let error = format!("{node} runs a release that has no catalog");
-                return Err(Failure::unavailable(error, "upgrade all nodes first"));
-            }
-            applied => *catalog.insert(applied?.head.lineage.group),
-        };
+        let applied = nodes.admin.patient().post::<Applied>(&node, path, &Request::Adopt).await?;
+        let id = *catalog.insert(applied.head.lineage.group);
         text = match count {
             0 => format!("the catalog is group {id}; no further groups needed to be adopted\n"),
             _ => format!(

@@ -4,7 +4,7 @@ use super::admin::{Admin, AdminError};
 use futures_util::future::{join, join_all};
 pub(super) use roadstead_base::health::GroupView;
 use roadstead_base::{
-    api_types::{GroupList, GroupStatus, StatusAnswer},
+    api_types::{GroupList, GroupStatus, NodeStatus},
     catalog::Listing,
     health::{Diagnostics, Statuses, add_catalog, add_status},
     settings::HostPort,
@@ -26,14 +26,13 @@ pub(super) struct NodeAnswer {
     /// Whom we asked.
     pub(super) endpoint: HostPort,
     /// Its status and groups, or why there is none.
-    pub(super) answer: Result<(StatusAnswer, Vec<GroupStatus>), AdminError>,
+    pub(super) answer: Result<(NodeStatus, Vec<GroupStatus>), AdminError>,
 }
 
 /// Asks the endpoints, and then the further nodes that they name.
 pub(super) async fn ask_cluster(admin: &Admin, endpoints: &[HostPort]) -> Vec<NodeAnswer> {
     let mut answers = ask_all(admin, endpoints).await;
-    let known =
-        answers.iter().filter_map(|it| Some((&it.endpoint, &it.answer.as_ref().ok()?.0.status)));
+    let known = answers.iter().filter_map(|it| Some((&it.endpoint, &it.answer.as_ref().ok()?.0)));
     let known = Vec::from_iter(known);
     // It may be a server of NuRaft, which knows no HTTP.
     let peers = || known.iter().flat_map(|it| &it.1.peers);
@@ -87,7 +86,7 @@ impl<'a> Cluster<'a> {
         cluster
     }
 
-    /// Adds the diagnostics and the newest copy of the catalog, which earlier releases lack.
+    /// Adds the diagnostics and the newest copy of the catalog.
     pub(super) async fn complete(&mut self, admin: &Admin) -> Result<(), AdminError> {
         let asked = self.endpoints.values().map(|at| admin.get(at, "/v1/diagnostics"));
         let all = self.endpoints.iter().zip(join_all(asked).await);

@@ -28,11 +28,11 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(), Failure> {
-    let (config, extras) = Sources::read(Some(file), node::variables())?.load(None)?;
-    let id = extras.join.map_or(Some(config.node), |it| it.node);
+    let config = Sources::read(Some(file), node::variables())?.load(None)?;
+    let id = config.join.as_ref().map_or(Some(config.node), |it| it.node);
     if let Some(tls) = &config.tls {
         let node = id.or_else(|| tls.certified_node().ok()?).unwrap_or(config.node);
-        NodeTls::open_as(tls, node, &extras.listeners.policy)
+        NodeTls::open_as(tls, node, &config.listeners.policy)
             .map_err(|error| Failure::Usage(error.to_string()))?;
     }
     for group in &config.groups {

@@ -181,7 +181,7 @@ async fn duplicates(
         rows.iter().map(|row| format!("node {}: {}\n", row["node"], setting(row))).collect()
     })?;
     let errors = Vec::from_iter(errors.iter().map(|(node, error)| format!("node {node}: {error}")));
-    let hint = "start or upgrade these members, and run the command again";
+    let hint = "start these members, and run the command again";
     if errors.is_empty() { Ok(()) } else { Err(Failure::unavailable(errors.join("; "), hint)) }
 }
 

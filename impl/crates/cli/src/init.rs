@@ -166,12 +166,12 @@ fn on_next_port(host: &str, before: &[HostPort]) -> Result<HostPort, NotHostPort
 /// Whether the folder is what this very command has written before.
 fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
     (1..).zip(nodes).all(|(id, address)| {
-        let loaded = NodeConfig::load_all(&init.dir.join(format!("n{id}")).join(CONFIG), []);
-        loaded.is_ok_and(|(config, extras)| {
-            (extras.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
+        let loaded = NodeConfig::load(&init.dir.join(format!("n{id}")).join(CONFIG));
+        loaded.is_ok_and(|config| {
+            (config.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
                 == (Some(address), nodes.len(), init.tls)
-                && extras.tenant_domain == init.tenant_domain
-                && (extras.store.is_some() || !init.create_data)
+                && config.tenant_domain == init.tenant_domain
+                && (config.store.is_some() || !init.create_data)
                 && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
         })
     })
@@ -229,7 +229,7 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
         }
         tables += &(CatalogOptions::table_for(nodes.len()) + &peers);
         secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &tables, nodes.len()))?;
-        NodeConfig::load_all(&own.join(CONFIG), [])?;
+        NodeConfig::load(&own.join(CONFIG))?;
     }
     Ok(())
 }

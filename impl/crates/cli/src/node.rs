@@ -6,7 +6,7 @@ use clap::Args as ClapArgs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
-use roadstead_config::{Extras, LogConfig, LogFormat, LogLevel, NodeConfig};
+use roadstead_config::{LogFormat, LogLevel, NodeConfig};
 use roadstead_store::{
     Expected, Store,
     provision::{self, Found},
@@ -16,9 +16,9 @@ use crate::{failure::Failure, logging, members, output::Output};
 
 /// Runs a node to its end. The last two arguments are `--trace` and `--exit-with-stdin`.
 pub(crate) type Serve =
-    fn(NodeConfig, Extras, Option<Prepare<'_>>, Option<PathBuf>, bool) -> Result<(), Failure>;
+    fn(NodeConfig, Option<Prepare<'_>>, Option<PathBuf>, bool) -> Result<(), Failure>;
 /// Slow work before the start, during which the node's addresses respond to probes.
-type Prepare<'a> = &'a dyn Fn(&mut NodeConfig, &mut Extras) -> Result<(), Failure>;
+type Prepare<'a> = &'a dyn Fn(&mut NodeConfig) -> Result<(), Failure>;
 
 const AFTER_HELP: &str = "\
 The node validates its configuration and opens its data before it accepts connections.
@@ -72,23 +72,22 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
         return members::node::run(command, output);
     }
     let sources = args.joining.sources(args.config.as_deref(), variables());
-    let log =
-        sources.as_ref().ok().and_then(|it| Some(it.load(None).ok()?.0.log)).unwrap_or_default();
-    logging::init(LogConfig {
-        format: args.log.unwrap_or(log.format),
-        level: args.log_level.unwrap_or(log.level),
-    });
+    let mut log =
+        sources.as_ref().ok().and_then(|it| Some(it.load(None).ok()?.log)).unwrap_or_default();
+    log.format = args.log.unwrap_or(log.format);
+    log.level = args.log_level.unwrap_or(log.level);
+    logging::init(log);
     let mut sources = sources.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
     roadstead_join::follow_restore(&mut sources)?;
-    let (config, mut extras) = roadstead_join::configure(&sources, &args.joining)?;
-    extras.cgroup_nodes = args.cgroup_nodes;
+    let mut config = roadstead_join::configure(&sources, &args.joining)?;
+    config.cgroup_nodes = args.cgroup_nodes;
     replace_folder(&config, args.replaces)?;
-    replace_folder(&config, roadstead_join::missed_restore(&config, &extras))?;
-    if let Some(store) = extras.store {
+    replace_folder(&config, roadstead_join::missed_restore(&config))?;
+    if let Some(store) = config.store {
         prepare_directory(&config, store)?;
     }
-    serve(config, extras, None, args.trace.clone(), args.exit_with_stdin)
+    serve(config, None, args.trace.clone(), args.exit_with_stdin)
 }
 
 /// For a node whose data directory `cluster init` has created.

@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let migration = is_old.then(|| {
             format!(
                 "discarding a replica migrates the directory to format {FORMAT}, which earlier \
-                 releases cannot open; the replica is rebuilt when all members run this release\n"
+                 releases cannot open\n"
             )
         });
         return output.answer(

@@ -6,11 +6,11 @@ use clap::Args as ClapArgs;
 use serde::Serialize;
 
 use roadstead_base::{
-    api_types::{ErrorCode, PeerState, PeerStatus, StatusAnswer, TransferStatus},
+    api_types::{ErrorCode, NodeStatus, PeerState, PeerStatus, TransferStatus},
     health::Explainer,
     overview::{Health, Problem, TenantRow},
 };
-use roadstead_spec::{cluster::health::Cause, priority::DEFAULT};
+use roadstead_spec::{cluster::health::Cause, priority::DEFAULT, version::Release};
 
 use super::{
     admin::Admin,
@@ -71,7 +71,7 @@ struct Report<'a> {
 struct NodeReport<'a> {
     endpoint: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<&'a StatusAnswer>,
+    status: Option<&'a NodeStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
@@ -135,6 +135,7 @@ fn text(report: &Report<'_>, all: bool) -> String {
     let tenants =
         tenant_table::section(&report.tenants, if all { usize::MAX } else { TENANTS_SHOWN });
     let mut text = groups_text(&report.groups, all) + &tenants + "\n" + &nodes_text(&report.nodes);
+    text.extend(cluster_version(&report.nodes));
     text.extend(report.nodes.iter().filter_map(|node| priorities(node.status?)));
     text.push_str(&transfers_text(&report.nodes, all));
     text.extend(report.notices.iter().map(|notice| format!("note: {notice}\n")));
@@ -257,8 +258,20 @@ fn nodes_text(nodes: &[NodeReport<'_>]) -> String {
     lines(&table)
 }
 
+/// A line for as long as an upgrade is incomplete or held back.
+fn cluster_version(nodes: &[NodeReport<'_>]) -> Option<String> {
+    let version = nodes.iter().filter_map(|it| it.status?.cluster_version).max()?;
+    (version < Release::CURRENT).then(|| {
+        format!(
+            "note: the cluster version is {version}; it rises once every node runs {}, and none \
+             sets `max_cluster_version`\n",
+            Release::CURRENT
+        )
+    })
+}
+
 /// A line for a node that has any priority but the default.
-fn priorities(status: &StatusAnswer) -> Option<String> {
+fn priorities(status: &NodeStatus) -> Option<String> {
     let own = status.priority.unwrap_or(DEFAULT);
     let mut others = status.group_priorities.iter().filter(|(_, priority)| **priority != own);
     let shown = others.by_ref().take(PRIORITIES_SHOWN);
@@ -339,7 +352,7 @@ mod tests {
     use crate::admin::AdminError;
     use crate::cluster::tests::{group, node};
     use roadstead_base::{
-        api_types::{GroupState, NamedAlarm, Role},
+        api_types::{Alarm, GroupState, Role},
         health::Diagnostics,
         restore::{CLOSED, FOLLOWS},
     };
@@ -393,8 +406,7 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
             let mut answers = [(1, Role::Leader), (2, Role::Follower), (3, Role::Follower)]
                 .map(|(id, role)| node(id, &[1, 2, 3], vec![group(1, role, Some(1), 2, 5)]));
             for (status, _) in answers.iter_mut().filter_map(|node| node.answer.as_mut().ok()) {
-                let (mut alarm, reason) =
-                    (NamedAlarm::new(NamedAlarm::CORRUPT, 3), "why".to_owned());
+                let (mut alarm, reason) = (Alarm::new(Alarm::CORRUPT, 3), "why".to_owned());
                 (alarm.group, alarm.outvoted, alarm.reason) = (Some(1), outvoted, reason);
                 status.named_alarms.push(alarm);
             }
@@ -443,12 +455,7 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
 
     #[test]
     fn a_member_that_lags_behind_a_restore_or_takeover_gives_no_outdated_advice() {
-        for (reason, fault) in [
-            (CLOSED, Fault::Restoring),
-            (CLOSED, Fault::Lagging),
-            (FOLLOWS, Fault::FollowsNuRaft),
-            (FOLLOWS, Fault::Lagging),
-        ] {
+        for (reason, fault) in [(CLOSED, Fault::Restoring), (FOLLOWS, Fault::FollowsNuRaft)] {
             let replica = |role| group(1, role, Some(1), 2, 5);
             let mut slow = replica(Role::Follower);
             slow.unavailable = Some(reason.to_owned());

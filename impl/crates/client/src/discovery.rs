@@ -7,7 +7,7 @@ use super::{
 use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::body::{ClientRequest, ClientResponse, Consistency, FEATURE_DISCOVERY, Operation},
+    wire::body::{ClientRequest, ClientResponse, Consistency, Operation},
 };
 use std::{
     sync::{
@@ -55,9 +55,8 @@ impl Nodes {
     }
 }
 
-/// `None` from a node of an earlier release.
+/// `None` if the node does not tell, as one that uses NuRaft's header.
 async fn addresses(link: &Arc<Link>) -> Option<Vec<(u32, String)>> {
-    link.require(FEATURE_DISCOVERY).ok()?;
     let operation = Operation::Query { bytes: &[], consistency: Consistency::Stale };
     let request = ClientRequest { timeout_ms: INTERVAL.as_millis() as u32, operation };
     let mut asked = link.begin(GroupId::DEFAULT, &request, Purpose::Discover).ok()?;

@@ -27,18 +27,6 @@ pub struct KvClient {
 /// The error of a [`KvClient`] request. Service errors use etcd's messages.
 pub type KvFailure = CallFailure<KvError>;
 
-impl KvFailure {
-    /// Constructs [`CallFailure::OtherService`] under its name from release 0.1.
-    ///
-    /// This works in expressions but not in patterns, because adding a variant would break
-    /// exhaustive matches on [`CallFailure`].
-    #[deprecated(note = "use `KvFailure::OtherService`")]
-    #[expect(non_snake_case, reason = "it stands in for a variant")]
-    pub const fn NotKv(group: roadstead_spec::GroupId) -> Self {
-        Self::OtherService(group)
-    }
-}
-
 impl From<KvError> for KvFailure {
     fn from(error: KvError) -> Self {
         Self::Refused(error)
@@ -65,7 +53,6 @@ macro_rules! expect {
 
 impl KvClient {
     /// Learns the addresses of all nodes during the next request, to outlive the endpoints.
-    #[doc(hidden)]
     pub fn request_discovery(&self) {
         if let ServiceClient::OneNode(group) = &self.via {
             group.shared.nodes.request_discovery();
@@ -73,8 +60,7 @@ impl KvClient {
     }
 
     /// Creates a client for `group`.
-    pub const fn new(mut group: GroupClient) -> Self {
-        group.required_features = roadstead_kv::required_features;
+    pub const fn new(group: GroupClient) -> Self {
         Self { via: ServiceClient::OneNode(group), login: OnceLock::new() }
     }
 
@@ -142,7 +128,6 @@ impl KvClient {
     }
 
     /// Reads a page of the changes since a revision, linearizably.
-    #[doc(hidden)]
     pub async fn changes(&self, request: ChangesRequest) -> Result<ChangesResponse, KvFailure> {
         let request = Request::Changes(request);
         expect!(self, self.ask(&request, Consistency::Linearizable).await?, Changes)
@@ -175,7 +160,6 @@ impl KvClient {
     }
 
     /// Renews leases.
-    #[doc(hidden)]
     pub async fn renew(&self, ids: Vec<i64>) -> Result<(), KvFailure> {
         self.change(&Request::Lease(LeaseRequest::Renew { ids })).await.map(drop)
     }
@@ -198,7 +182,6 @@ impl KvClient {
     }
 
     /// The token of this client's last login, if it had to log in.
-    #[doc(hidden)]
     pub fn token(&self) -> Option<String> {
         match &*self.login.get()?.asker()? {
             Asker::Token(token) => Some(token.clone()),
@@ -209,20 +192,24 @@ impl KvClient {
     /// Any request that changes something.
     async fn change(&self, request: &Request) -> Result<Response, KvFailure> {
         request.check()?;
-        let answer = self.ask(request, Consistency::Linearizable).await;
-        // Only a client of one node knows that it sends to a release that can count exactly.
-        let (Err(KvFailure::Refused(KvError::TooManyKeys)), ServiceClient::OneNode(_)) =
-            (&answer, &self.via)
-        else {
-            return answer;
-        };
-        let (asker, mut call) = (self.login.get().and_then(|it| it.asker()), request.call(None));
-        call.bytes = request.encode_exact(asker.as_deref());
-        match self.via.call_with(call, Consistency::Linearizable).await {
-            // A member may run an earlier release, whose limit holds for all.
-            Err(KvFailure::Rejected(_)) => answer,
-            again => again,
+        self.ask(request, Consistency::Linearizable).await
+    }
+
+    async fn call(
+        &self,
+        request: &Request,
+        asker: Option<&Asker>,
+        consistency: Consistency,
+    ) -> Result<Response, KvFailure> {
+        // A verifying client believes no rejection, so it could not fall back.
+        if matches!(self.via, ServiceClient::OneNode(_)) && !request.is_read_only() {
+            match self.via.call_with(request.exact_call(asker), consistency).await {
+                // See `Request::exact_call`.
+                Err(KvFailure::Rejected(Rejected::Malformed { .. })) => {}
+                answer => return answer,
+            }
         }
+        self.via.call_with(request.call(asker), consistency).await
     }
 
     async fn ask(
@@ -230,9 +217,8 @@ impl KvClient {
         request: &Request,
         consistency: Consistency,
     ) -> Result<Response, KvFailure> {
-        let call = |asker: Option<&Asker>| self.via.call_with(request.call(asker), consistency);
         let asker = self.login.get().and_then(|login| login.asker());
-        let answer = call(asker.as_deref()).await;
+        let answer = self.call(request, asker.as_deref(), consistency).await;
         // A command that was refused has changed nothing, so it may be sent again.
         let Err(KvFailure::Refused(KvError::Auth(AuthError::NoUserName | AuthError::InvalidToken))) =
             answer
@@ -243,10 +229,6 @@ impl KvClient {
         let Some(asker) = login.renew(&self.via, asker.as_deref(), consistency).await? else {
             return answer;
         };
-        match (call(Some(&asker)).await, &*asker) {
-            // Earlier releases take no certificate's name from a client.
-            (Err(KvFailure::Rejected(Rejected::Malformed { .. })), Asker::Certificate(_)) => answer,
-            (again, _) => again,
-        }
+        self.call(request, Some(&asker), consistency).await
     }
 }

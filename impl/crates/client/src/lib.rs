@@ -91,8 +91,6 @@ pub struct GroupClient {
     group: GroupId,
     of_group: Arc<OfGroup>,
     timeout: Duration,
-    /// The feature bits that a node must have announced to be sent a command or query.
-    required_features: fn(&[u8]) -> u64,
     /// Whether its queries are logins, which the node answers and not the state machine.
     logs_in: bool,
 }
@@ -123,7 +121,6 @@ impl Client {
             group,
             of_group: nodes.of_group(group),
             timeout: nodes.options.timeout,
-            required_features: |_| 0,
             logs_in: false,
         }
     }

@@ -13,8 +13,8 @@ use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{
     GroupId, NodeId,
     wire::{
-        Correlator, ExtendedHeader, FEATURE_NUMBERS, Header, LegacyResponse, Limits, MessageType,
-        Version, WireError,
+        Correlator, ExtendedHeader, Header, LegacyResponse, Limits, MessageType, Version,
+        WireError,
         body::{ClientRequest, Operation},
         bytes_wanted,
         legacy::translate::{Asked, Ends, Untranslatable},
@@ -60,7 +60,7 @@ pub(super) enum NotBegun {
     Gone(String),
     /// The node speaks version 0, which has no room for the request.
     Legacy(String),
-    /// The node does not know numbered commands.
+    /// The node speaks version 0, which has no numbered commands.
     Unnumbered,
     /// The request cannot be put on the wire.
     Wire(WireError),
@@ -88,7 +88,6 @@ pub(super) struct Link {
     /// The header that both ends agreed on.
     version: Version,
     /// What the node understands.
-    features: u64,
     state: Mutex<State>,
     /// Something waits to be written.
     wake: Notify,
@@ -141,7 +140,7 @@ impl Link {
     ) -> Result<Arc<Self>, NoLink> {
         let failed = |why: String| NoLink::Connect { address: address.to_owned(), why };
         let agreed = timeout(limit, negotiate(&mut stream, address, caller, nonce)).await;
-        let (node, version, features) =
+        let (node, version) =
             agreed.map_err(|_| failed(format!("no response within {limit:?}")))??;
         let state = State {
             out: Vec::new(),
@@ -155,7 +154,6 @@ impl Link {
         let link = Arc::new(Self {
             node,
             version,
-            features,
             state: Mutex::new(state),
             wake: Notify::new(),
             closing: Notify::new(),
@@ -189,7 +187,7 @@ impl Link {
             ));
         }
         let needs_numbers = matches!(request.operation, Operation::Numbered(_) | Operation::Floor);
-        if needs_numbers && self.features & FEATURE_NUMBERS == 0 {
+        if needs_numbers && self.version == Version::Legacy {
             return Err(NotBegun::Unnumbered);
         }
         Limits::default().check_entry(request.operation.bytes().len()).map_err(NotBegun::Wire)?;
@@ -214,19 +212,6 @@ impl Link {
             self.wake.notify_one();
         }
         Ok(InFlight { link: Arc::clone(self), id, reply, settled: false })
-    }
-
-    /// Refuses a node of a release without these features. It would pass a command that it does not
-    /// know into the log, where only newer members carry it out.
-    pub(super) fn require(&self, features: u64) -> Result<(), NotBegun> {
-        if self.version == Version::Legacy || features & !self.features == 0 {
-            return Ok(());
-        }
-        let node = self.node;
-        Err(NotBegun::Legacy(format!(
-            "node {node} runs a release that does not support this request; upgrade it, then try \
-             again"
-        )))
     }
 
     /// Version 0 knows writes to group 0; the node waits for their outcome as long as it pleases.
@@ -474,13 +459,13 @@ fn take_piece(
     Ok(Some((Header::Extended(header), whole.slice_ref(body))))
 }
 
-/// Tells the node that a client calls; returns which node it is, its header, and its features.
+/// Tells the node that a client calls; returns which node it is, and its header.
 async fn negotiate(
     stream: &mut Stream,
     address: &str,
     caller: Caller,
     nonce: u64,
-) -> Result<(NodeId, Version, u64), NoLink> {
+) -> Result<(NodeId, Version), NoLink> {
     let failed = |reason: CloseReason| NoLink::Connect {
         address: address.to_owned(),
         why: reason.to_string(),
@@ -496,10 +481,8 @@ async fn negotiate(
     loop {
         if let Dialer::Done(outcome) = dialer {
             return match outcome.map_err(refused)? {
-                Negotiated::Node(identity) => {
-                    Ok((identity.node, Version::Extended, identity.features))
-                }
-                Negotiated::Legacy => Ok((answerer, Version::Legacy, 0)),
+                Negotiated::Node(identity) => Ok((identity.node, Version::Extended)),
+                Negotiated::Legacy => Ok((answerer, Version::Legacy)),
                 Negotiated::Client { .. } => Err(refused(Refusal::Contradiction(
                     "the server identified itself as a client; check that the endpoint is a node",
                 ))),

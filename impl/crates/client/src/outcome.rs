@@ -118,7 +118,7 @@ pub enum Rejected {
         node: NodeId,
     },
     /// The contacted nodes or their peers use the legacy header (protocol version 0), which
-    /// supports only writes to group 0, or they run a release that does not support the request.
+    /// supports only writes to group 0.
     #[error("group {group}: {why}")]
     PeerIsLegacy {
         /// The target group.

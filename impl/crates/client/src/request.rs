@@ -20,9 +20,7 @@ use roadstead_spec::{
     GroupId, Index, Term,
     wire::{
         ExtendedHeader, Lane, LegacyResponse, WireError,
-        body::{
-            ClientRequest, ClientResponse, FEATURE_EPOCHS, FEATURE_LOGIN, Operation, Rejection,
-        },
+        body::{ClientRequest, ClientResponse, Operation, Rejection},
         legacy::{
             ResultCode,
             translate::{Asked, Heard, WriteOutcome},
@@ -50,7 +48,6 @@ struct Request<'a> {
     group: GroupId,
     operation: Operation<'a>,
     deadline: Instant,
-    required_features: fn(&[u8]) -> u64,
     is_login: bool,
 }
 
@@ -95,7 +92,7 @@ impl From<End> for Outcome {
             End::Unnumbered => Self::Unknown {
                 why: Unknown::Node(
                     "the group does not support exactly-once writes (for example, it is group 0, \
-                     or a member runs an earlier release)"
+                     or a member uses NuRaft's header)"
                         .to_owned(),
                 ),
             },
@@ -136,13 +133,7 @@ impl<'a> Attempts<'a> {
             shared: &client.shared,
             nodes: &client.shared.nodes,
             target: &client.of_group.target,
-            request: Request {
-                group: client.group,
-                operation,
-                deadline,
-                required_features: client.required_features,
-                is_login: client.logs_in,
-            },
+            request: Request { group: client.group, operation, deadline, is_login: client.logs_in },
             doubt: None,
             backoff: Backoff::new(RETRY_MIN, RETRY_MAX),
             redirected: 0,
@@ -299,14 +290,6 @@ impl<'a> Attempts<'a> {
     }
 
     fn begin(&self, link: &Arc<Link>) -> Result<InFlight, NotBegun> {
-        match self.request.operation {
-            _ if self.request.is_login => link.require(FEATURE_LOGIN)?,
-            Operation::Write(bytes) | Operation::Query { bytes, .. } => {
-                link.require((self.request.required_features)(bytes))?;
-            }
-            Operation::Epochs => link.require(FEATURE_EPOCHS)?,
-            Operation::Numbered(_) | Operation::Floor => {}
-        }
         let left = self.request.deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1);
         link.begin(

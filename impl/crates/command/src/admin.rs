@@ -39,14 +39,11 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// moment is lost. So an idle connection is given up well before.
 const IDLE_MAX: Duration = Duration::from_secs(2);
 
-/// Nodes answer a request without it as the commands of releases 0.1 and 0.2 need it.
+/// Nodes of release 0.4 adapt some responses unless a request has it.
 const AGENT: &str = concat!("roadstead/", env!("CARGO_PKG_VERSION"));
 
 /// A node may look for the catalog's controller for half of this before it gives up.
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// What to do about a node that lacks what a command needs.
-pub const UPGRADE: &str = "upgrade the node, and run the command again";
 
 /// Asks nodes; cheap to clone, connections are shared.
 #[derive(Clone, Debug)]
@@ -89,11 +86,6 @@ impl AdminError {
             Self::Unreachable { .. } => None,
             Self::Refused { body, .. } => Some(body.code),
         }
-    }
-
-    /// Whether the node has refused the request because it does not know this field.
-    pub fn lacks_field(&self, field: &str) -> bool {
-        matches!(self, Self::Refused { body, .. } if unknown_field(body) == Some(field))
     }
 }
 
@@ -404,30 +396,19 @@ fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> 
     AdminError::Refused { endpoint: endpoint.clone(), body: explained(body, path) }
 }
 
-/// This command sends only paths and fields that its own release knows. So a node that does not
-/// know one is older, whatever version it reports: 0.1 and 0.2 report the same.
+/// This command sends only paths that its own release knows. So a node that lacks one is older.
 fn explained(body: ErrorBody, path: &str) -> ErrorBody {
-    let lacks = match (body.code, unknown_field(&body)) {
-        // These paths also use the code for a missing catalog, and an unknown node or tenant.
-        (ErrorCode::NotFound, _)
-            if ["/v1/catalog", "/v1/tenants"].iter().any(|it| path.starts_with(it)) =>
-        {
-            return body;
-        }
-        (ErrorCode::NotFound | ErrorCode::MethodNotAllowed, _) => format!("no such path: {path}"),
-        (_, Some(field)) => format!("{UNKNOWN_FIELD}{field}`"),
-        _ => return body,
-    };
-    let error = format!("the node runs an earlier release ({lacks})");
-    ErrorBody { error, code: body.code, hint: Some(UPGRADE.to_owned()) }
-}
-
-/// How every release begins to name a field of a request that it does not know.
-const UNKNOWN_FIELD: &str = "unknown field `";
-
-fn unknown_field(body: &ErrorBody) -> Option<&str> {
-    let (_, rest) = body.error.split_once(UNKNOWN_FIELD)?;
-    rest.split('`').next().filter(|_| body.code == ErrorCode::BadRequest)
+    // These paths also use the code for a missing catalog, and an unknown node or tenant.
+    let names_things = ["/v1/catalog", "/v1/tenants"].iter().any(|it| path.starts_with(it));
+    match body.code {
+        ErrorCode::NotFound if names_things => body,
+        code @ (ErrorCode::NotFound | ErrorCode::MethodNotAllowed) => ErrorBody {
+            error: format!("the node runs an earlier release (no such path: {path})"),
+            code,
+            hint: Some("upgrade the node, and run the command again".to_owned()),
+        },
+        _ => body,
+    }
 }
 
 fn unreachable(endpoint: &HostPort, why: String) -> AdminError {
@@ -440,4 +421,22 @@ pub fn innermost(mut error: &dyn std::error::Error) -> String {
         error = source;
     }
     error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_path_is_blamed_on_the_release() {
+        let has_advice = |(code, path)| {
+            explained(ErrorBody { error: String::new(), code, hint: None }, path).hint.is_some()
+        };
+        let refusals = [
+            (ErrorCode::NotFound, "/v1/later"),
+            (ErrorCode::NotFound, "/v1/tenants/absent"),
+            (ErrorCode::BadRequest, "/v1/groups"),
+        ];
+        assert_eq!(refusals.map(has_advice), [true, false, false]);
+    }
 }

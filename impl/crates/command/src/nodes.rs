@@ -44,7 +44,8 @@ pub async fn others(admin: &Admin, known: &[(&HostPort, &NodeStatus)]) -> BTreeM
     let mut named: BTreeMap<u32, HostPort> =
         further.filter_map(|peer| Some((peer.id, peer.addr.parse().ok()?))).collect();
     let Some((endpoint, _)) = known.first().filter(|_| !named.is_empty()) else { return named };
-    // Under etcd's flags the addresses of peers serve no command. Older nodes lack the route.
+    // Under etcd's flags the addresses of peers serve no command. Without etcd's API, a node
+    // lacks the route.
     let apart = admin.get::<BTreeMap<u32, String>>(endpoint, "/v1/client-addresses").await;
     for (node, address) in apart.unwrap_or_default() {
         if let (Some(known), Ok(address)) = (named.get_mut(&node), address.parse()) {

@@ -62,26 +62,26 @@ impl FromStr for HostName {
 }
 
 impl Origin {
-    #[doc(hidden)]
+    /// Whether this allows a request's `Origin` header.
     pub fn covers(&self, origin: &str) -> bool {
         self.0 == "*" || self.0.eq_ignore_ascii_case(origin)
     }
 }
 
 impl HostName {
-    #[doc(hidden)]
+    /// Whether this allows a request's host name.
     pub fn is(&self, name: &str) -> bool {
         self.0.eq_ignore_ascii_case(name)
     }
 }
 
-/// Both keys.
+/// The web pages and host names that a node serves.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
+#[non_exhaustive]
 pub struct Browsers {
-    #[doc(hidden)]
+    /// The web pages that may send requests.
     pub origins: Vec<Origin>,
-    #[doc(hidden)]
+    /// The names under which the node is served without TLS.
     pub hosts: Vec<HostName>,
 }
 

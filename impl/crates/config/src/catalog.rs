@@ -20,7 +20,6 @@ pub struct CatalogOptions {
     /// How long a node must be down before its replicas are rebuilt elsewhere.
     pub replace_after: Duration,
     /// The cluster had a catalog when this node joined it.
-    #[doc(hidden)]
     pub exists: bool,
 }
 
@@ -32,7 +31,6 @@ impl Default for CatalogOptions {
 
 impl CatalogOptions {
     /// The table for a new cluster of nodes 1 to `nodes`.
-    #[doc(hidden)]
     pub fn table_for(nodes: usize) -> String {
         let count = VOTERS.into_iter().rfind(|it| *it <= nodes).unwrap_or(1);
         format!("\n[catalog]\nfounders = {:?}\n", Vec::from_iter(1..=count))

@@ -28,13 +28,6 @@ pub struct EtcdConfig {
     /// The keys for JWT authentication tokens. With `None`, groups sign their own tokens, which do
     /// not expire.
     pub jwt: Option<Jwt>,
-}
-
-/// Further settings of the etcd API, most of them of `roadstead etcd`.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-#[doc(hidden)]
-pub struct EtcdExtras {
     /// What the member list says of this node.
     pub member: Option<roadstead_kv::Published>,
     /// Bytes of keys and values, history included, above which the alarm `NOSPACE` is raised.
@@ -43,8 +36,6 @@ pub struct EtcdExtras {
     pub request_limits: roadstead_kv::RequestLimits,
     /// The names and peer URLs in `--initial-cluster`, for the member list.
     pub initial_cluster: Vec<(String, String)>,
-    /// Whether peer URLs are `unix://` or `unixs://`.
-    pub has_unix_peers: bool,
     /// The cost of new password hashes.
     pub bcrypt_cost: Option<u32>,
     /// So many of the newest revisions stay readable, and older ones are compacted.
@@ -67,6 +58,9 @@ pub struct Route {
 }
 
 impl EtcdConfig {
+    /// The etcd release that a node reports to clients and installers.
+    pub const VERSION: &str = "3.5.16";
+
     /// Returns the interval between the progress notifications of a watch that asks for them and
     /// has no events. The default is ten minutes, like etcd's `--watch-progress-notify-interval`.
     pub fn progress_interval(&self) -> Duration {
@@ -80,28 +74,23 @@ impl EtcdConfig {
         let history = history.map(|minutes| Duration::from_secs(60 * minutes));
         let progress = etcd.integer("progress_seconds", 1, 3600)?.map(Duration::from_secs);
         let jwt = jwt::read(top)?;
-        Ok(Self { default_group, routes: read_routes(top)?, history, progress, jwt })
+        let (routes, abandon_keys) = (read_routes(top)?, read_abandoned(&etcd)?);
+        Ok(Self { default_group, routes, history, progress, jwt, abandon_keys, ..Self::default() })
     }
 }
 
-impl EtcdExtras {
-    /// The etcd release that a node reports to clients and installers.
-    pub const VERSION: &str = "3.5.16";
-
-    pub(super) fn read(top: &Section<'_>) -> Result<Self, ConfigError> {
-        let etcd = top.table("etcd", &keys_of("etcd"))?;
-        let allowed = "a list of \"GROUP:PREFIX\", such as [\"1:/orders/\"]";
-        let entries = etcd.strings("abandon_keys", allowed)?.into_iter().map(|text| {
-            let entry = text.split_once(':').and_then(|(group, prefix)| {
-                Some((GroupId::new(group.parse().ok()?)?, prefix.to_owned()))
-            });
-            entry.ok_or_else(|| {
-                let (value, allowed) = (format!("{text:?}"), allowed.to_owned());
-                etcd.refuse("abandon_keys", Problem::OutOfRange { value, allowed })
-            })
+fn read_abandoned(etcd: &Section<'_>) -> Result<Vec<(GroupId, String)>, ConfigError> {
+    let allowed = "a list of \"GROUP:PREFIX\", such as [\"1:/orders/\"]";
+    let entries = etcd.strings("abandon_keys", allowed)?.into_iter().map(|text| {
+        let entry = text.split_once(':').and_then(|(group, prefix)| {
+            Some((GroupId::new(group.parse().ok()?)?, prefix.to_owned()))
         });
-        Ok(Self { abandon_keys: entries.collect::<Result<_, _>>()?, ..Self::default() })
-    }
+        entry.ok_or_else(|| {
+            let (value, allowed) = (format!("{text:?}"), allowed.to_owned());
+            etcd.refuse("abandon_keys", Problem::OutOfRange { value, allowed })
+        })
+    });
+    entries.collect()
 }
 
 fn read_routes(top: &Section<'_>) -> Result<Vec<Route>, ConfigError> {

@@ -25,7 +25,6 @@ pub fn genesis_sha256(text: &str) -> String {
 
 /// The text of a file, byte for byte, since its hash counts; of one that is too large, enough to
 /// see that.
-#[doc(hidden)]
 pub fn read_genesis(file: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(file)?.take(GENESIS_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;

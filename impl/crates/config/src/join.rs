@@ -1,6 +1,8 @@
 //! `join`: the settings that a node takes from its cluster, and the JSON of `POST /v1/catalog/join`.
 
-use super::{ClusterId, ConfigError, EtcdConfig, Extras, HostPort, NODE_MAX, Problem, Timers};
+use super::{
+    CatalogOptions, ClusterId, ConfigError, Domain, EtcdConfig, HostPort, NODE_MAX, Problem, Timers,
+};
 use roadstead_base::{input, settings::section::Section};
 use roadstead_net::tls::{Protection, TlsOptions};
 use roadstead_spec::NodeId;
@@ -108,7 +110,8 @@ pub struct Admission {
 pub fn shared_settings(
     etcd: &EtcdConfig,
     timers: &Timers,
-    extras: &Extras,
+    catalog: &CatalogOptions,
+    tenant_domain: Option<&Domain>,
     tls: Option<&TlsOptions>,
 ) -> BTreeMap<String, String> {
     let routes = etcd.routes.iter().map(|it| {
@@ -121,8 +124,8 @@ pub fn shared_settings(
         etcd.progress.map(|it| it.as_secs().max(1).to_string()),
         Some(timers.heartbeat.as_millis().to_string()),
         Some(timers.election_timeout.as_millis().to_string()),
-        Some(format!("{}ms", extras.catalog.replace_after.as_millis())),
-        extras.tenant_domain.as_ref().map(ToString::to_string),
+        Some(format!("{}ms", catalog.replace_after.as_millis())),
+        tenant_domain.map(ToString::to_string),
         tls.map(|it| it.domain.clone()),
         tls.map(|it| it.demands.clients.name().to_owned()),
         tls.map(|it| it.demands.peers.name().to_owned()),

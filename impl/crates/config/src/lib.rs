@@ -8,30 +8,28 @@
 mod backup;
 mod browsers;
 mod catalog;
-#[doc(hidden)]
 pub mod cgroup;
 mod environment;
 mod etcd;
 mod genesis;
 mod group;
-#[doc(hidden)]
 pub mod join;
 mod jwt;
 mod keys;
 mod priorities;
 mod resources;
-mod service;
 mod sources;
 mod tls;
 
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
+    num::NonZero,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use roadstead_spec::{NodeId, priority::Priorities, tenant::Domain};
+use roadstead_spec::{NodeId, priority::Priorities, tenant::Domain, version::Release};
 
 use roadstead_base::{
     input,
@@ -39,8 +37,6 @@ use roadstead_base::{
 };
 use roadstead_net::{port::Listeners, tls::TlsOptions};
 
-#[allow(deprecated, reason = "programs of release 0.1 name it")]
-pub use self::service::Service;
 pub use self::{
     backup::BackupSchedule,
     browsers::{BadName, HostName, Origin},
@@ -48,9 +44,9 @@ pub use self::{
     etcd::{EtcdConfig, Route},
     genesis::{GENESIS_BYTES_MAX, genesis_sha256},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
+    resources::COPY_BYTES_PER_SECOND,
 };
-#[doc(hidden)]
-pub use self::{browsers::Browsers, etcd::EtcdExtras, genesis::read_genesis, sources::Sources};
+pub use self::{browsers::Browsers, genesis::read_genesis, sources::Sources};
 use roadstead_base::settings::section::Section;
 pub use roadstead_base::settings::{
     ClusterId, ConfigError, HEARTBEATS_PER_ELECTION_TIMEOUT, HostPort, Invalid, Limits,
@@ -59,6 +55,7 @@ pub use roadstead_base::settings::{
 
 /// A validated node configuration.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct NodeConfig {
     /// This node's id.
     pub node: NodeId,
@@ -93,43 +90,36 @@ pub struct NodeConfig {
     pub admin_token: Option<Token>,
     /// Logging settings.
     pub log: LogConfig,
-}
-
-/// The settings of a file that [`NodeConfig`] has no field for.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-#[doc(hidden)]
-pub struct Extras {
-    /// Which web pages are served.
-    pub browsers: Browsers,
-    /// Where others reach this node: `advertise`, or the address of its own `[[peer]]`.
-    pub advertised: Option<HostPort>,
     /// The store id that `cluster init` assigned. With it, an empty data directory is a lost disk.
     pub store: Option<u128>,
-    /// When the node saves its groups.
-    pub backup: Option<BackupSchedule>,
-    /// Its settings for the catalog.
-    pub catalog: CatalogOptions,
-    /// Below which server names select tenants.
-    pub tenant_domain: Option<Domain>,
-    /// How it joins its cluster.
+    /// How `roadstead node` joins its cluster.
     pub join: Option<join::JoinOptions>,
-    /// The failure domain that the node is in.
+    /// Which web pages and host names are served.
+    pub browsers: Browsers,
+    /// The address at which others reach this node, if it is not the listen address.
+    pub advertised: Option<HostPort>,
+    /// When and where the node saves its groups.
+    pub backup: Option<BackupSchedule>,
+    /// Settings for the cluster's catalog.
+    pub catalog: CatalogOptions,
+    /// The host name `NAME.domain` selects the tenant `NAME`.
+    pub tenant_domain: Option<Domain>,
+    /// The node's failure domain, such as a rack.
     pub zone: Option<String>,
-    /// Its priorities in Raft groups.
+    /// The highest cluster version that the node allows.
+    pub max_cluster_version: Release,
+    /// The node's leader priorities in its Raft groups.
     pub priorities: Priorities,
-    /// How many threads the pools have, if not the machine's cores decide.
+    /// The size of the node's thread pools. `None` derives it from the number of cores.
     pub threads: Option<usize>,
-    /// What replication and databases may hold, if not the limits decide.
+    /// The memory budget for replication and databases. `None` derives it from the cgroup's limit.
     pub memory_bytes: Option<u64>,
     /// How many nodes share the cgroup's memory limit; `None` if an application embeds the node.
-    pub cgroup_nodes: Option<std::num::NonZero<u64>>,
-    /// What copies to new members may take, if not the default.
-    pub copy_bytes_per_second: Option<std::num::NonZero<u64>>,
-    /// Further addresses to listen on.
+    pub cgroup_nodes: Option<NonZero<u64>>,
+    /// The total rate at which the node sends data to new members.
+    pub copy_bytes_per_second: NonZero<u64>,
+    /// Further listen addresses, and the rules for certificates.
     pub listeners: Listeners,
-    /// What only etcd's flags can ask for.
-    pub etcd: EtcdExtras,
 }
 
 /// The frame header that a node uses with its peers; clients always get the extended one.
@@ -160,6 +150,7 @@ impl HeaderPolicy {
 
 /// Settings for logging to stderr.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct LogConfig {
     /// The format of log lines.
     pub format: LogFormat,
@@ -233,6 +224,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "data",
             "key",
             "header",
+            "max_cluster_version",
             "zone",
             "priority",
             "threads",
@@ -326,31 +318,54 @@ fn note_misplaced_key(mut error: ConfigError) -> ConfigError {
 }
 
 impl NodeConfig {
-    /// Reads and validates a configuration file.
-    pub fn load(file: &Path) -> Result<Self, ConfigError> {
-        Sources::read(Some(file), [])?.load_without_extras()
+    /// Returns the configuration of a file that has only these keys.
+    pub fn new(node: NodeId, cluster: ClusterId, listen: SocketAddr, data: PathBuf) -> Self {
+        Self {
+            node,
+            cluster,
+            listen,
+            data,
+            peers: BTreeMap::new(),
+            keys: None,
+            header: HeaderPolicy::default(),
+            groups: Vec::new(),
+            etcd: EtcdConfig::default(),
+            timers: Timers::default(),
+            limits: Limits::default(),
+            reserve_bytes: None,
+            tls: None,
+            admin_token: None,
+            log: LogConfig::default(),
+            store: None,
+            join: None,
+            browsers: Browsers::default(),
+            advertised: None,
+            backup: None,
+            catalog: CatalogOptions::default(),
+            tenant_domain: None,
+            zone: None,
+            max_cluster_version: Release::CURRENT,
+            priorities: Priorities::default(),
+            threads: None,
+            memory_bytes: None,
+            cgroup_nodes: None,
+            copy_bytes_per_second: COPY_BYTES_PER_SECOND,
+            listeners: Listeners::default(),
+        }
     }
 
-    /// The same, with the settings that this struct has no field for. Variables go before the keys
-    /// of the file.
-    #[doc(hidden)]
-    pub fn load_all(
-        file: &Path,
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<(Self, Extras), ConfigError> {
-        Sources::read(Some(file), variables)?.load_alone()
+    /// Reads and validates a configuration file.
+    pub fn load(file: &Path) -> Result<Self, ConfigError> {
+        Sources::read(Some(file), [])?.load_alone()
     }
 
     /// Parses and validates configuration text. `file` is used in error messages, and relative
     /// paths are resolved against its directory.
     pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
-        Sources::of_text(file, text.to_owned()).load_without_extras()
+        Sources::of_text(file, text.to_owned()).load_alone()
     }
 
-    fn read(
-        top: &Section<'_>,
-        admission: Option<&join::Admission>,
-    ) -> Result<(Self, Extras), ConfigError> {
+    fn read(top: &Section<'_>, admission: Option<&join::Admission>) -> Result<Self, ConfigError> {
         let node = top.integer("node", 1, NODE_MAX)?;
         let node = node_id(top.required("node", 1, node)?);
         let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
@@ -374,7 +389,6 @@ impl NodeConfig {
         let etcd = EtcdConfig::read(top)?;
         let timers = Timers::read(&top.table("timers", &keys_of("timers"))?)?;
         let limits = Limits::read(&top.table("limits", &keys_of("limits"))?)?;
-        let resources = resources::read(top, &limits, peers.len())?;
         if groups.len() > limits.max_groups {
             let rule = format!("the file has {} groups", groups.len());
             return Err(top.refuse(
@@ -394,11 +408,7 @@ impl NodeConfig {
         let admin = top.table("admin", &keys_of("admin"))?;
         let admin_token = read_token(&admin)?;
         let log = read_log(top)?;
-        let config = Self {
-            node,
-            cluster,
-            listen,
-            data,
+        let mut config = Self {
             peers,
             keys,
             header,
@@ -410,32 +420,26 @@ impl NodeConfig {
             tls,
             admin_token,
             log,
+            store,
+            advertised,
+            priorities,
+            browsers: browsers::read(top)?,
+            backup: backup::read(top)?,
+            tenant_domain: read_tenant_domain(top)?,
+            ..Self::new(node, cluster, listen, data)
         };
-        let (browsers, backup) = (browsers::read(top)?, backup::read(top)?);
-        let (etcd, listeners) = (EtcdExtras::read(top)?, tls::read_extras(top)?);
-        let mut catalog = CatalogOptions::read(top, &config)?;
+        resources::read(top, &mut config)?;
+        config.max_cluster_version = read_max_version(top)?;
+        config.listeners.policy.crl = tls::read_crl(top)?;
+        config.catalog = CatalogOptions::read(top, &config)?;
         if let Some(admission) = admission {
             // Only the cluster knows whether it was founded with a catalog.
             let is_listed = |it: &NodeId| *it == node || config.peers.contains_key(it);
             let founders = Some(admission.founders.clone()).filter(|it| it.iter().all(is_listed));
-            (catalog.founders, catalog.exists) =
+            (config.catalog.founders, config.catalog.exists) =
                 (founders.unwrap_or_default(), admission.has_catalog);
         }
-        Ok((
-            config,
-            Extras {
-                catalog,
-                tenant_domain: read_tenant_domain(top)?,
-                etcd,
-                browsers,
-                advertised,
-                store,
-                backup,
-                priorities,
-                listeners,
-                ..resources
-            },
-        ))
+        Ok(config)
     }
 }
 
@@ -462,7 +466,6 @@ fn address<'s>(table: &Section<'s>, has_tls: bool) -> Result<Option<&'s str>, Co
 }
 
 /// What a process can listen on: an IP address, `localhost` or no host at all, and a port.
-#[doc(hidden)]
 pub fn socket_address(text: &str) -> Option<SocketAddr> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host {
@@ -592,4 +595,12 @@ fn read_log(top: &Section<'_>) -> Result<LogConfig, ConfigError> {
         format: log.parsed("format", LogFormat::ALLOWED, LogFormat::parse)?.unwrap_or_default(),
         level: log.parsed("level", LogLevel::ALLOWED, LogLevel::parse)?.unwrap_or_default(),
     })
+}
+
+fn read_max_version(top: &Section<'_>) -> Result<Release, ConfigError> {
+    let is_supported = |it: &Release| (Release::PREVIOUS..=Release::CURRENT).contains(it);
+    let allowed = format!("\"{}\" or \"{}\"", Release::PREVIOUS, Release::CURRENT);
+    let read =
+        top.parsed("max_cluster_version", &allowed, |it| it.parse().ok().filter(is_supported));
+    Ok(read?.unwrap_or(Release::CURRENT))
 }

@@ -1,11 +1,14 @@
 //! Reads where a node's machine is, and what the node may use of it: threads, memory and bandwidth.
 
-use super::Extras;
+use super::NodeConfig;
 use roadstead_base::{
     memory,
     settings::{ConfigError, Limits, Problem, section::Section},
 };
 use std::num::NonZero;
+
+/// The default rate at which a node sends data to new members.
+pub const COPY_BYTES_PER_SECOND: NonZero<u64> = NonZero::new(16 << 20).unwrap();
 
 const THREADS_MAX: u64 = 1_024;
 const BYTES_MAX: u64 = 1 << 40;
@@ -13,23 +16,14 @@ const COPY_BYTES_MIN: u64 = 1 << 20;
 /// As for a label of Kubernetes.
 const ZONE_BYTES_MAX: usize = 63;
 
-/// Those keys at the top of the file. All other extras have their defaults.
-pub(super) fn read(
-    top: &Section<'_>,
-    limits: &Limits,
-    peers: usize,
-) -> Result<Extras, ConfigError> {
-    let threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
-    let memory_bytes = read_memory(top, limits, peers)?;
-    let copy_bytes_per_second =
-        top.integer("copy_bytes_per_second", COPY_BYTES_MIN, BYTES_MAX)?.and_then(NonZero::new);
-    Ok(Extras {
-        zone: read_zone(top)?,
-        threads,
-        memory_bytes,
-        copy_bytes_per_second,
-        ..Extras::default()
-    })
+/// `config` must have its limits and peers.
+pub(super) fn read(top: &Section<'_>, config: &mut NodeConfig) -> Result<(), ConfigError> {
+    config.threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
+    config.memory_bytes = read_memory(top, &config.limits, config.peers.len())?;
+    let rate = top.integer("copy_bytes_per_second", COPY_BYTES_MIN, BYTES_MAX)?;
+    config.copy_bytes_per_second = rate.and_then(NonZero::new).unwrap_or(COPY_BYTES_PER_SECOND);
+    config.zone = read_zone(top)?;
+    Ok(())
 }
 
 /// In lower case: two spellings of one zone would put two members there.

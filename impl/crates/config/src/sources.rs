@@ -1,17 +1,14 @@
 //! The layers of a configuration. Flags override variables, those the file, and that the cluster.
 
 use super::{
-    ConfigError, Extras, NodeConfig,
+    ConfigError, NodeConfig,
     environment::{Overrides, merge},
     join::{self, Admission},
     keys_of, note_misplaced_key,
 };
 use roadstead_base::{
     input,
-    settings::{
-        error::Problem,
-        section::{Section, Source},
-    },
+    settings::section::{Section, Source},
 };
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
@@ -56,7 +53,7 @@ impl Sources {
     }
 
     /// Checks it. With `join` but no admission, the node and the cluster may be placeholders.
-    pub fn load(&self, admission: Option<&Admission>) -> Result<(NodeConfig, Extras), ConfigError> {
+    pub fn load(&self, admission: Option<&Admission>) -> Result<NodeConfig, ConfigError> {
         let mut defaults = Overrides::behind(self.end());
         let join = self.merged(&Overrides::default(), |top, table| {
             let Some(join) = join::read(top, table.contains_key("tls"))? else { return Ok(None) };
@@ -67,35 +64,13 @@ impl Sources {
             }
             Ok(Some(join))
         })?;
-        let (config, extras) = self.merged(&defaults, |top, _| NodeConfig::read(top, admission))?;
-        Ok((config, Extras { join, ..extras }))
+        let config = self.merged(&defaults, |top, _| NodeConfig::read(top, admission))?;
+        Ok(NodeConfig { join, ..config })
     }
 
     /// Checks it for a program that does not join, and so needs every required key.
-    pub(super) fn load_alone(&self) -> Result<(NodeConfig, Extras), ConfigError> {
+    pub(super) fn load_alone(&self) -> Result<NodeConfig, ConfigError> {
         self.merged(&Overrides::default(), |top, _| NodeConfig::read(top, None))
-    }
-
-    /// The same for a program that embeds a node. It must not lose a security setting unnoticed.
-    pub(super) fn load_without_extras(&self) -> Result<NodeConfig, ConfigError> {
-        self.merged(&Overrides::default(), |top, _| {
-            let (config, extras) = NodeConfig::read(top, None)?;
-            if extras.listeners.policy.crl.is_some() {
-                let why = "only `roadstead node` enforces revocation lists; remove this key, and \
-                           rotate the CA instead"
-                    .to_owned();
-                return Err(top.table("tls", &keys_of("tls"))?.refuse("crl", Problem::Key { why }));
-            }
-            // Programs may read the files of `roadstead dev`, whose domain is not reachable remotely.
-            if extras.tenant_domain.is_some_and(|it| !it.as_str().ends_with(".localhost")) {
-                let why = "only `roadstead node` reads this key; remove it, and call \
-                           `LauncherBuilder::tenant_domain` instead"
-                    .to_owned();
-                let tenants = top.table("tenants", &keys_of("tenants"))?;
-                return Err(tenants.refuse("domain", Problem::Key { why }));
-            }
-            Ok(config)
-        })
     }
 
     fn merged<T>(

@@ -5,10 +5,8 @@ use roadstead_base::settings::{
     error::{ConfigError, Problem},
     section::Section,
 };
-use roadstead_net::{
-    port::Listeners,
-    tls::{Demands, Policy, Protection, TlsOptions},
-};
+use roadstead_net::tls::{Demands, Protection, TlsOptions};
+use std::path::PathBuf;
 
 const DEMANDS: &str = "\"plain\", \"tls\" or \"certificate\"";
 const DEMANDS_ON_PEERS: &str = "\"plain\" (while migrating a cluster to TLS) or \"certificate\"";
@@ -44,10 +42,8 @@ pub(super) fn read(top: &Section<'_>) -> Result<Option<TlsOptions>, ConfigError>
     Ok(Some(options))
 }
 
-/// The keys that [`TlsOptions`] has no field for.
-pub(super) fn read_extras(top: &Section<'_>) -> Result<Listeners, ConfigError> {
-    let crl = top.table("tls", &keys_of("tls"))?.path("crl", "the path of a PEM or DER file")?;
-    Ok(Listeners { policy: Policy { crl, ..Policy::default() }, ..Listeners::default() })
+pub(super) fn read_crl(top: &Section<'_>) -> Result<Option<PathBuf>, ConfigError> {
+    top.table("tls", &keys_of("tls"))?.path("crl", "the path of a PEM or DER file")
 }
 
 fn protection(word: &str) -> Option<Protection> {

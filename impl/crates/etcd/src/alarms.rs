@@ -2,10 +2,7 @@
 //! node's own alarms last as long as their cause. A tenant sees only the alarms in its group.
 
 use super::{Etcd, asked::Asked, shared::Answered};
-use roadstead_base::{
-    api_types::{AlarmKind, NamedAlarm},
-    tags::Tag,
-};
+use roadstead_base::{api_types::Alarm as NodeAlarm, tags::Tag};
 use roadstead_kv as kv;
 use roadstead_kv::{Alarm, AlarmRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
@@ -52,41 +49,43 @@ impl Etcd {
 
     /// The alarms that this node knows of. It answers without a quorum, too.
     pub(super) async fn alarms(&self, asked: &Asked) -> Vec<pb::AlarmMember> {
-        let named = self.named_alarms().await.into_iter();
-        let corrupt = named.filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
-        self.alarms_with(asked, corrupt.map(|it| Alarm::Corrupt(it.node.into())).collect()).await
+        let known = self.node_alarms().await.into_iter().filter_map(|it| match &*it.kind {
+            NodeAlarm::CORRUPT => Some(Alarm::Corrupt(it.node.into())),
+            NodeAlarm::NO_SPACE => Some(Alarm::NoSpace(it.node.into())),
+            _ => None,
+        });
+        self.alarms_with(asked, known.collect()).await
     }
 
     /// The names of those that make this node unhealthy. Another member's corruption does not: a
     /// load balancer would take all members out.
     pub(super) async fn own_alarms(&self, asked: &Asked) -> Vec<String> {
-        let named = self.named_alarms().await.into_iter();
-        let named = named.filter(|alarm| u64::from(alarm.node) == self.0.member_id);
-        // That one is about the past: the member serves again.
-        let named = named.filter(|alarm| alarm.kind != NamedAlarm::SET_ASIDE);
-        // It concerns some keys only, and a rolling change of routes raises it on node after node.
-        let named = named.filter(|alarm| alarm.kind != NamedAlarm::ROUTES);
-        let others = self.alarms_with(asked, BTreeSet::new()).await.into_iter();
-        let others = others.map(|alarm| alarm.alarm().as_str_name().to_owned());
-        named.map(|alarm| alarm.kind.to_uppercase()).chain(others).collect()
+        let (mut names, mut of_etcd) = (Vec::new(), BTreeSet::new());
+        let own = self.node_alarms().await.into_iter();
+        for alarm in own.filter(|it| u64::from(it.node) == self.0.member_id) {
+            match &*alarm.kind {
+                // The first is about the past: the member serves again. The second concerns some
+                // keys only, and a rolling change of routes raises it on node after node.
+                NodeAlarm::SET_ASIDE | NodeAlarm::ROUTES => {}
+                NodeAlarm::NO_SPACE => of_etcd.extend([Alarm::NoSpace(self.0.member_id)]),
+                kind => names.push(kind.to_uppercase()),
+            }
+        }
+        let others = self.alarms_with(asked, of_etcd).await.into_iter();
+        names.extend(others.map(|alarm| alarm.alarm().as_str_name().to_owned()));
+        names
     }
 
-    async fn named_alarms(&self) -> Vec<NamedAlarm> {
-        if self.0.is_tenant() { Vec::new() } else { self.0.handle.named_alarms().await }
+    async fn node_alarms(&self) -> Vec<NodeAlarm> {
+        if self.0.is_tenant() { Vec::new() } else { self.0.handle.alarms().await }
     }
 
-    /// These, that of a full disk, and those that an operator has raised.
+    /// These, and those that an operator has raised.
     async fn alarms_with(
         &self,
         asked: &Asked,
         mut alarms: BTreeSet<Alarm>,
     ) -> Vec<pb::AlarmMember> {
-        let node = if self.0.is_tenant() { None } else { self.0.handle.status().await };
-        let own = node.map(|status| status.alarms).unwrap_or_default();
-        let own = own.iter().map(|alarm| match alarm.kind {
-            AlarmKind::NoSpace => Alarm::NoSpace(self.0.member_id),
-        });
-        alarms.extend(own);
         let list = Request::Alarm(AlarmRequest::List);
         let groups = match self.0.tenancy.as_ref().map(|it| it.group).or(asked.group) {
             Some(group) => vec![group],

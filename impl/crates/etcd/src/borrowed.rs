@@ -88,18 +88,8 @@ impl Etcd {
         }
         // The key would end with others that the user may not delete.
         self.may(asked, first, &Request::Lease(LeaseRequest::MayRevoke { id })).await?;
-        let can_borrow = self.users_version(asked, group, true).await?.provenance.is_some()
-            || !self.0.has_old_nodes(group).await?;
-        let borrowed = if can_borrow {
-            let borrow = NodeRequest::BorrowLease { id, ttl, lender: first.get() };
-            self.0.node_write(asked, group, &borrow).await
-        } else {
-            // Release 0.2 lacks that command, so the group gets a timer of its own. That timer
-            // misses the lender's grace periods, which is why a silent member is not reason enough.
-            let grant = Request::Lease(LeaseRequest::Grant { id, ttl });
-            self.0.write(asked, group, &grant).await?.response().map(drop)
-        };
-        match borrowed {
+        let borrow = NodeRequest::BorrowLease { id, ttl, lender: first.get() };
+        match self.0.node_write::<()>(asked, group, &borrow).await {
             // Another request was faster.
             Err(status) if Cause::of(&status) == Some(Cause::Service(KvError::LeaseExists)) => {
                 Ok(true)
@@ -126,11 +116,12 @@ impl Etcd {
         others.retain(|group| *group != home);
         let held = async |group| {
             // The node's stale reads stay at its own replica, which refuses them during a copy.
-            let trouble = self.0.handle.condition(group).and_then(|it| it.trouble);
+            let trouble = self.0.handle.internal().condition(group).and_then(|it| it.trouble);
             let serializable = serializable && trouble != Some(Trouble::Recovering);
             // A replica that is cut off needs a moment to find a detour, and lacks the newest leases.
-            let waits =
-                !serializable && asked.left() >= SHORT_WAIT && self.0.handle.is_cut_off(group);
+            let waits = !serializable
+                && asked.left() >= SHORT_WAIT
+                && self.0.handle.internal().is_cut_off(group);
             let timeout = if waits { SHORT_WAIT * 3 / 4 } else { asked.timeout };
             let first = &Asked { require_leader: !waits, timeout, ..asked.clone() };
             let held = match self.held(first, group, ids, serializable).await {
@@ -188,7 +179,7 @@ impl Etcd {
         for lender in lenders.into_iter().filter_map(GroupId::new) {
             let mut ended =
                 Vec::from_iter(held.iter().filter(|it| it.lender == Some(lender.get())));
-            if self.0.is_here(lender).await && !self.0.handle.is_cut_off(lender) {
+            if self.0.is_here(lender).await && !self.0.handle.internal().is_cut_off(lender) {
                 self.drop_alive(asked, lender, &mut ended, true).await?;
             }
             self.drop_alive(asked, lender, &mut ended, false).await?;

@@ -172,7 +172,7 @@ impl Etcd {
         let from = group.as_ref().map(|it| self.0.answerer(it.id, it.term));
         let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
         let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
-        let remembered = self.0.handle.remembered().await.ok_or_else(error::stopped)?;
+        let remembered = self.0.handle.internal().remembered().await.ok_or_else(error::stopped)?;
         let named = remembered.own_address.as_ref().or(self.0.advertised.as_ref());
         let own_address = named.unwrap_or(&node.listen).clone();
         let (published, peer_urls) = match &self.0.tenancy {

@@ -14,9 +14,7 @@ use super::{
 };
 use futures_util::future::join_all;
 use roadstead_base::env::random;
-use roadstead_kv::{
-    AuthRequest, Decider, NodeRequest, Origin, Provenance, Request, Users, UsersVersion,
-};
+use roadstead_kv::{Decider, NodeRequest, Origin, Provenance, Users, UsersVersion};
 use roadstead_node::router::Retry;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
@@ -30,9 +28,9 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    /// Whether there is nothing to copy. `can_name`: the group can store where its users come from.
-    pub(super) fn are_equal(self, can_name: bool) -> bool {
-        let wanted = provenance_of_copy(self.first).filter(|_| can_name);
+    /// Whether there is nothing to copy.
+    pub(super) fn are_equal(self) -> bool {
+        let wanted = provenance_of_copy(self.first);
         self.own.digest == self.first.digest && (wanted.is_none() || wanted == self.own.provenance)
     }
 }
@@ -95,12 +93,11 @@ impl Etcd {
         force: bool,
     ) -> Result<bool, Status> {
         let (own, first) = (versions.own, self.0.first_group()?);
-        let can_name = own.provenance.is_some() || self.0.is_upgraded(group).await;
-        if versions.are_equal(can_name) {
+        if versions.are_equal() {
             return Ok(true);
         }
         let (version, users) = self.read_users(asked, first).await?;
-        let provenance = provenance_of_copy(version).filter(|_| can_name);
+        let provenance = provenance_of_copy(version);
         if !force && !follows(own, version.enabled, provenance) {
             let (_, ours) = self.read_users(asked, group).await?;
             // A decider that has lost data may be back in the time before users were turned on. If
@@ -115,24 +112,17 @@ impl Etcd {
                 )));
             }
         }
-        if let Some(provenance) = provenance {
-            let replace = NodeRequest::ReplaceUsers { seen: own, provenance, users };
-            return self.0.node_write(asked, group, &replace).await;
-        }
-        // Release 0.2 knows one way only: a higher revision replaces a lower one.
-        if own.provenance.is_some() || own.revision >= version.revision {
-            return Err(Status::unavailable(format!(
-                "roadstead: group {group} cannot copy the users of group {first} until all \
-                 members of both groups run this release and have connected; start or upgrade \
-                 those members"
-            )));
-        }
-        let install = Request::Auth(AuthRequest::Install(users));
-        self.0.write_anywhere(asked, group, &install).await?.response().map(|_| true)
+        let provenance = provenance.ok_or_else(|| {
+            Status::unavailable(format!(
+                "roadstead: group {group} cannot copy the users of group {first} until that group \
+                 has taken charge of them; retry shortly, and check that it has a leader"
+            ))
+        })?;
+        let replace = NodeRequest::ReplaceUsers { seen: own, provenance, users };
+        self.0.node_write(asked, group, &replace).await
     }
 
-    /// Has the first group name itself as the decider, and sign tokens with a private key, as soon
-    /// as it can.
+    /// Has the first group name itself as the decider, and sign tokens with a private key.
     pub(super) async fn decide(&self, asked: &Asked, first: GroupId) -> Result<(), Status> {
         let own = self.users_version(asked, first, true).await?;
         match own.origin() {
@@ -142,16 +132,6 @@ impl Etcd {
             _ => {}
         }
         let predecessor = self.predecessor(first, own).await?;
-        if own.provenance.is_none() && !self.0.is_upgraded(first).await {
-            return match predecessor {
-                None => Ok(()),
-                Some(group) => Err(Status::unavailable(format!(
-                    "roadstead: group {first} cannot adopt the users of group {group} until all \
-                     members of group {first} run this release and have connected; start or \
-                     upgrade those members"
-                ))),
-            };
-        }
         let (version, users) = self.read_users(asked, predecessor.unwrap_or(first)).await?;
         let nonce = random::number().map_err(error::no_randomness)?;
         let origin = Origin::Decides(Decider { group: first.get(), nonce });
@@ -168,7 +148,7 @@ impl Etcd {
         let followed = match own.origin() {
             Some(ON_DEMAND) => None,
             Some(Origin::Copy(decider)) => Some(decider),
-            None if own.revision == 0 => None,
+            None | Some(Origin::Unrouted) if own.revision == 0 => None,
             _ => return Ok(None),
         };
         let mut groups = self.0.other_groups();
@@ -182,7 +162,7 @@ impl Etcd {
                 // A group that is opening will answer soon. One that is absent or has failed must
                 // not stop this one.
                 Err(why) if why.code() == Code::ResourceExhausted => return Err(why),
-                Err(why) if self.0.handle.is_dialling() => return Err(why),
+                Err(why) if self.0.handle.internal().is_dialling() => return Err(why),
                 Err(_) => continue,
             };
             if let Some(Origin::Decides(decider) | Origin::Copy(decider)) = version.origin()
@@ -195,14 +175,14 @@ impl Etcd {
         Ok(newest.1)
     }
 
-    /// Replaces the key that signs tokens, if others may know it and the group can take that.
+    /// Replaces the key that signs tokens, if others may know it.
     pub(super) async fn replace_key(
         &self,
         asked: &Asked,
         group: GroupId,
         own: UsersVersion,
     ) -> Result<(), Status> {
-        if !needs_key(own) || (own.provenance.is_none() && !self.0.is_upgraded(group).await) {
+        if !needs_key(own) {
             return Ok(());
         }
         let (version, users) = self.read_users(asked, group).await?;

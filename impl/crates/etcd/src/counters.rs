@@ -37,7 +37,7 @@ impl Shared {
         let elsewhere = || (self.member_id << 32).wrapping_mul(SPREAD);
         let lineage = match &self.tenancy {
             Some(tenancy) => tenancy.lineage(),
-            None => self.handle.condition(group).map_or_else(elsewhere, |it| it.lineage),
+            None => self.handle.internal().condition(group).map_or_else(elsewhere, |it| it.lineage),
         };
         let cluster_id = self.cluster_id ^ of_group ^ lineage;
         let raft_term = self.terms.highest(group, cluster_id, term);

@@ -41,7 +41,7 @@ const STOPPED: &str = "etcdserver: server stopped";
 const NOT_LEADER: &str = "etcdserver: not leader";
 const BAD_TRANSFEREE: &str = "etcdserver: bad leader transferee";
 const TRANSFER_TIMEOUT: &str = "etcdserver: request timed out, leader transfer took too long";
-/// Ends each message about a group that is not on this node. Nodes of 0.3 compare this text.
+/// Ends each message about a group that is not on this node.
 const ABSENT: &str = "`roadstead group list` shows what is where";
 const KEY_NOT_FOUND: &str = "etcdserver: key not found";
 
@@ -56,6 +56,7 @@ pub(super) enum Cause {
     Overloaded,
     Restoring,
     AnotherHistory,
+    Malformed,
     Service(KvError),
     Tenant(Refusal),
 }
@@ -174,9 +175,8 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
         Rejection::AnswerTooLarge { .. } => Cause::Service(KvError::AnswerTooLarge)
             .status(Code::ResourceExhausted, format!("roadstead: {rejection}")),
         // This node has encoded the request, so a member runs another release.
-        Rejection::Malformed(_) | Rejection::Unnumbered => {
-            Status::failed_precondition(format!("roadstead: group {group}: {rejection}"))
-        }
+        Rejection::Malformed(_) | Rejection::Unnumbered => Cause::Malformed
+            .status(Code::FailedPrecondition, format!("roadstead: group {group}: {rejection}")),
     }
 }
 

@@ -4,7 +4,7 @@
 use super::{Etcd, asked::Asked};
 use axum::{Json, extract::State};
 use roadstead_base::input;
-use roadstead_config::EtcdExtras;
+use roadstead_config::EtcdConfig;
 use roadstead_kv::{Alarm, AlarmRequest, CompactRequest, NodeRequest, Published, Request};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
@@ -18,8 +18,8 @@ const QUOTA_INTERVAL: Duration = Duration::from_millis(500);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Starts the tasks. They end with the node.
-pub(super) fn start(etcd: &Etcd, extras: EtcdExtras) {
-    let EtcdExtras { member, quota_bytes, history_revisions, .. } = extras;
+pub(super) fn start(etcd: &Etcd, config: &EtcdConfig) {
+    let EtcdConfig { member, quota_bytes, history_revisions, .. } = config.clone();
     let (Some(member), Ok(group)) = (member, etcd.0.first_group()) else { return };
     let shared = Arc::downgrade(&etcd.0);
     roadstead_rt::spawn(async move {

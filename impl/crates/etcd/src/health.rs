@@ -61,7 +61,7 @@ impl Etcd {
         };
         let timeout = HEALTH_TIMEOUT.min(self.0.policy.timeout);
         // A node that was taken out of all groups is not well, though its peers would answer.
-        let may_proxy = self.0.is_tenant() || self.0.handle.is_ready();
+        let may_proxy = self.0.is_tenant() || self.0.handle.internal().is_ready();
         let scope = if may_proxy { Scope::Proxy } else { Scope::Replica };
         let asked = &Asked { timeout, require_leader: false, scope, ..Asked::by_this_node() };
         let mut alarms = self.own_alarms(asked).await.into_iter();

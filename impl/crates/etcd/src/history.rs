@@ -138,11 +138,11 @@ impl Etcd {
 
     /// The local replicas of the tenants that serve. The data of the others stays as it is.
     async fn serving_tenants(&self) -> Option<BTreeMap<GroupId, Summary>> {
-        if !self.0.handle.has_tenants() {
+        if !self.0.handle.internal().has_tenants() {
             return Some(BTreeMap::new());
         }
-        let replicas = self.0.handle.summaries(None).await.ok()?;
-        self.0.handle.with_catalog(|catalog| {
+        let replicas = self.0.handle.internal().summaries(None).await.ok()?;
+        self.0.handle.internal().with_catalog(|catalog| {
             let serving = |replica: Summary| {
                 let group = GroupId::new(replica.id)?;
                 let tenant = catalog.intent.groups().get(&group)?.tenant.as_ref()?;

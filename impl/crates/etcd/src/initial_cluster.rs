@@ -1,6 +1,5 @@
 //! What `--initial-cluster` adds to the member list, until the group's log says otherwise.
 
-use roadstead_config::EtcdExtras;
 use roadstead_node::NodeOptions;
 
 /// Empty unless the node was started with etcd's flags.
@@ -12,9 +11,12 @@ pub(super) struct InitialCluster {
 }
 
 impl InitialCluster {
-    pub(super) fn new(options: &NodeOptions, extras: &EtcdExtras) -> Self {
+    pub(super) fn new(options: &NodeOptions) -> Self {
         let founders = options.groups.first().into_iter().flat_map(|group| &group.members);
-        Self { urls: extras.initial_cluster.clone(), founders: founders.map(|id| id.0).collect() }
+        Self {
+            urls: options.etcd.initial_cluster.clone(),
+            founders: founders.map(|id| id.0).collect(),
+        }
     }
 
     /// The name of a founder. A member that is added at its address has none until it starts, which

@@ -19,7 +19,7 @@ use std::{
 use tokio::sync::watch;
 use tonic::Status;
 
-/// Exists once authentication has been enabled. Earlier releases ignore it.
+/// Exists once authentication has been enabled.
 const FILE: &str = "users.json";
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -27,7 +27,9 @@ pub(super) fn start(etcd: &Etcd, data: &Data) {
     let (handle, mut is_damaged) = (&etcd.0.handle, false);
     if let Data::Folder(directory) = data {
         match fs::read(directory.join(FILE)).and_then(|it| Ok(serde_json::from_slice(&it)?)) {
-            Ok(version) => handle.known_users().send_modify(|it| it.version = Some(version)),
+            Ok(version) => {
+                handle.internal().known_users().send_modify(|it| it.version = Some(version))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => {
                 tracing::warn!(
@@ -39,11 +41,16 @@ pub(super) fn start(etcd: &Etcd, data: &Data) {
                 is_damaged = true;
             }
         }
-        let saved = handle.known_users().borrow().version;
-        roadstead_rt::spawn(keep_saved(handle.known_users().subscribe(), saved, directory.clone()));
+        let saved = handle.internal().known_users().borrow().version;
+        roadstead_rt::spawn(keep_saved(
+            handle.internal().known_users().subscribe(),
+            saved,
+            directory.clone(),
+        ));
     }
-    let (shared, mut catalog) = (Arc::downgrade(&etcd.0), handle.watch_catalog());
-    let (has_catalog, mut known) = (handle.has_catalog(), handle.known_users().subscribe());
+    let (shared, mut catalog) = (Arc::downgrade(&etcd.0), handle.internal().watch_catalog());
+    let (has_catalog, mut known) =
+        (handle.has_catalog(), handle.internal().known_users().subscribe());
     roadstead_rt::spawn(async move {
         if !has_catalog {
             tokio::select! {
@@ -63,16 +70,21 @@ async fn poll(shared: Weak<Shared>, is_damaged: bool) {
     while let Some(etcd) = shared.upgrade().map(Etcd) {
         let handle = &etcd.0.handle;
         let read = etcd.read_known_users(true).await;
-        if read.as_ref().is_err_and(is_restoring) && handle.known_users().borrow().restores == 0 {
-            handle.known_users().send_modify(|it| it.restores += 1);
+        if read.as_ref().is_err_and(is_restoring)
+            && handle.internal().known_users().borrow().restores == 0
+        {
+            handle.internal().known_users().send_modify(|it| it.restores += 1);
         }
         let has_read = read.is_ok();
         // A peer that returns with an empty disk does not know that it has to ask.
-        let now =
-            if handle.is_auth_enabled() { handle.connected_peers().await } else { Vec::new() };
+        let now = if handle.internal().is_auth_enabled() {
+            handle.internal().connected_peers().await
+        } else {
+            Vec::new()
+        };
         let have_peers_changed = std::mem::replace(&mut connected, now) != connected;
         if !has_heard_peer || !has_read || have_peers_changed {
-            let responded = handle.exchange_users().await;
+            let responded = handle.internal().exchange_users().await;
             has_heard_peer |= responded.is_empty() || responded.contains(&true);
         }
         if !has_heard_peer && startup.pause().await {
@@ -80,6 +92,7 @@ async fn poll(shared: Weak<Shared>, is_damaged: bool) {
         }
         if !is_damaged || has_read || etcd.known_version().is_some() {
             handle
+                .internal()
                 .known_users()
                 .send_if_modified(|it| !std::mem::replace(&mut it.is_checked, true));
         }
@@ -118,7 +131,7 @@ async fn keep_saved(
 
 impl Etcd {
     pub(super) fn known_version(&self) -> Option<UsersVersion> {
-        self.0.handle.known_users().borrow().version
+        self.0.handle.internal().known_users().borrow().version
     }
 
     /// How to reach the group that owns the users. A node without routes uses that of its peers.
@@ -141,7 +154,7 @@ impl Etcd {
             let is_trusted = read.enabled
                 || (read.provenance.is_some_and(|it| it.has_private_key)
                     && before.is_some_and(|it| it.origin() != read.origin()));
-            self.0.handle.known_users().send_if_modified(|known| {
+            self.0.handle.internal().known_users().send_if_modified(|known| {
                 if is_trusted && !serializable && known.version == before {
                     return known.version.replace(read) != Some(read);
                 }
@@ -159,10 +172,12 @@ impl Etcd {
     /// otherwise serve private data to anonymous clients.
     pub(super) async fn awaits_restored_users(&self, group: GroupId) -> bool {
         let handle = &self.0.handle;
-        if handle.known_users().borrow().restores == 0 || handle.is_auth_enabled() {
+        if handle.internal().known_users().borrow().restores == 0
+            || handle.internal().is_auth_enabled()
+        {
             return false;
         }
-        if handle.restore_status(group).await.is_some_and(|it| !it.has_begun) {
+        if handle.internal().restore_status(group).await.is_some_and(|it| !it.has_begun) {
             return false;
         }
         match self.read_known_users(false).await {
@@ -191,7 +206,7 @@ impl Etcd {
             }
         }
         if self.known_version().is_some() {
-            self.0.handle.exchange_users().await;
+            self.0.handle.internal().exchange_users().await;
         }
         Ok(())
     }

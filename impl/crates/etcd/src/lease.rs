@@ -8,7 +8,7 @@ use super::{
     asked::Asked,
     error,
     monitor::{Monitor, outlast_election},
-    routed::{QUORUM_WAIT, SHORT_WAIT},
+    routed::QUORUM_WAIT,
     shared::{Answered, encode, query},
 };
 use futures_util::future::{join, join_all};
@@ -179,13 +179,7 @@ impl Etcd {
         }
         let id = if id == 0 { random_id()? } else { id };
         let grant = LeaseRequest::Grant { id, ttl };
-        let (answered, lease) = self.change_leases(asked, home, grant.clone()).await?;
-        // A node of release 0.2 takes a lease for ended unless all groups have it.
-        if is_shared && self.0.has_old_peers().await {
-            let asked = &asked.within(SHORT_WAIT);
-            let others = self.0.other_groups();
-            join_all(others.iter().map(|it| self.change_leases(asked, *it, grant.clone()))).await;
-        }
+        let (answered, lease) = self.change_leases(asked, home, grant).await?;
         let header = answered.from.header(lease.revision);
         Ok(pb::LeaseGrantResponse { header, id, ttl: lease.ttl, error: String::new() })
     }
@@ -217,7 +211,7 @@ impl Etcd {
         for group in holders.iter().map(|(group, _)| *group).chain([home]) {
             self.may(asked, group, &Request::Lease(renew.clone())).await?;
         }
-        // Beside release 0.2, and after a restore, a group counts the time of a lease itself. All
+        // In old or restored data, a group may count the time of a shared lease itself. All
         // are asked at once: one without a leader must not keep the renewal from the others.
         let counts = |held: &HeldLease| held.lender.is_none();
         let others = holders.iter().filter(|(_, held)| held.iter().any(counts));
@@ -231,7 +225,8 @@ impl Etcd {
     /// unknown, and when a new leader is elected while the old one keeps it waiting.
     async fn renew_in(&self, asked: &Asked, group: GroupId, renew: &LeaseRequest) -> Leased {
         let mut retry = Retry::within(asked.left());
-        let leader = || self.0.handle.condition(group).and_then(|condition| condition.leader);
+        let leader =
+            || self.0.handle.internal().condition(group).and_then(|condition| condition.leader);
         loop {
             let (before, asked) = (leader(), &Asked { timeout: retry.left(), ..asked.clone() });
             let new_leader = async {
@@ -258,7 +253,7 @@ impl Etcd {
         let get = self.0.enveloped(query(encode(&asked.by_node(), &get), false)).ok()?;
         // The fallback must reach the client before its deadline.
         let timeout = QUORUM_WAIT.min(asked.left() / 2);
-        let outcome = self.0.handle.query_remote_leader(home, get, timeout).await?;
+        let outcome = self.0.handle.internal().query_remote_leader(home, get, timeout).await?;
         let (_, lease) = self.0.answered(asked, home, outcome).and_then(leased).ok()?;
         Some(lease.remaining)
     }

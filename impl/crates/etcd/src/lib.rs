@@ -65,7 +65,7 @@ use roadstead_base::{
     memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
     settings::HostPort,
 };
-use roadstead_config::EtcdExtras;
+use roadstead_config::EtcdConfig;
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ pub use self::{
 
 /// The version that clients are reported, who choose by it what they ask for: that of the etcd
 /// whose answers the tests compare with ours.
-const ETCD_VERSION: &str = EtcdExtras::VERSION;
+const ETCD_VERSION: &str = EtcdConfig::VERSION;
 /// The same for the cluster, which has no patch level.
 const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 
@@ -132,12 +132,7 @@ pub struct Etcd(Arc<Shared>);
 
 impl Etcd {
     /// For a node with these options, which others reach at `advertised`.
-    pub fn new(
-        handle: Handle,
-        options: &NodeOptions,
-        advertised: Option<HostPort>,
-        extras: EtcdExtras,
-    ) -> Self {
+    pub fn new(handle: Handle, options: &NodeOptions) -> Self {
         let mut kv = options
             .groups
             .iter()
@@ -155,13 +150,13 @@ impl Etcd {
                  for those keys fail unless some node hosts the group"
             );
         }
-        handle.reserve_groups(keyspace.groups());
+        handle.internal().reserve_groups(keyspace.groups());
         let cluster = options.cluster;
         let etcd = Self(Arc::new(Shared {
             handle,
             started: roadstead_rt::time::Instant::now(),
             calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
-            passwords: Arc::new(passwords::Passwords::new(extras.bcrypt_cost)),
+            passwords: Arc::new(passwords::Passwords::new(options.etcd.bcrypt_cost)),
             feeds: Arc::default(),
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
             keyspace,
@@ -169,18 +164,18 @@ impl Etcd {
             gates: replicas::Gates::default(),
             copies: unrouted::copy_permits(),
             lagging_copies: Default::default(),
-            meter: Arc::new(services::meter(extras.quota_bytes)),
+            meter: Arc::new(services::meter(options.etcd.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             terms: Arc::default(),
             member_id: options.node.0.into(),
-            advertised: advertised.as_ref().map(HostPort::to_string),
+            advertised: options.advertised.as_ref().map(HostPort::to_string),
             has_tls: options.tls.is_some(),
-            has_unix_peers: extras.has_unix_peers,
-            published: extras.member.clone(),
+            has_unix_peers: options.listeners.has_unix_peers,
+            published: options.etcd.member.clone(),
             progress_interval: options.etcd.progress_interval(),
-            limits: extras.request_limits,
-            quota_bytes: extras.quota_bytes,
-            initial_cluster: initial_cluster::InitialCluster::new(options, &extras),
+            limits: options.etcd.request_limits,
+            quota_bytes: options.etcd.quota_bytes,
+            initial_cluster: initial_cluster::InitialCluster::new(options),
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
                 jwt: options.etcd.jwt.clone(),
@@ -192,8 +187,8 @@ impl Etcd {
         upkeep::start(&etcd);
         known_users::start(&etcd, &options.data);
         unrouted::start(&etcd);
-        agreement::start(&etcd, &options.data, extras.abandon_keys.clone());
-        flags::start(&etcd, extras);
+        agreement::start(&etcd, &options.data, options.etcd.abandon_keys.clone());
+        flags::start(&etcd, &options.etcd);
         if let Some(kept) = options.etcd.history {
             history::keep(&etcd, kept, &options.data);
         }

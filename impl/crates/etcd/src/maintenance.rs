@@ -161,7 +161,7 @@ impl Etcd {
 
     /// The size of the keys, values and history of all groups on this node.
     async fn stored_bytes(&self) -> Option<u64> {
-        let summaries = self.0.handle.summaries(None).await.ok()?;
+        let summaries = self.0.handle.internal().summaries(None).await.ok()?;
         Some(summaries.iter().filter_map(|it| it.size).map(|size| size.bytes).sum())
     }
 

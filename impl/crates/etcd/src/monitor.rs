@@ -88,7 +88,9 @@ impl Monitor {
             let counts = |it: &Condition| {
                 it.trouble != Some(Trouble::Removed) || self.member_of == Some(group)
             };
-            let Some(condition) = shared.handle.condition(group).filter(counts) else { continue };
+            let Some(condition) = shared.handle.internal().condition(group).filter(counts) else {
+                continue;
+            };
             self.bears_trouble &= condition.trouble.is_some_and(Trouble::is_lag);
             // A restore closes all members, so the client would gain nothing by moving on.
             let ends_stream = |it: &Trouble| !self.bears_trouble && *it != Trouble::Restoring;
@@ -148,7 +150,11 @@ impl Shared {
     /// A node that has missed its removal will never find a leader. It must not say "no leader",
     /// after which etcd's clients give up a watch instead of resuming it elsewhere.
     fn check_rejection(&self, group: GroupId) -> Result<(), Status> {
-        if self.handle.is_rejected(Some(group)) { Err(error::rejected_by_peers()) } else { Ok(()) }
+        if self.handle.internal().is_rejected(Some(group)) {
+            Err(error::rejected_by_peers())
+        } else {
+            Ok(())
+        }
     }
 
     /// Refuses a new stream that this member would end at its next look because it lags.

@@ -21,7 +21,7 @@ const COST_MAX: u32 = 16;
 const TENANT_COST_MAX: u32 = 12;
 /// Bytes of a password that bcrypt looks at.
 const BYTES_MAX: usize = 72;
-/// What begins the hashes of release 0.2, which cut longer passwords short without a word.
+/// What begins the stored hashes of release 0.2, which cut longer passwords short without a word.
 const CUT_SHORT: &str = "$2b$";
 /// Passwords that wait at most; further ones are refused. One connection gets half at most.
 const WAITING_MAX: usize = 64;

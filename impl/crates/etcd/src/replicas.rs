@@ -3,7 +3,7 @@
 use super::{error, shared::Shared};
 use roadstead_base::api_types::GroupStatus;
 use roadstead_shard::{Condition, Summary, Trouble};
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_spec::GroupId;
 use std::{
     collections::BTreeSet,
     sync::{Mutex, PoisonError},
@@ -69,7 +69,7 @@ impl Standing {
 impl Shared {
     /// The condition of this node's member of a group. One that was removed is no member.
     pub(super) fn member(&self, group: GroupId) -> Option<Condition> {
-        self.handle.condition(group).filter(|it| it.trouble != Some(Trouble::Removed))
+        self.handle.internal().condition(group).filter(|it| it.trouble != Some(Trouble::Removed))
     }
 
     /// How a group stands here, or else on the first peer that has it.
@@ -77,10 +77,10 @@ impl Shared {
         if let Some(status) = self.handle.group(group).await {
             return Ok(Standing::here(group, status));
         }
-        if self.handle.has_left() {
+        if self.handle.internal().has_left() {
             return Err(self.trouble(group, Trouble::Removed));
         }
-        let report = self.handle.remote_member(group).await;
+        let report = self.handle.internal().remote_member(group).await;
         let report = report.ok_or_else(|| self.redact(error::nowhere(group)))?;
         Ok(Standing::elsewhere(group, report.summary))
     }
@@ -90,33 +90,5 @@ impl Shared {
     /// member may be cut off from its group while others are not.
     pub(super) async fn is_here(&self, group: GroupId) -> bool {
         self.handle.group(group).await.is_some()
-    }
-
-    /// Whether a peer is known to run an earlier release.
-    pub(super) async fn has_old_peers(&self) -> bool {
-        self.handle.peers_met().await.into_values().any(|is_new| !is_new)
-    }
-
-    /// Whether there is evidence that a group is served by a release without `NodeRequest`. Unlike
-    /// in [`Self::is_upgraded`], a member that this node has never met counts as current. If it is
-    /// not, a Raft leader stops replicating to it.
-    pub(super) async fn has_old_nodes(&self, group: GroupId) -> Result<bool, Status> {
-        // In this order, a peer that connects in between is not missed.
-        let absent = self.handle.absent_old_peers().await;
-        if self.has_old_peers().await {
-            return Ok(true);
-        }
-        let is_absent = |id: u32| absent.contains(&NodeId(id));
-        Ok(!absent.is_empty() && self.standing(group).await?.everybody().into_iter().any(is_absent))
-    }
-
-    /// Whether a group, wherever it is, may get its first `NodeRequest` command: each member has
-    /// said that it knows these, and no peer that it does not. Silence is not enough, since a
-    /// member that is down will apply the log, too.
-    pub(super) async fn is_upgraded(&self, group: GroupId) -> bool {
-        let met = self.handle.peers_met().await;
-        let is_met = |id: u32| u64::from(id) == self.member_id || met.contains_key(&NodeId(id));
-        met.values().all(|is_new| *is_new)
-            && self.standing(group).await.is_ok_and(|it| it.everybody().into_iter().all(is_met))
     }
 }

@@ -82,7 +82,12 @@ impl Shared {
         tags: &[Tag],
         serializable: bool,
     ) -> Vec<GroupId> {
-        match self.handle.groups_with(tags, serializable, asked.left().min(SHORT_WAIT)).await {
+        match self
+            .handle
+            .internal()
+            .groups_with(tags, serializable, asked.left().min(SHORT_WAIT))
+            .await
+        {
             Some(groups) => groups.into_iter().filter(|it| self.keyspace.is_routed(*it)).collect(),
             None => self.keyspace.groups().collect(),
         }

@@ -137,7 +137,7 @@ impl Services {
         if let Some(method) = keys::Method::of(names) {
             return self.call_keys((number, method), share, request);
         }
-        let (services, accepted) = (self.clone(), self.0.etcd.0.handle.begin_call());
+        let (services, accepted) = (self.clone(), self.0.etcd.0.handle.internal().begin_call());
         Box::pin(async move {
             let _accepted = accepted;
             Ok(services.call_service((number, names), share, request).await)

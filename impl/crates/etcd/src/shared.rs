@@ -141,16 +141,11 @@ impl Shared {
         share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
     }
 
-    /// A handle whose answers are charged to the request's connection.
-    pub(super) fn handle_for(&self, asked: &Asked) -> Handle {
-        self.handle.charging(asked.share.as_ref().map(|share| &share.calls))
-    }
-
     /// The group that the metadata names. A tenant's group would reject the client itself, but
     /// member changes and leader transfers do not pass through it.
     pub(super) fn named_group(&self, asked: &Asked) -> Result<Option<GroupId>, Status> {
         let Some(group) = asked.group.filter(|_| !self.is_tenant()) else { return Ok(None) };
-        let is_tenant = self.handle.with_catalog(|catalog| {
+        let is_tenant = self.handle.internal().with_catalog(|catalog| {
             catalog.intent.groups().get(&group).is_some_and(|it| it.service == TENANT)
         });
         if is_tenant == Some(true) { Err(error::reserved(group)) } else { Ok(Some(group)) }
@@ -202,7 +197,7 @@ impl Shared {
             let is_deleted = asked.group.is_none()
                 && self.is_other(group)
                 && self.standing(group).await.is_err_and(|it| error::is_absent(&it))
-                && self.handle.was_deleted(group).await;
+                && self.handle.internal().was_deleted(group).await;
             remaining.extend((!is_deleted).then_some(group));
         }
         Ok(remaining)
@@ -239,31 +234,12 @@ impl Shared {
     ) -> Result<Answered, Status> {
         let command = self.limits.command_for(request, asked.asker.as_deref(), self.caller());
         let command = Operation::Write(command.map_err(error::of_service)?);
-        let answered = self.send(asked, group, command).await?;
-        if answered.refusal() != Some(KvError::TooManyKeys) {
-            return Ok(answered);
-        }
-        Box::pin(self.write_exact(asked, group, request, answered)).await
-    }
-
-    /// Retries a command that had too many keys by the count of release 0.2.
-    async fn write_exact(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        request: &Request,
-        answered: Answered,
-    ) -> Result<Answered, Status> {
-        let command = self.limits.command(request, asked.asker.as_deref());
-        if command.is_ok_and(|it| RequestLimits::is_raised(&it)) {
-            return Ok(answered);
-        }
-        let exact =
-            Operation::Write(self.with_caller(request.encode_exact(asked.asker.as_deref())));
-        match self.handle_for(asked).send(asked.target(group), exact).await {
-            // A member may run an earlier release, whose limit holds for all.
-            Outcome::Plain(Response::Rejected(Rejection::Malformed(_))) => Ok(answered),
-            response => self.answered(asked, group, response).map_err(|why| self.redact(why)),
+        match self.send(asked, group, command).await {
+            // A leader of release 0.4 rejects the exact count until each member has connected to it.
+            Err(why) if error::Cause::of(&why) == Some(error::Cause::Malformed) => {
+                Box::pin(self.ask(asked, group, Operation::Write(encode(asked, request)))).await
+            }
+            answered => answered,
         }
     }
 
@@ -358,7 +334,7 @@ impl Shared {
             return Err(error::unknown());
         }
         let account = asked.share.as_ref().map(|share| &share.calls);
-        let outcome = handle.send_charged(target, operation, account, limit).await;
+        let outcome = handle.internal().send_charged(target, operation, account, limit).await;
         if let Some(&Rejection::AnswerTooLarge { size }) = outcome.rejection()
             && let Some(share) = &asked.share
             && limit.is_some_and(|limit| size > limit as u64)
@@ -370,7 +346,8 @@ impl Shared {
             });
         }
         if matches!(outcome.rejection(), Some(Rejection::NoSuchGroup))
-            && (asked.scope == Scope::Relay || (asked.scope == Scope::Proxy && !handle.has_left()))
+            && (asked.scope == Scope::Relay
+                || (asked.scope == Scope::Proxy && !handle.internal().has_left()))
         {
             return Err(error::nowhere(group));
         }
@@ -384,6 +361,7 @@ impl Shared {
 
     fn is_catalog(&self, group: GroupId) -> bool {
         self.handle
+            .internal()
             .with_catalog(|it| it.head.lineage)
             .is_some_and(|it| it.epoch > 0 && it.group == group)
     }

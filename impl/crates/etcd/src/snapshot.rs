@@ -152,8 +152,8 @@ async fn read_group(
     consistency: Consistency,
 ) -> Result<EtcdInput<'static>, Fault> {
     let (saving, second) = match node.group(group).await {
-        Some(_) => node.save_twice(group, consistency).await?,
-        None => (node.save_anywhere(group, consistency).await?, None),
+        Some(_) => node.internal().save_twice(group, consistency).await?,
+        None => (node.internal().save_anywhere(group, consistency).await?, None),
     };
     Ok(match second {
         Some(second) => EtcdInput::Twice(Box::new([saving.export, second])),
@@ -172,7 +172,8 @@ async fn write_backup(
     );
     let mut writer = Writer::new(WithTrailer::new(to)).map_err(failed)?;
     for &(group, consistency) in groups {
-        let export = node.save_anywhere(group, consistency).await.map_err(failed)?.export;
+        let export =
+            node.internal().save_anywhere(group, consistency).await.map_err(failed)?.export;
         // Another service's response may have looked like consent.
         if export.header.service != "kv" {
             return Err(error::foreign_answer(group));

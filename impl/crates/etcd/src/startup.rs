@@ -19,7 +19,7 @@ impl Shared {
 
     /// A routed group also needs the users before it serves.
     fn is_opening(&self, group: GroupId) -> bool {
-        self.handle.awaits_first_leader(group)
+        self.handle.internal().awaits_first_leader(group)
             || (self.keyspace.is_routed(group)
                 && self.gates.is_closed(group)
                 && self.member(group).is_some())

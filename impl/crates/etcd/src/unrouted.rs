@@ -22,13 +22,13 @@ pub(super) const fn copy_permits() -> Semaphore {
 }
 
 pub(super) fn start(etcd: &Etcd) {
-    let (shared, mut tickets) = (Arc::downgrade(&etcd.0), etcd.0.handle.gate_tickets());
+    let (shared, mut tickets) = (Arc::downgrade(&etcd.0), etcd.0.handle.internal().gate_tickets());
     roadstead_rt::spawn(async move {
         while let Some(ticket) = tickets.recv().await {
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };
             roadstead_rt::spawn(async move {
                 let is_prepared = etcd.prepare(ticket.group).await.is_ok();
-                etcd.0.handle.release_gate(ticket, is_prepared).await;
+                etcd.0.handle.internal().release_gate(ticket, is_prepared).await;
             });
         }
     });
@@ -42,8 +42,15 @@ impl Etcd {
             return Ok(());
         }
         let steps = async {
-            let _ =
-                self.0.handle.known_users().subscribe().wait_for(|it| it.is_checked).await.is_ok();
+            let _ = self
+                .0
+                .handle
+                .internal()
+                .known_users()
+                .subscribe()
+                .wait_for(|it| it.is_checked)
+                .await
+                .is_ok();
             let mut retry = Retry::within(HOLD_MAX);
             loop {
                 match self.prepare_step(group).await {
@@ -60,12 +67,12 @@ impl Etcd {
     /// Whether an unrouted group of this node must reject anonymous clients.
     pub(super) async fn is_closed(&self, group: GroupId) -> bool {
         let handle = &self.0.handle;
-        let public_generation = handle.with_catalog(|catalog| {
+        let public_generation = handle.internal().with_catalog(|catalog| {
             let record = catalog.intent.groups().get(&group)?;
             (record.is_public && record.is_listed()).then_some(record.generation)
         });
         match public_generation.flatten() {
-            _ if !handle.is_auth_enabled() => false,
+            _ if !handle.internal().is_auth_enabled() => false,
             Some(public) => handle.group(group).await.is_none_or(|it| it.generation != public),
             None => true,
         }
@@ -136,7 +143,7 @@ impl Etcd {
         let handle = &self.0.handle;
         let is_current = if known.enabled {
             let progress = handle.cluster_progress(group..=group, SHORT_WAIT).await;
-            progress.is_ok_and(|it| Some(it.head) <= handle.with_catalog(|own| own.head))
+            progress.is_ok_and(|it| Some(it.head) <= handle.internal().with_catalog(|own| own.head))
         } else {
             seen.revision < known.revision || !self.read_known_users(false).await?.enabled
         };

@@ -33,7 +33,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// Closes the gates of the routed groups, and starts the tasks. They end with the node.
 pub(super) fn start(etcd: &Etcd) {
     let shared = Arc::downgrade(&etcd.0);
-    etcd.0.handle.route(etcd.0.all_groups().unwrap_or_default());
+    etcd.0.handle.internal().route(etcd.0.all_groups().unwrap_or_default());
     // A single group shares nothing.
     let routed = etcd.0.all_groups().ok().filter(|groups| groups.len() > 1).unwrap_or_default();
     for group in &routed {
@@ -52,7 +52,7 @@ async fn keep_users(shared: Weak<Shared>, group: GroupId) {
         if let Ok(status) = etcd.0.status(group).await {
             is_open = open_for == Some(status.generation);
             if !is_open && etcd.knows_users(group).await {
-                etcd.0.handle.open_gate(group, status.generation).await;
+                etcd.0.handle.internal().open_gate(group, status.generation).await;
                 (open_for, is_open) = (Some(status.generation), true);
             }
             etcd.0.gates.set_closed(group, !is_open);
@@ -77,7 +77,7 @@ async fn keep_leases(shared: Weak<Shared>, group: GroupId) {
     loop {
         sleep(LEASES_INTERVAL).await;
         let Some(etcd) = shared.upgrade().map(Etcd) else { return };
-        if !etcd.0.handle.is_untagged(group)
+        if !etcd.0.handle.internal().is_untagged(group)
             && etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status))
         {
             // What fails is repeated.
@@ -94,7 +94,7 @@ async fn sweep(shared: Weak<Shared>, routed: Vec<GroupId>) {
         sleep(SWEEP_INTERVAL).await;
         let Some(etcd) = shared.upgrade().map(Etcd) else { return };
         let before = std::mem::take(&mut settled);
-        let led = etcd.0.handle.led_groups(KV_SERVICE).await;
+        let led = etcd.0.handle.internal().led_groups(KV_SERVICE).await;
         for (group, at) in led.into_iter().filter(|(group, _)| !routed.contains(group)) {
             let seen = before.get(&group);
             if seen == Some(&at) || etcd.settle(group, seen.is_some()).await.unwrap_or(false) {
@@ -134,8 +134,7 @@ impl Etcd {
         if self.0.is_here(first).await {
             let own = self.users_version(asked, group, true).await?;
             let first = self.users_version(asked, first, true).await?;
-            let can_name = own.provenance.is_some() || self.0.is_upgraded(group).await;
-            if (Versions { own, first }).are_equal(can_name) {
+            if (Versions { own, first }).are_equal() {
                 return Ok(());
             }
         }

@@ -52,7 +52,8 @@ impl Etcd {
         let answer = answer(&self.0.write_anywhere(asked, first, &request).await?)?;
         let hand_over = async |group| {
             let why = self.hand_over(group, deadline).await.err()?;
-            let is_deleted = error::is_absent(&why) && self.0.handle.was_deleted(group).await;
+            let is_deleted =
+                error::is_absent(&why) && self.0.handle.internal().was_deleted(group).await;
             (!is_deleted).then(|| format!("group {group} ({})", why.message()))
         };
         let routed = join_all(self.0.other_groups().into_iter().map(hand_over));

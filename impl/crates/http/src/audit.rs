@@ -65,9 +65,10 @@ impl AuditLog {
         window.1 += 1;
         match window.1 {
             _ if !self.handle.has_catalog() => {}
-            ..ENTRIES_MAX => self.handle.audit(caller, change),
+            ..ENTRIES_MAX => self.handle.internal().audit(caller, change),
             ENTRIES_MAX => self
                 .handle
+                .internal()
                 .audit(caller, "more changes were omitted from the audit log; see the nodes' logs"),
             _ => {}
         }

@@ -29,29 +29,20 @@ use std::{convert::Infallible, time::Duration};
 /// How long a group may take to check a caller.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
-struct Options {
-    consistency: Consistency,
-    format: u32,
-}
-
-impl Options {
-    /// The default format is the one that the commands of release 0.3 read.
-    fn parse(RawQuery(query): RawQuery) -> Result<Self, ApiError> {
-        let mut options = Self { consistency: Consistency::Linearizable, format: 1 };
-        for parameter in query.unwrap_or_default().split('&') {
-            match parameter {
-                "" | "consistency=linearizable" | "format=1" => {}
-                "consistency=stale" => options.consistency = Consistency::Stale,
-                "format=2" => options.format = 2,
-                _ => {
-                    let error = "invalid query parameter; only consistency=stale and format=2 are \
-                         supported";
-                    return Err(ApiError::new(ErrorCode::BadRequest, error));
-                }
+fn consistency(RawQuery(query): RawQuery) -> Result<Consistency, ApiError> {
+    let mut consistency = Consistency::Linearizable;
+    for parameter in query.unwrap_or_default().split('&') {
+        match parameter {
+            "" | "consistency=linearizable" | "format=2" => {}
+            "consistency=stale" => consistency = Consistency::Stale,
+            _ => {
+                let error =
+                    "invalid query parameter; only consistency=stale and format=2 are supported";
+                return Err(ApiError::new(ErrorCode::BadRequest, error));
             }
         }
-        Ok(options)
     }
+    Ok(consistency)
 }
 
 /// Sends an operator the backup of a local replica.
@@ -60,9 +51,9 @@ pub(super) async fn save(
     Path(id): Path<String>,
     query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
-    let (Options { consistency, format }, group) = (Options::parse(query)?, group_id(&id)?);
+    let (consistency, group) = (consistency(query)?, group_id(&id)?);
     admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
-    download(admin.handle.save(group, consistency).await.map_err(error)?, format)
+    download(admin.handle.internal().save(group, consistency).await.map_err(error)?)
 }
 
 /// Sends the backup of a `kv` group to a client whom that group treats as root.
@@ -73,7 +64,7 @@ pub(super) async fn export(
     headers: HeaderMap,
     query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
-    let (Options { consistency, format }, group) = (Options::parse(query)?, group_id(&id)?);
+    let (consistency, group) = (consistency(query)?, group_id(&id)?);
     let token = headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
     let certificate = client.map(|Extension(name)| Asker::Certificate(name.to_string()));
     // Only root may list users. As a client's request it also passes the group's gate.
@@ -84,7 +75,8 @@ pub(super) async fn export(
     };
     let mut target = Target::new(group, CHECK_TIMEOUT);
     target.scope = Scope::Proxy;
-    let outcome = admin.handle.send(target, Operation::Query { bytes, consistency }).await;
+    let outcome =
+        admin.handle.internal().send(target, Operation::Query { bytes, consistency }).await;
     let answer = match Response::from(outcome) {
         Response::Rejected(Rejection::NoSuchGroup) => {
             return Err(GroupError::NoSuchGroup(group).into());
@@ -101,19 +93,19 @@ pub(super) async fn export(
         Ok(Err(why)) => return Err(ApiError::new(ErrorCode::Forbidden, why.to_string())),
         _ => return Err(not_kv()),
     }
-    let saving = admin.handle.save_anywhere(group, consistency).await.map_err(error)?;
+    let saving = admin.handle.internal().save_anywhere(group, consistency).await.map_err(error)?;
     // Another service's response may happen to look like consent.
     if saving.export.header.service != roadstead_services::DEFAULT {
         return Err(not_kv());
     }
-    download(saving, format)
+    download(saving)
 }
 
-fn download(saving: Saving, format: u32) -> Result<impl IntoResponse, ApiError> {
+fn download(saving: Saving) -> Result<impl IntoResponse, ApiError> {
     let no_thread = |error| {
         ApiError::new(ErrorCode::Busy, format!("failed to start the backup thread: {error}"))
     };
-    let mut chunks = saving.stream(format).map_err(no_thread)?;
+    let mut chunks = saving.stream().map_err(no_thread)?;
     let chunks = futures_util::stream::poll_fn(move |cx| {
         chunks.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>))
     });
@@ -122,7 +114,7 @@ fn download(saving: Saving, format: u32) -> Result<impl IntoResponse, ApiError> 
 
 /// `null` if the node has no copy of a catalog.
 pub(super) async fn catalog(State(admin): State<Admin>) -> Answer<Option<CatalogCopy>> {
-    Ok(Json(admin.handle.catalog_copy().await))
+    Ok(Json(admin.handle.internal().catalog_copy().await))
 }
 
 pub(super) fn error(fault: Fault) -> ApiError {

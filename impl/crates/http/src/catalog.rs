@@ -77,7 +77,7 @@ pub(super) async fn list(
         return Err(ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
             .with_hint("create the catalog with `roadstead cluster adopt --yes`"));
     }
-    admin.handle.with_catalog(|catalog| {
+    admin.handle.internal().with_catalog(|catalog| {
         let (intent, records) = (&catalog.intent, &mut listing.records);
         records.push(Record::Settings(intent.settings().clone()));
         records.extend(intent.nodes().iter().map(|(id, it)| Record::Node(*id, it.clone())));
@@ -124,12 +124,14 @@ pub(super) async fn rebuild(
 
 /// A caller may delete a group node by node. After the last replica it is no longer missing.
 pub(super) async fn record_deletion(handle: Handle, caller: Caller, id: GroupId, was: Incarnation) {
-    let record = handle.with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
+    let record =
+        handle.internal().with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
     if !record.is_some_and(|it| it.is_listed() && it.incarnation == was) {
         return;
     }
     let Some(status) = handle.status().await else { return };
-    let peers = status.peers.iter().map(|it| handle.member_report(Some(NodeId(it.id)), id));
+    let peers =
+        status.peers.iter().map(|it| handle.internal().member_report(Some(NodeId(it.id)), id));
     if join_all(peers).await.iter().all(|it| matches!(it, Ok(None))) {
         let _ = handle
             .change_cluster(&caller, Request::RemoveIncarnation { id, incarnation: was })

@@ -12,7 +12,7 @@ use axum::{
     http::{Extensions, StatusCode},
     routing::get,
 };
-use roadstead_base::api_types::{GroupCounts, NamedAlarm};
+use roadstead_base::api_types::{Alarm, GroupCounts};
 use roadstead_node::Conditions;
 use std::{fmt::Write, time::Duration};
 
@@ -139,12 +139,12 @@ async fn probe(
 async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
     let (handle, status) = (&admin.handle, admin.handle.status().await?);
     let behind = if checks_catch_up { rollout::caught_up(admin, &status).await } else { None };
-    let is_own = |it: &NamedAlarm| it.kind == NamedAlarm::CORRUPT && it.node == status.node;
-    let corrupt = handle.named_alarms().await.into_iter().find(is_own).map(|alarm| alarm.reason);
-    let conditions = handle.conditions();
-    let unready = if !is_liveness && handle.is_spare() {
+    let is_own = |it: &&Alarm| it.kind == Alarm::CORRUPT && it.node == status.node;
+    let corrupt = status.all_alarms().find(is_own).map(|alarm| alarm.reason.clone());
+    let conditions = handle.internal().conditions();
+    let unready = if !is_liveness && handle.internal().is_spare() {
         rollout::can_forward(handle, &status).await
-    } else if handle.has_left() && conditions.troubles().next().is_none() {
+    } else if handle.internal().has_left() && conditions.troubles().next().is_none() {
         Some("this node was removed from the cluster; stop it".to_owned())
     } else {
         conditions.unready()

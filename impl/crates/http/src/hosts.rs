@@ -1,6 +1,5 @@
 //! Tells the host names of tenants from those of nodes, which may be in the same domain.
 
-use roadstead_config::Extras;
 use roadstead_net::{
     port::Tenants,
     tls::{Tenancy, node_of},
@@ -24,11 +23,11 @@ pub struct Hosts {
 
 impl Hosts {
     /// For the node with this configuration.
-    pub fn new(handle: &Handle, options: &NodeOptions, extras: &Extras) -> Self {
-        let own = extras.advertised.as_ref().map(ToString::to_string);
+    pub fn new(handle: &Handle, options: &NodeOptions) -> Self {
+        let own = options.advertised.as_ref().map(ToString::to_string);
         Self {
             handle: handle.clone(),
-            domain: extras.tenant_domain.clone(),
+            domain: options.tenant_domain.clone(),
             addresses: options.peers.values().cloned().chain(own).collect(),
             node_domain: options.tls.as_ref().map(|it| it.domain.clone()),
         }
@@ -51,7 +50,8 @@ impl Hosts {
         // group. A certificate says by itself where its holder belongs.
         let is_shared = || {
             let name = name.to_ascii_lowercase();
-            self.handle.with_catalog(|it| it.intent.tenant(&name).is_some()) == Some(true)
+            self.handle.internal().with_catalog(|it| it.intent.tenant(&name).is_some())
+                == Some(true)
         };
         (!self.is_node(host) || (!has_certificate && is_shared())).then_some(name)
     }
@@ -62,7 +62,7 @@ impl Hosts {
             let own = address.rsplit_once(':').map(|(own, _)| own.trim_end_matches('.'));
             own.is_some_and(|own| own.eq_ignore_ascii_case(host))
         };
-        let is_listed = self.handle.with_catalog(|catalog| {
+        let is_listed = self.handle.internal().with_catalog(|catalog| {
             let mut nodes = catalog.intent.nodes().values();
             nodes.any(|it| it.state != NodeState::Removed && has_host(&it.address))
         });
@@ -74,7 +74,7 @@ impl Hosts {
 
 impl Tenants for Hosts {
     fn tenancy(&self) -> Tenancy {
-        if self.handle.has_tenants() {
+        if self.handle.internal().has_tenants() {
             Tenancy::Present
         } else if self.handle.has_catalog() {
             Tenancy::Possible

@@ -9,10 +9,7 @@ use roadstead_base::{
     api_types::ErrorCode,
     settings::{ClusterId, HostPort},
 };
-use roadstead_config::{
-    Extras,
-    join::{Admission, JoinRequest, Step, listen_address, shared_settings},
-};
+use roadstead_config::join::{Admission, JoinRequest, Step, listen_address, shared_settings};
 use roadstead_net::joining;
 use roadstead_node::{Handle, NodeOptions};
 use roadstead_spec::{
@@ -34,7 +31,7 @@ pub struct Template {
 
 impl Template {
     /// For the node with this configuration.
-    pub fn new(options: &NodeOptions, extras: &Extras) -> Self {
+    pub fn new(options: &NodeOptions) -> Self {
         let mut kv = options.groups.iter().filter(|it| it.service == roadstead_services::DEFAULT);
         let only = kv.next().filter(|_| kv.next().is_none()).map(|it| it.group);
         let mut etcd = options.etcd.clone();
@@ -43,10 +40,11 @@ impl Template {
         let (mut it, keys) = (Admission::default(), options.keys.iter().flat_map(|it| &it.nodes));
         it.cluster = ClusterId(options.cluster).to_string();
         it.keys = keys.map(|(id, key)| (*id, key.to_string())).collect();
-        it.founders.clone_from(&extras.catalog.founders);
-        it.settings = shared_settings(&etcd, &options.timers, extras, options.tls.as_ref());
+        it.founders.clone_from(&options.catalog.founders);
+        let (domain, tls) = (options.tenant_domain.as_ref(), options.tls.as_ref());
+        it.settings = shared_settings(&etcd, &options.timers, &options.catalog, domain, tls);
         (it.has_token, it.has_jwt) = (options.admin_token.is_some(), etcd.jwt.is_some());
-        Self { admission: it, advertised: extras.advertised.clone() }
+        Self { admission: it, advertised: options.advertised.clone() }
     }
 }
 
@@ -106,8 +104,9 @@ struct Nodes {
 
 impl Nodes {
     async fn of(handle: &Handle, template: &Template) -> Option<Self> {
-        let (status, remembered) = (handle.status().await?, handle.remembered().await?);
-        let listed = handle.with_catalog(|it| it.intent.nodes().clone()).unwrap_or_default();
+        let (status, remembered) = (handle.status().await?, handle.internal().remembered().await?);
+        let listed =
+            handle.internal().with_catalog(|it| it.intent.nodes().clone()).unwrap_or_default();
         let own = NodeId(status.node);
         let advertised = template.advertised.as_ref().map(HostPort::to_string);
 

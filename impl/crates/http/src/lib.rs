@@ -24,7 +24,6 @@ mod members;
 mod memory;
 pub mod metrics;
 mod nuraft;
-mod old_commands;
 mod operators;
 mod process;
 pub mod refusal;

@@ -24,7 +24,7 @@ pub(super) async fn audit(State(admin): State<Admin>) -> Answer<Value> {
 }
 
 fn read(admin: &Admin, view: impl FnOnce(&Intent) -> Value) -> Answer<Value> {
-    admin.handle.with_catalog(|it| Json(view(&it.intent))).ok_or_else(|| {
+    admin.handle.internal().with_catalog(|it| Json(view(&it.intent))).ok_or_else(|| {
         if admin.handle.has_catalog() {
             return ApiError::new(
                 ErrorCode::Unavailable,

@@ -3,26 +3,24 @@
 
 use super::{
     backup, catalog, cluster, console, error::ApiError, health, join, members, memory, metrics,
-    nuraft, old_commands, operators, restore, tenants,
+    nuraft, operators, restore, tenants,
 };
 use crate::refusal::Refusal;
 use axum::{
     Extension, Json, Router,
     extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
-    http::HeaderMap,
     middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::{get, patch, post},
 };
 use roadstead_base::api_types::{
     AlarmsCleared, ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX,
-    Led, LogPage, NextLeader, SnapshotTaken, StateDigest, StatusAnswer,
+    Led, LogPage, NextLeader, NodeStatus, SnapshotTaken, StateDigest,
 };
 use roadstead_base::{flow::AtomicQuota, memory::ADMIN_BYTES_MAX};
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId, priority};
-use roadstead_store::format::FORMAT;
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
 
@@ -35,20 +33,15 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Admin {
     /// The way to the event loop.
     pub handle: Handle,
-    zone: Option<String>,
     /// `None` in a build without etcd's API.
     pub(super) etcd: Option<Arc<metrics::EtcdMeter>>,
     pub(super) surveys: Arc<cluster::Surveys>,
 }
 
 impl Admin {
-    /// For a node in this zone.
-    pub fn new(
-        handle: Handle,
-        zone: Option<String>,
-        etcd: Option<Arc<metrics::EtcdMeter>>,
-    ) -> Self {
-        Self { handle, zone, etcd, surveys: Arc::default() }
+    /// For the node with this handle.
+    pub fn new(handle: Handle, etcd: Option<Arc<metrics::EtcdMeter>>) -> Self {
+        Self { handle, etcd, surveys: Arc::default() }
     }
 }
 
@@ -131,16 +124,8 @@ async fn in_time(request: Request, next: Next) -> Response {
     }
 }
 
-async fn status(State(admin): State<Admin>) -> Answer<StatusAnswer> {
-    let status = admin.handle.status().await.ok_or_else(ApiError::ending)?;
-    let named_alarms = admin.handle.named_alarms().await;
-    let mut answer = StatusAnswer::new(status, FORMAT, named_alarms);
-    let priorities = admin.handle.priorities().await.ok_or_else(ApiError::ending)?;
-    answer.priority = Some(priorities.node).filter(|it| *it != priority::DEFAULT);
-    answer.group_priorities = priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect();
-    answer.transfers = admin.handle.transfers(None).await;
-    answer.zone = admin.zone;
-    Ok(Json(answer))
+async fn status(State(admin): State<Admin>) -> Answer<NodeStatus> {
+    admin.handle.status().await.map(Json).ok_or_else(ApiError::ending)
 }
 
 async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
@@ -188,9 +173,9 @@ async fn add_group(
     let id = config.id;
     let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
-    admin.handle.check_added_group(&options, creation.closed).await?;
+    admin.handle.internal().check_added_group(&options, creation.closed).await?;
     let incarnation = if creation.closed {
-        admin.handle.add_closed_group(options).await?
+        admin.handle.internal().add_closed_group(options).await?
     } else {
         admin.handle.add_group(options, None).await?
     };
@@ -203,7 +188,7 @@ async fn remove_group(
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
-    admin.handle.check_removed_group(id).await?;
+    admin.handle.internal().check_removed_group(id).await?;
     let incarnation = admin.handle.remove_group(id).await?;
     roadstead_rt::spawn(catalog::record_deletion(admin.handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))
@@ -223,7 +208,6 @@ struct Page {
 
 async fn log(
     State(admin): State<Admin>,
-    headers: HeaderMap,
     Path(id): Path<String>,
     page: Result<Query<Page>, axum::extract::rejection::QueryRejection>,
 ) -> Answer<LogPage> {
@@ -234,8 +218,7 @@ async fn log(
     })?;
     let from = page.from.unwrap_or(1);
     let to = page.to.unwrap_or_else(|| from.saturating_add(LOG_ENTRIES_MAX - 1));
-    let page = admin.handle.log(id, Index(from), Index(to)).await?;
-    Ok(Json(if old_commands::is_asking(&headers) { old_commands::log(page) } else { page }))
+    Ok(Json(admin.handle.log(id, Index(from), Index(to)).await?))
 }
 
 async fn snapshot(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<SnapshotTaken> {

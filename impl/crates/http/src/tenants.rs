@@ -17,7 +17,7 @@ use axum::{
 };
 use roadstead_base::{
     api_types::ErrorCode,
-    tenants::{TenantInfo, TenantList, TenantResponse},
+    tenants::{TenantList, TenantResponse},
 };
 use roadstead_spec::{
     GroupId,
@@ -137,7 +137,7 @@ pub(super) async fn create(
         return Err(bad(error).with_hint("choose another name"));
     }
     let mut response = call.change(&caller, call.query.id, TenantChange::Create(settings)).await?;
-    let open = call.admin.handle.open_groups().await;
+    let open = call.admin.handle.internal().open_groups().await;
     if !open.is_empty() {
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
         response.warnings.push(format!(
@@ -188,10 +188,11 @@ async fn read(
     select: impl FnOnce(&Intent) -> Vec<GroupId>,
 ) -> Result<TenantList, ApiError> {
     let (handle, mut list) = (&admin.handle, TenantList::default());
-    list.is_stale = handle.has_catalog() && !handle.refresh_catalog().await;
+    list.is_stale = handle.has_catalog() && !handle.internal().refresh_catalog().await;
     list.domain = hosts.domain().map(ToString::to_string);
-    handle.with_catalog(|catalog| {
-        let describe = |id| TenantInfo::of(id, catalog.intent.groups().get(&id)?);
+    handle.internal().with_catalog(|catalog| {
+        let describe =
+            |id| roadstead_base::tenants::describe(id, catalog.intent.groups().get(&id)?);
         list.tenants.extend(select(&catalog.intent).into_iter().filter_map(describe));
     });
     if usage != Some(false) && !list.tenants.is_empty() {

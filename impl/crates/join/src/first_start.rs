@@ -51,7 +51,7 @@ impl Joiner<'_> {
         // The store comes last, so that an interrupted first start asks again.
         directory::write(&self.config.data, &admission)?;
         if let Some(store) = &admission.store {
-            directory::replace_store(&self.sources.load(Some(&admission))?.0, store)?;
+            directory::replace_store(&self.sources.load(Some(&admission))?, store)?;
         }
         if admission.store.is_some() && self.identity.is_none() {
             warn!(
@@ -80,7 +80,7 @@ impl Joiner<'_> {
         }
         let cluster = identity.map(|it| ClusterId(it.cluster)).or(self.options.cluster);
         request.cluster = cluster.map(|it| it.to_string());
-        let advertised = self.extras.advertised.as_ref().map(HostPort::to_string);
+        let advertised = self.config.advertised.as_ref().map(HostPort::to_string);
         request.address = advertised.or_else(|| Some(self.local_address()?.to_string())).ok_or_else(|| {
             Failure::Usage(format!(
                 "{} does not resolve, or cannot be reached from {}; check --join and --listen, or \
@@ -109,7 +109,7 @@ impl Joiner<'_> {
 
     async fn retry(&self, request: &JoinRequest) -> Result<Admission, Failure> {
         let (admin, begun, mut reported) = (self.client(CHECK_TIMEOUT)?, Instant::now(), None);
-        let is_endless = !self.extras.catalog.founders.is_empty();
+        let is_endless = !self.config.catalog.founders.is_empty();
         loop {
             match self.attempt(&admin, request).await {
                 Err(Failure::Failed(why))
@@ -136,12 +136,12 @@ impl Joiner<'_> {
                 if self.is_founder() && errors.iter().all(|it| it.code().is_none_or(may_pass)) =>
             {
                 let mut admission = self.own_admission();
-                admission.founders.clone_from(&self.extras.catalog.founders);
+                admission.founders.clone_from(&self.config.catalog.founders);
                 (None, admission)
             }
             Err(errors) => return Err(most_specific(errors)),
         };
-        let (config, _) = self.sources.load(Some(&admission))?;
+        let config = self.sources.load(Some(&admission))?;
         if let Some(tls) = &config.tls {
             NodeTls::open(tls, config.node).map_err(|it| Failure::Usage(it.to_string()))?;
         }
@@ -186,12 +186,12 @@ impl Joiner<'_> {
     /// The nodes that create the catalog and the configured groups.
     fn founders(&self) -> BTreeSet<NodeId> {
         let members = self.config.groups.iter().flat_map(|it| &it.members);
-        members.chain(&self.extras.catalog.founders).copied().collect()
+        members.chain(&self.config.catalog.founders).copied().collect()
     }
 
     fn is_founder(&self) -> bool {
         self.options.is_complete
-            && !self.extras.catalog.founders.is_empty()
+            && !self.config.catalog.founders.is_empty()
             && self.founders().contains(&self.config.node)
     }
 

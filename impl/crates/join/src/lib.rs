@@ -24,7 +24,7 @@ use roadstead_command::{
     failure::Failure,
 };
 use roadstead_config::{
-    ClusterId, Extras, HostPort, NodeConfig, Sources,
+    ClusterId, HostPort, NodeConfig, Sources,
     join::{Admission, JoinOptions, JoinRequest, Step},
 };
 use roadstead_net::tls::ClientTls;
@@ -39,7 +39,7 @@ use tracing::warn;
 const RESTART_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The configuration to run with. If it has `join`, the node has been admitted. Errors are logged.
-pub fn configure(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Failure> {
+pub fn configure(sources: &Sources, flags: &Flags) -> Result<NodeConfig, Failure> {
     complete(sources, flags).map_err(|failure| match failure {
         Failure::Usage(error) => Failure::logged(2, &error),
         Failure::Failed(ErrorBody { error, hint, .. }) => {
@@ -50,9 +50,9 @@ pub fn configure(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras
     })
 }
 
-fn complete(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Failure> {
-    let (mut config, extras) = sources.load(None)?;
-    let Some(options) = extras.join.clone() else { return Ok((config, extras)) };
+fn complete(sources: &Sources, flags: &Flags) -> Result<NodeConfig, Failure> {
+    let mut config = sources.load(None)?;
+    let Some(options) = config.join.clone() else { return Ok(config) };
     // So that one configuration serves machines with and without IPv6.
     let any = Ipv6Addr::UNSPECIFIED;
     if config.listen.ip() == any && UdpSocket::bind((any, 0)).is_err() {
@@ -60,14 +60,14 @@ fn complete(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Fa
         config.listen.set_ip(Ipv4Addr::UNSPECIFIED.into());
     }
     let identity = read_identity(&config.data).map_err(|it| Failure::failed(it.to_string()))?;
-    let joiner = Joiner { sources, flags, options, config, extras, identity };
+    let joiner = Joiner { sources, flags, options, config, identity };
     let admission = block_on(async {
         match joiner.restart().await? {
             Some(admission) => Ok(admission),
             None => joiner.first_start().await,
         }
     })?;
-    let (config, extras) = sources.load(Some(&admission))?;
+    let mut config = sources.load(Some(&admission))?;
     if admission.has_token && config.admin_token.is_none() {
         warn!("unlike its peers, this node has no admin token; pass --token-file");
     }
@@ -77,7 +77,8 @@ fn complete(sources: &Sources, flags: &Flags) -> Result<(NodeConfig, Extras), Fa
              that they issue; copy their [jwt] section"
         );
     }
-    Ok((NodeConfig { listen: joiner.config.listen, ..config }, extras))
+    config.listen = joiner.config.listen;
+    Ok(config)
 }
 
 struct Joiner<'a> {
@@ -86,7 +87,6 @@ struct Joiner<'a> {
     options: JoinOptions,
     /// Without what the cluster adds.
     config: NodeConfig,
-    extras: Extras,
     identity: Option<Identity>,
 }
 
@@ -138,7 +138,7 @@ impl Joiner<'_> {
     fn own_admission(&self) -> Admission {
         let mut it = Admission::default();
         (it.node, it.cluster) = (self.config.node, self.config.cluster.to_string());
-        it.address = self.extras.advertised.as_ref().map(HostPort::to_string).unwrap_or_default();
+        it.address = self.config.advertised.as_ref().map(HostPort::to_string).unwrap_or_default();
         it
     }
 
@@ -147,7 +147,7 @@ impl Joiner<'_> {
             .config
             .tls
             .as_ref()
-            .map(|it| ClientTls::of_node(it, &self.extras.listeners.policy));
+            .map(|it| ClientTls::of_node(it, &self.config.listeners.policy));
         let tls = tls.transpose().map_err(|error| Failure::Usage(error.to_string()))?;
         let basic = self.flags.user.credentials()?.map(|it| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{}:{}", it.user, it.password)))

@@ -7,7 +7,7 @@ use roadstead_base::{
     env::random,
 };
 use roadstead_command::{admin::Admin, block_on, failure::Failure};
-use roadstead_config::{ClusterId, Extras, HeaderPolicy, NodeConfig, Sources};
+use roadstead_config::{ClusterId, HeaderPolicy, NodeConfig, Sources};
 use roadstead_net::tls::ClientTls;
 use roadstead_store::{format::read_identity, offline::check_finished};
 use std::collections::BTreeSet;
@@ -16,12 +16,12 @@ use std::collections::BTreeSet;
 /// from its peers, so that it recovers from them and does not found the old cluster again.
 pub fn follow_restore(sources: &mut Sources) -> Result<(), Failure> {
     // The rest of the start reports an invalid configuration, and an unreadable identity.
-    let Ok((config, extras)) = sources.load(None) else { return Ok(()) };
+    let Ok(config) = sources.load(None) else { return Ok(()) };
     check_finished(&config.data).map_err(|error| Failure::logged(1, &error))?;
     let found = match read_identity(&config.data) {
-        _ if extras.join.as_ref().is_some_and(|it| it.cluster.is_none()) => None,
+        _ if config.join.as_ref().is_some_and(|it| it.cluster.is_none()) => None,
         Ok(Some(identity)) => Some(ClusterId(identity.cluster)),
-        Ok(None) if config.header != HeaderPolicy::Legacy => ask_peers(&config, &extras),
+        Ok(None) if config.header != HeaderPolicy::Legacy => ask_peers(&config),
         _ => None,
     };
     if let Some(id) = found.filter(|it| *it != config.cluster && it.matches(config.cluster)) {
@@ -33,14 +33,14 @@ pub fn follow_restore(sources: &mut Sources) -> Result<(), Failure> {
 
 /// The store id under which a founder with an empty directory recovers in a restored cluster. It
 /// must not vote as a new one: a majority of such nodes would elect a leader without the data.
-pub fn missed_restore(config: &NodeConfig, extras: &Extras) -> Option<u128> {
-    let is_founder = !config.groups.is_empty() || extras.catalog.founders.contains(&config.node);
+pub fn missed_restore(config: &NodeConfig) -> Option<u128> {
+    let is_founder = !config.groups.is_empty() || config.catalog.founders.contains(&config.node);
     let is_empty = matches!(read_identity(&config.data), Ok(None));
     (config.cluster.is_restored() && is_founder && is_empty).then(|| {
         tracing::warn!(
             "the data directory is empty, so this node recovers from its restored peers"
         );
-        extras.store.unwrap_or_else(random_store)
+        config.store.unwrap_or_else(random_store)
     })
 }
 
@@ -49,10 +49,10 @@ pub(crate) fn random_store() -> u128 {
 }
 
 /// The id that most responding peers have.
-fn ask_peers(config: &NodeConfig, extras: &Extras) -> Option<ClusterId> {
-    let seeds = extras.join.iter().flat_map(|it| &it.seeds);
+fn ask_peers(config: &NodeConfig) -> Option<ClusterId> {
+    let seeds = config.join.iter().flat_map(|it| &it.seeds);
     let peers = BTreeSet::from_iter(config.peers.values().chain(seeds));
-    let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &extras.listeners.policy));
+    let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &config.listeners.policy));
     let tls = tls.transpose().ok()?;
     let bearer = config.admin_token.as_ref().map(|it| format!("Bearer {}", it.expose()));
     let responses = block_on(async {

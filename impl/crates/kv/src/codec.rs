@@ -1,13 +1,7 @@
 //! The encoding of requests and responses: one format byte, then postcard.
 
 use bytes::Bytes;
-use roadstead_spec::{
-    tenant::Caller,
-    wire::{
-        FEATURE_NUMBERS,
-        body::{self, FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
-    },
-};
+use roadstead_spec::{tenant::Caller, wire::body};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{Error as _, SeqAccess, Visitor},
@@ -32,7 +26,7 @@ pub(super) const FORMAT_NODE: u8 = 3;
 /// number.
 const EXACT: u8 = 0x7f;
 /// Precedes an encoded request that a node has admitted under [raised limits](RequestLimits). It
-/// begins like a node's request, so that release 0.3 does not accept it from clients either.
+/// begins like a node's request, so clients may not send it.
 pub(super) const RAISED: [u8; 2] = [FORMAT_NODE, 0x7f];
 /// Precedes the caller of a [tenant's request](crate::tenant).
 pub(super) const ENVELOPE: [u8; 2] = [FORMAT_NODE, 0x7e];
@@ -62,27 +56,43 @@ pub(super) fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {
     encode_as(FORMAT_ASKED, &(asker, request))
 }
 
-/// Encodes a command that is counted exactly, and who asks.
-pub(super) fn encode_exact<T: Serialize>(asker: Option<&Asker>, request: &T) -> Bytes {
-    let marked = (EXACT, request);
-    asker.map_or_else(|| encode(&marked), |asker| encode_asked(asker, &marked))
-}
-
 /// The length of a request, without an envelope and without the mark [`RAISED`].
 pub(super) fn request_size(asker: Option<&Asker>, request: &Request) -> usize {
-    1 + size(&(Untagged(asker), request))
+    1 + size(&(Untagged(asker), exact_mark(request), request))
+}
+
+/// The mark of a command, if it has keys to count.
+fn exact_mark(request: &Request) -> Untagged<u8> {
+    let has_keys = matches!(
+        request,
+        Request::Range(_) | Request::Put(_) | Request::DeleteRange(_) | Request::Txn(_)
+    );
+    Untagged(has_keys.then_some(EXACT))
+}
+
+/// What precedes a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mark {
+    /// Nothing, as for a query, which is always counted exactly.
+    None,
+    /// [`EXACT`], where it matters.
+    Exact,
+    /// [`RAISED`], which includes that.
+    Raised,
 }
 
 /// Encodes a request with everything that may precede it.
 pub(super) fn encode_request(
     caller: Option<&Caller>,
-    is_raised: bool,
+    mark: Mark,
     asker: Option<&Asker>,
     request: &Request,
 ) -> Bytes {
     let envelope = Untagged(caller.map(|caller| (ENVELOPE, caller)));
+    let raised = Untagged((mark == Mark::Raised).then_some(RAISED));
     let format = if asker.is_some() { FORMAT_ASKED } else { FORMAT };
-    to_bytes(&(envelope, Untagged(is_raised.then_some(RAISED)), format, Untagged(asker), request))
+    let exact = if mark == Mark::Exact { exact_mark(request) } else { Untagged(None) };
+    to_bytes(&(envelope, raised, format, Untagged(asker), exact, request))
 }
 
 pub(super) fn encode_as<T: Serialize>(format: u8, message: &T) -> Bytes {
@@ -139,7 +149,7 @@ pub(super) fn decode_command(bytes: &[u8]) -> Result<(Asked<'_>, Counting), Malf
     let (asker, body) = split_asker(bytes)?;
     let (counting, body) = match body {
         [EXACT, body @ ..] => (Counting::Exact, body),
-        _ => (Counting::AsIn02, body),
+        _ => (Counting::Unmarked, body),
     };
     Ok(((asker, whole(body)?), counting))
 }
@@ -174,22 +184,21 @@ pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
     }
 }
 
-/// The feature bits of the first release that knows a command. Only its beginning is looked
-/// at, since every write is asked.
-#[doc(hidden)]
-pub fn required_features(bytes: &[u8]) -> u64 {
-    /// The number of [`Request::HashKv`], the last request of release 0.1.
-    const LAST_OF_0_1: u8 = 6;
-    /// The number of `NodeRequest::ReturnLeases`, the last one of release 0.3.
-    const LAST_OF_0_3: u8 = 11;
-    match bytes {
-        _ if matches!(split_asker(bytes), Ok((_, [EXACT, ..]))) => FEATURE_EXACT_LIMITS,
-        [FORMAT, request, ..] if *request > LAST_OF_0_1 => FEATURE_NUMBERS,
-        [FORMAT_ASKED, ..] => FEATURE_NUMBERS,
-        [FORMAT_NODE, request, ..] if *request > LAST_OF_0_3 => FEATURE_FORMAT_3,
-        [FORMAT_NODE, ..] => FEATURE_USERS,
-        _ => 0,
-    }
+/// Whether a command is [`RAISED`], or a node's request whose size the node has checked.
+pub(super) fn has_own_size_limit(bytes: &[u8]) -> bool {
+    /// The number of `NodeRequest::SetPeerUrls`, the first of those.
+    const FIRST: u8 = 12;
+    matches!(bytes, [FORMAT_NODE, FIRST..=u8::MAX, ..])
+}
+
+/// Whether a command is about users, or an import, judging by its first fields.
+pub(super) fn may_change_users(bytes: &[u8]) -> bool {
+    /// The numbers of [`Request::Auth`] and [`Request::Import`].
+    const AUTH: u32 = 9;
+    const IMPORT: u32 = 11;
+    let Ok((_, body)) = split_asker(bytes) else { return false };
+    let body = body.strip_prefix(&[EXACT]).unwrap_or(body);
+    matches!(postcard::take_from_bytes(body), Ok((AUTH | IMPORT, _)))
 }
 
 pub(super) fn whole<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Malformed> {
@@ -258,8 +267,8 @@ pub(super) fn operations<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 
 #[cfg(test)]
 mod tests {
-    use super::required_features;
-    use crate::{Asker, ChangesRequest, HashKvRequest, PutRequest, Request};
+    use super::Mark;
+    use crate::{Asker, PutRequest, Request};
 
     #[test]
     fn a_request_is_the_concatenation_of_its_layers() {
@@ -269,31 +278,19 @@ mod tests {
         for (asker, plain) in
             [(None, put.encode()), (Some(&Asker::Node), put.encode_for(&Asker::Node))]
         {
-            assert_eq!(super::request_size(asker, &put), plain.len());
-            assert_eq!(super::encode_request(None, false, asker, &put), plain);
+            assert_eq!(super::request_size(asker, &put), put.exact_call(asker).bytes.len());
+            assert_eq!(super::encode_request(None, Mark::None, asker, &put), plain);
             let layered = crate::tenant::envelop(&caller, &[&super::RAISED, &plain[..]].concat());
-            assert_eq!(super::encode_request(Some(&caller), true, asker, &put), layered);
+            assert_eq!(super::encode_request(Some(&caller), Mark::Raised, asker, &put), layered);
         }
     }
 
     #[test]
-    fn what_came_after_release_0_1_needs_a_feature() {
-        let put = Request::Put(PutRequest::new("a", "b"));
-        let last = Request::HashKv(HashKvRequest::default());
-        let next = Request::Changes(ChangesRequest::default());
-        let requests = [put.encode(), last.encode(), next.encode(), put.encode_for(&Asker::Node)];
-        assert_eq!(requests.map(|it| required_features(&it) != 0), [false, false, true, true]);
-    }
-
-    #[test]
-    fn a_command_that_is_counted_exactly_needs_its_feature_and_names_who_asks_as_usual() {
+    fn a_command_that_is_counted_exactly_names_who_asks_as_usual() {
         let (put, asker) =
             (Request::Put(PutRequest::new("a", "b")), Asker::Certificate("u".into()));
-        let (alone, asked) = (put.encode_exact(None), put.encode_exact(Some(&asker)));
-        assert_eq!(
-            [&alone, &asked].map(|it| required_features(it)),
-            [super::FEATURE_EXACT_LIMITS; 2]
-        );
+        let (alone, asked) = (put.exact_call(None).bytes, put.exact_call(Some(&asker)).bytes);
+        assert_eq!(alone, [&[1, 0x7f], &put.encode()[1..]].concat());
         assert!(asked.starts_with(&Request::prefix_for(&asker)) && super::is_for_nodes(&asked));
     }
 }

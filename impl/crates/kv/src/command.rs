@@ -121,16 +121,7 @@ impl Request {
         codec::encode_asked(asker, self)
     }
 
-    /// The bytes with which a command is sent again after [`KvError::TooManyKeys`]: then each key
-    /// counts once, and the first time a little more, as in release 0.2. A node rejects them unless
-    /// all members know them.
-    #[doc(hidden)]
-    pub fn encode_exact(&self, asker: Option<&Asker>) -> Bytes {
-        codec::encode_exact(asker, self)
-    }
-
     /// The first bytes of every request that is made on behalf of `asker`.
-    #[doc(hidden)]
     pub fn prefix_for(asker: &Asker) -> Bytes {
         // A sweep is its number alone, in the last byte.
         let sweep = Self::Sweep.encode_for(asker);
@@ -140,6 +131,14 @@ impl Request {
     /// Encodes the request as a typed call, optionally with the caller's identity.
     pub fn call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
         let bytes = asker.map_or_else(|| self.encode(), |asker| self.encode_for(asker));
+        Call::new(codec::FORMAT, bytes, !self.is_read_only())
+    }
+
+    /// Like [`Self::call`], but each key of a command counts only once towards
+    /// [`COMMAND_KEYS_MAX`](super::COMMAND_KEYS_MAX). A leader of release 0.4 rejects the call as
+    /// malformed until each member has connected to it; use [`Self::call`] then.
+    pub fn exact_call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
+        let bytes = codec::encode_request(None, codec::Mark::Exact, asker, self);
         Call::new(codec::FORMAT, bytes, !self.is_read_only())
     }
 }

@@ -34,13 +34,13 @@ const TOUCH: u64 = 16;
 /// generous.
 const PAIR_BYTES: u64 = 128;
 
-/// How the keys of a request are counted. A command says so itself: members of all releases must
-/// agree on whether it is refused, also when they replay old logs.
+/// How the keys of a request are counted. A command says so itself: all members must agree on
+/// whether it is refused, also when they replay old logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Counting {
-    /// As release 0.2 does: finding a key, reading it and writing it are paid one by one, so a
+    /// For a command without a mark: finding a key, reading it and writing it are paid one by one, so a
     /// command deletes 94,117 keys at most. A full lease refuses even the keys that it has.
-    AsIn02,
+    Unmarked,
     /// As [`COMMAND_KEYS_MAX`] says.
     Exact,
 }
@@ -142,7 +142,7 @@ impl<'a> Cost<'a> {
         for (seen, size) in self.view.index.sizes_at(span, at).enumerate() {
             if wanted == 0 {
                 // The rest is counted without a walk. It costs a step per key all the same, since
-                // members of all releases must refuse the same commands.
+                // a replayed log must refuse the same commands.
                 return self.left.work((self.view.index.count_at(span, at).keys - seen) as u64);
             }
             self.left.work(1)?;

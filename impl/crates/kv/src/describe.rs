@@ -31,7 +31,6 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
 
 /// Whether a command may hold a token, the hash of a password, or the key that signs tokens. Its
 /// bytes are shown to nobody: users may be off today, and the secret may count again tomorrow.
-#[doc(hidden)]
 pub fn holds_secrets(command: &[u8]) -> bool {
     if roadstead_base::restore::is_message(command) {
         return true;
@@ -40,8 +39,8 @@ pub fn holds_secrets(command: &[u8]) -> bool {
         Ok((Some(Asker::Token(_)), _) | (_, Request::Auth(_))) => true,
         Ok((_, Request::Import(import))) => import.users.is_some(),
         Ok(_) => false,
-        // A later release may have written it.
-        Err(_) => codec::required_features(command) != 0,
+        // A node's request, or one that a later release has written.
+        Err(_) => matches!(command.first(), Some(&(codec::FORMAT..=codec::FORMAT_NODE))),
     }
 }
 

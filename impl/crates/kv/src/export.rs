@@ -10,6 +10,7 @@ use super::{
 
 /// The meaning of a stored key and its value.
 #[derive(Debug)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum Record<'a> {
     /// Change number `sub` of the revision `kv.mod_revision`. A deletion has only that and its key.
     Change { kv: KeyValue<&'a [u8]>, sub: u32, is_deletion: bool },
@@ -63,7 +64,10 @@ impl<'a> Record<'a> {
 /// Users and roles, each sorted by name. The key that signs tokens is not exported.
 #[derive(Debug)]
 pub struct Accounts {
+    /// Whether authentication is enabled.
     pub is_enabled: bool,
+    /// All users.
     pub users: Vec<restore::User>,
+    /// All roles, by name.
     pub roles: Vec<(String, Vec<Permission>)>,
 }

@@ -1,7 +1,4 @@
 //! Internal requests by which nodes share users and leases among groups. Clients may not send them.
-//!
-//! These requests have a format byte of their own. Earlier releases do not know it, so a command
-//! enters a log only when all members have announced that they do.
 
 use bytes::Bytes;
 use roadstead_spec::tenant::Policy;
@@ -19,7 +16,7 @@ use super::{
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum NodeRequest<B = Bytes> {
     /// Command: replaces the users, if they are still those that were `seen`. Answers whether they
     /// were.
@@ -65,23 +62,19 @@ pub enum NodeRequest<B = Bytes> {
 
 /// A lease in one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct HeldLease {
-    #[doc(hidden)]
+    /// The lease's id.
     pub id: i64,
     /// Index of the command that granted, borrowed or renewed it last.
-    #[doc(hidden)]
     pub renewed: u64,
     /// How many keys it has here.
-    #[doc(hidden)]
     pub keys: usize,
     /// The group that it is borrowed from.
-    #[doc(hidden)]
     pub lender: Option<i32>,
 }
 
 impl NodeRequest {
-    #[doc(hidden)]
+    /// As a command or a query.
     pub fn encode(&self) -> Bytes {
         codec::encode_as(codec::FORMAT_NODE, self)
     }

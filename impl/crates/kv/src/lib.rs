@@ -20,7 +20,6 @@
 mod alarms;
 mod answer_size;
 mod auth;
-mod backup;
 mod changes;
 mod check;
 mod codec;
@@ -29,7 +28,6 @@ mod compaction;
 mod copy;
 mod cost;
 mod describe;
-#[doc(hidden)]
 pub mod export;
 mod fetch;
 mod index;
@@ -41,11 +39,9 @@ mod limits;
 mod machine;
 mod members;
 mod response;
-#[doc(hidden)]
 pub mod restore;
 mod rewrites;
 mod tail;
-#[doc(hidden)]
 pub mod tenant;
 mod txn;
 mod versions;
@@ -55,13 +51,9 @@ mod write;
 pub use alarms::{Alarm, AlarmRequest, AlarmResponse};
 pub use auth::{
     Access, Asker, AuthError, AuthRequest, AuthResponse, Login, Permission, ROOT, USERS_BYTES_MAX,
-    Users,
+    Users, accounts,
 };
-#[doc(hidden)]
 pub use auth::{Decider, LoginAnswer, Origin, Provenance, UsersVersion};
-pub use backup::{BackupError, BackupReader, BackupWriter};
-#[doc(hidden)]
-pub use codec::required_features;
 pub use codec::{Malformed, decode};
 pub use command::{
     COMMAND_BYTES_MAX, ChangesRequest, CompactRequest, Compare, CompareResult, CompareTarget,
@@ -71,17 +63,12 @@ pub use command::{
 pub use compaction::SWEEP_COMMAND_MAX;
 pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
 pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
-#[doc(hidden)]
 pub use describe::holds_secrets;
-#[doc(hidden)]
 pub use internal::{HeldLease, NodeRequest};
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
-#[doc(hidden)]
 pub use limits::RequestLimits;
 pub use machine::Kv;
-#[doc(hidden)]
 pub use machine::loader::Loader;
-#[doc(hidden)]
 pub use members::Published;
 pub use response::{
     Answer, ChangesResponse, CompactResponse, DeleteRangeResponse, HashKvResponse, KeyChange,

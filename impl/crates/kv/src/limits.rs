@@ -5,7 +5,9 @@
 //! so every member applies the command alike, also on replay after the limits have changed.
 
 use super::{
-    Asker, COMMAND_BYTES_MAX, KvError, Request, TXN_OPS_MAX, codec, copy::IMPORT_BYTES_MAX,
+    Asker, COMMAND_BYTES_MAX, KvError, Request, TXN_OPS_MAX,
+    codec::{self, Mark},
+    copy::IMPORT_BYTES_MAX,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::VALUE_BYTES_MAX;
@@ -16,7 +18,6 @@ const _: () = assert!(RequestLimits::REQUEST_BYTES_MAX + 1024 <= VALUE_BYTES_MAX
 
 /// How large a request may be. The defaults are [`COMMAND_BYTES_MAX`] and [`TXN_OPS_MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct RequestLimits {
     request_bytes: usize,
     txn_ops: usize,
@@ -76,7 +77,8 @@ impl RequestLimits {
             return Err(KvError::TooLarge);
         }
         let is_raised = size > Self::default().bytes_for(request) || self.raises_ops_of(request);
-        Ok(codec::encode_request(caller, is_raised, asker, request))
+        let mark = if is_raised { Mark::Raised } else { Mark::Exact };
+        Ok(codec::encode_request(caller, mark, asker, request))
     }
 
     /// Encodes a query. As in etcd, its size is not limited here.
@@ -97,7 +99,8 @@ impl RequestLimits {
         if matches!(request, Request::Txn(_)) {
             request.check_within(self.txn_ops)?;
         }
-        Ok(codec::encode_request(caller, self.raises_ops_of(request), asker, request))
+        let mark = if self.raises_ops_of(request) { Mark::Raised } else { Mark::None };
+        Ok(codec::encode_request(caller, mark, asker, request))
     }
 
     /// Whether an encoded request is marked as exceeding the defaults.

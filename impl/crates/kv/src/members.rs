@@ -16,7 +16,6 @@ const PEER_URLS: &[u8] = b"peer";
 
 /// Of one node. The encoding is part of the stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Published {
     /// Its name.
     pub name: String,

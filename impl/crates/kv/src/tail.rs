@@ -21,7 +21,6 @@ const BYTES_MAX: usize = 32 << 10;
 impl ChangesRequest {
     /// All changes, for the reader that follows a group on behalf of its watches. The empty key,
     /// which no watch has, asks for the tail too.
-    #[doc(hidden)]
     pub const fn following(from: i64, prev_kv: bool) -> Self {
         Self { key: Bytes::new(), range_end: Bytes::from_static(&[0]), from, prev_kv }
     }

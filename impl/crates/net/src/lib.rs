@@ -13,5 +13,4 @@
 pub mod access;
 pub mod joining;
 pub mod port;
-pub mod side_channel;
 pub mod tls;

@@ -1,12 +1,8 @@
-//! Reports the named alarms, for which [`NodeStatus`](roadstead_base::api_types::NodeStatus) has no
-//! kind, and runs the thread that detects stalled flushes of the databases.
+//! Collects a node's alarms, and raises the one for stalled flushes.
 
-use super::{
-    handle::{Command, Handle},
-    status::StatusView,
-};
+use super::{handle::Handle, status::StatusView};
 use roadstead_base::{
-    api_types::NamedAlarm,
+    api_types::Alarm,
     engine::Engine,
     env::{
         Worker,
@@ -25,22 +21,22 @@ const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 impl Handle {
-    /// Returns the active alarms that
-    /// [`NodeStatus::alarms`](roadstead_base::api_types::NodeStatus::alarms) cannot represent. The
-    /// list is empty if there are none, or if the node has stopped.
-    pub async fn named_alarms(&self) -> Vec<NamedAlarm> {
-        self.ask(|reply| Command::NamedAlarms { reply }).await.unwrap_or_default()
+    /// Returns the active alarms. The list is empty if there are none, or if the node has stopped.
+    pub async fn alarms(&self) -> Vec<Alarm> {
+        self.status().await.map(|it| [it.alarms, it.named_alarms].concat()).unwrap_or_default()
     }
 }
 
 impl StatusView<'_> {
-    pub(super) fn named_alarms(&self) -> Vec<NamedAlarm> {
+    pub(super) fn alarms(&self) -> Vec<Alarm> {
         let flushes = self.data_dir.flushes.as_ref().and_then(FlushWatch::alarm);
         let set_aside = self.data_dir.set_aside.list(self.options.node);
         let not_applying = self.not_applying.alarm(self.options.node);
         let routes = self.surveyed.routes.alarm(self.options.node);
-        flushes
+        self.data_dir
+            .alarm(self.options.node)
             .into_iter()
+            .chain(flushes)
             .chain(set_aside)
             .chain(routes)
             .chain(not_applying)
@@ -53,7 +49,7 @@ impl StatusView<'_> {
 /// Asks the databases how long data waits for its flush, which the event loop must not do. Dropping
 /// it ends the thread, and frees the databases.
 pub(crate) struct FlushWatch {
-    alarm: Arc<Mutex<Option<NamedAlarm>>>,
+    alarm: Arc<Mutex<Option<Alarm>>>,
     _running: (Repeating, Joined),
 }
 
@@ -65,7 +61,7 @@ impl FlushWatch {
         let (stop, worker) = Worker::repeat("flushes", move || {
             let alarm = look(node, &databases);
             match &alarm {
-                Some(NamedAlarm { kind, reason, .. }) if !was_raised => {
+                Some(Alarm { kind, reason, .. }) if !was_raised => {
                     tracing::error!(%node, "alarm {kind}: {reason}");
                 }
                 None if was_raised => {
@@ -80,12 +76,12 @@ impl FlushWatch {
         Ok(Self { alarm, _running: (stop, worker.joined()) })
     }
 
-    fn alarm(&self) -> Option<NamedAlarm> {
+    fn alarm(&self) -> Option<Alarm> {
         self.alarm.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<NamedAlarm> {
+fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<Alarm> {
     let waits = databases.iter().map(|database| database.flush_wait());
     let (waited, name) = waits.zip(["log", "state"]).max()?;
     let reason = format!(
@@ -95,7 +91,7 @@ fn look(node: NodeId, databases: &[Arc<dyn Engine>; 2]) -> Option<NamedAlarm> {
         waited.as_secs()
     );
     let seconds = waited.checked_sub(FLUSH_WAIT_MAX)?.as_secs_f64();
-    let mut alarm = NamedAlarm::new(NamedAlarm::FLUSH_STALLED, node.0);
+    let mut alarm = Alarm::new(Alarm::FLUSH_STALLED, node.0);
     (alarm.seconds, alarm.reason) = (seconds, reason);
     Some(alarm)
 }
@@ -157,8 +153,8 @@ mod tests {
             let mut node = stepped(&[]).await;
             node.data_dir.flushes = FlushWatch::spawn(NodeId(1), stalled).ok();
             let node = scripted(move |command| node.command(command));
-            until(async || !node.named_alarms().await.is_empty()).await;
-            let alarm = node.named_alarms().await.remove(0);
+            until(async || !node.alarms().await.is_empty()).await;
+            let alarm = node.alarms().await.remove(0);
             assert_eq!(alarm.seconds, 12.0);
             assert_says(alarm.reason, "the state database has not flushed for 42 s");
         });

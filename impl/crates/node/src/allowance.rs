@@ -2,6 +2,7 @@
 //! long after the event loop has sent it, so the answer is charged when it is sent.
 
 use super::Handle;
+use crate::Internal;
 use roadstead_base::{
     flow::{Account, Permit},
     outcome::Outcome,
@@ -39,18 +40,18 @@ pub(crate) fn admit(account: Option<&Account>, outcome: Outcome) -> (Outcome, Op
 impl Handle {
     /// A handle whose queries are rejected before they run, if the state machine can tell that the
     /// answer would be larger.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_answer_limit(mut self, bytes_max: Option<usize>) -> Self {
         self.allowance.bytes_max = bytes_max;
         self
     }
+}
 
+impl Internal<'_> {
     /// A handle whose answers are charged to an account until their caller has them.
-    #[doc(hidden)]
     #[must_use]
-    pub fn charging(&self, account: Option<&Account>) -> Self {
-        let mut handle = self.clone();
+    pub fn charging(self, account: Option<&Account>) -> Handle {
+        let mut handle = self.0.clone();
         handle.allowance.account = account.cloned();
         handle
     }

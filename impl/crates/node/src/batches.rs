@@ -22,9 +22,16 @@ thread_local! {
 }
 
 impl Handle {
+    /// Where this thread sends requests, unless that is the event loop itself.
+    pub(super) fn batching(&self) -> Option<Sender<Command>> {
+        BATCHING.with_borrow(|batching| {
+            let [of_loop, of_task] = batching.as_ref()?;
+            of_loop.same_channel(&self.commands).then(|| of_task.clone())
+        })
+    }
+
     /// Batches the requests of this thread, until the node ends. As a task it runs behind those
     /// that are ready, so a batch holds what has arrived together, and nothing waits for more.
-    #[doc(hidden)]
     pub async fn batch_requests(self) {
         let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
         let (outcomes, mut received): (Outcomes, _) = mpsc::unbounded_channel();
@@ -41,13 +48,5 @@ impl Handle {
                 return;
             }
         }
-    }
-
-    /// Where this thread sends requests, unless that is the event loop itself.
-    pub(super) fn batching(&self) -> Option<Sender<Command>> {
-        BATCHING.with_borrow(|batching| {
-            let [of_loop, of_task] = batching.as_ref()?;
-            of_loop.same_channel(&self.commands).then(|| of_task.clone())
-        })
     }
 }

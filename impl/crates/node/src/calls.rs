@@ -1,7 +1,7 @@
 //! Counts the calls that a front has accepted and not answered. The shard knows nothing of one
 //! whose body is still arriving, or whose password is being checked.
 
-use crate::Handle;
+use crate::Internal;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -17,7 +17,6 @@ impl Calls {
 }
 
 /// While it lives, a node that stops goes on serving, for up to half of its time.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Call(Calls);
 
@@ -27,23 +26,22 @@ impl Drop for Call {
     }
 }
 
-impl Handle {
+impl Internal<'_> {
     /// A call has been accepted.
-    #[doc(hidden)]
-    pub fn begin_call(&self) -> Call {
-        self.calls.0.fetch_add(1, Relaxed);
-        Call(self.calls.clone())
+    pub fn begin_call(self) -> Call {
+        self.0.calls.0.fetch_add(1, Relaxed);
+        Call(self.0.calls.clone())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::Handle;
 
     #[test]
     fn calls_are_in_flight_until_the_last_is_dropped() {
         let node = Handle::new(tokio::sync::mpsc::channel(1).0);
-        for call in [node.begin_call(), node.begin_call()] {
+        for call in [node.internal().begin_call(), node.internal().begin_call()] {
             assert!(node.calls.are_under_way());
             drop(call);
         }

@@ -6,6 +6,7 @@ use super::{
     options::GroupError,
     router::{Retry, Target, neutral_query},
 };
+use crate::Internal;
 use roadstead_base::{
     api_types::{Approval, Approvals, Role},
     response::Response,
@@ -88,7 +89,7 @@ impl Handle {
     /// An index that covers all earlier commits, also in a group that is closed to clients.
     async fn read_index(&self, group: GroupId, timeout: Duration) -> Option<Index> {
         let target = Target { as_node: true, ..Target::new(group, timeout) };
-        match self.send(target, neutral_query(Consistency::Linearizable)).await.into() {
+        match self.internal().send(target, neutral_query(Consistency::Linearizable)).await.into() {
             Response::Answered { applied, .. } => Some(applied),
             _ => None,
         }
@@ -160,21 +161,9 @@ impl Handle {
         answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
-    /// This node's priorities; `None` once it has ended.
-    #[doc(hidden)]
-    pub async fn priorities(&self) -> Option<Priorities> {
-        self.ask(|reply| Command::Priorities { reply }).await
-    }
-
     /// Returns the highest node id known to this node. Give a new node a higher id.
     pub async fn highest_node(&self) -> Option<NodeId> {
-        self.remembered().await?.highest
-    }
-
-    /// What the data folder holds about nodes; `None` once the node has ended.
-    #[doc(hidden)]
-    pub async fn remembered(&self) -> Option<Remembered> {
-        self.ask(|reply| Command::Remembered { reply }).await
+        self.internal().remembered().await?.highest
     }
 
     /// Sets a peer's address, or removes the peer if `address` is `None`. The change is durable on
@@ -184,6 +173,18 @@ impl Handle {
         let address = address.map(|address| address.to_string());
         Box::pin(self.record_address(node, address.clone())).await;
         self.ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
+    }
+}
+
+impl Internal<'_> {
+    /// This node's priorities; `None` once it has ended.
+    pub async fn priorities(self) -> Option<Priorities> {
+        self.0.ask(|reply| Command::Priorities { reply }).await
+    }
+
+    /// What the data folder holds about nodes; `None` once the node has ended.
+    pub async fn remembered(self) -> Option<Remembered> {
+        self.0.ask(|reply| Command::Remembered { reply }).await
     }
 }
 

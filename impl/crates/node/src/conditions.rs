@@ -2,10 +2,10 @@
 //! loop, and raises the alarm `not_applying`.
 
 use super::{
-    callers::Callers, events::Kind, handle::Handle, open, options::NodeOptions, router::Server,
-    survey::Surveyed,
+    callers::Callers, events::Kind, open, options::NodeOptions, router::Server, survey::Surveyed,
 };
-use roadstead_base::api_types::NamedAlarm;
+use crate::Internal;
+use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Millis, Shard, Trouble};
 use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
@@ -34,13 +34,11 @@ impl Conditions {
     }
 
     /// The group that serves etcd's clients first, wherever it is.
-    #[doc(hidden)]
     pub fn default_group(&self) -> Option<GroupId> {
         self.routed.first().copied()
     }
 
     /// How often its member here has found a leader.
-    #[doc(hidden)]
     pub const fn leader_changes(&self) -> u64 {
         self.leader_changes
     }
@@ -102,7 +100,6 @@ impl Conditions {
 }
 
 /// What is wrong with a member, in a sentence.
-#[doc(hidden)]
 pub fn explain(group: GroupId, trouble: Trouble) -> String {
     format!("this node's replica of group {group} is not applying new entries: {trouble}")
 }
@@ -140,53 +137,46 @@ impl Published {
     }
 }
 
-impl Handle {
+impl Internal<'_> {
     /// The condition of this node's member of a group, at least as new as any answer of it.
-    #[doc(hidden)]
-    pub fn condition(&self, group: GroupId) -> Option<Condition> {
-        self.conditions.lock().groups.get(&group).copied()
+    pub fn condition(self, group: GroupId) -> Option<Condition> {
+        self.0.conditions.lock().groups.get(&group).copied()
     }
 
     /// Whether this node has a replica of the group that has not known a leader yet.
-    #[doc(hidden)]
-    pub fn awaits_first_leader(&self, group: GroupId) -> bool {
-        self.conditions.lock().never_led.contains(&group)
+    pub fn awaits_first_leader(self, group: GroupId) -> bool {
+        self.0.conditions.lock().never_led.contains(&group)
     }
 
     /// Whether [`Conditions::unready`] finds nothing, or the node is a spare.
-    #[doc(hidden)]
-    pub fn is_ready(&self) -> bool {
-        self.is_spare() || self.conditions.lock().unready().is_none()
+    pub fn is_ready(self) -> bool {
+        self.is_spare() || self.0.conditions.lock().unready().is_none()
     }
 
     /// Whether the node has no replica, but belongs to a cluster whose controller may give it some.
     /// It serves through its peers.
-    #[doc(hidden)]
-    pub fn is_spare(&self) -> bool {
-        let is_empty = self.conditions.lock().has_no_member();
-        is_empty && self.has_catalog() && !self.is_leaving()
+    pub fn is_spare(self) -> bool {
+        let is_empty = self.0.conditions.lock().has_no_member();
+        is_empty && self.0.has_catalog() && !self.0.is_leaving()
     }
 
     /// Whether the node has no replica, because it was taken out of its groups or of the cluster.
-    #[doc(hidden)]
-    pub fn has_left(&self) -> bool {
+    pub fn has_left(self) -> bool {
         let (is_empty, had_member) = {
-            let conditions = self.conditions.lock();
+            let conditions = self.0.conditions.lock();
             (conditions.has_no_member(), !conditions.groups.is_empty())
         };
-        is_empty && if self.has_catalog() { self.is_leaving() } else { had_member }
+        is_empty && if self.0.has_catalog() { self.0.is_leaving() } else { had_member }
     }
 
     /// The groups that keys are routed to, the default group first.
-    #[doc(hidden)]
-    pub fn routed_groups(&self) -> Vec<GroupId> {
-        self.conditions.lock().routed.clone()
+    pub fn routed_groups(self) -> Vec<GroupId> {
+        self.0.conditions.lock().routed.clone()
     }
 
     /// Those of all members.
-    #[doc(hidden)]
-    pub fn conditions(&self) -> Conditions {
-        self.conditions.lock().clone()
+    pub fn conditions(self) -> Conditions {
+        self.0.conditions.lock().clone()
     }
 }
 
@@ -199,9 +189,9 @@ pub(crate) struct NotApplying {
 }
 
 impl NotApplying {
-    pub(crate) fn alarm(&self, node: NodeId) -> Option<NamedAlarm> {
+    pub(crate) fn alarm(&self, node: NodeId) -> Option<Alarm> {
         let (group, trouble) = self.groups.first_key_value()?;
-        let mut alarm = NamedAlarm::new(NamedAlarm::NOT_APPLYING, node.0);
+        let mut alarm = Alarm::new(Alarm::NOT_APPLYING, node.0);
         alarm.group = Some(group.get());
         alarm.seconds = self.since?.elapsed().as_secs_f64();
         alarm.reason = explain(*group, *trouble);
@@ -216,7 +206,7 @@ impl NotApplying {
         match (self.since, self.groups.first_key_value()) {
             (None, Some((group, trouble))) => {
                 self.since = Some(Instant::now());
-                let (kind, reason) = (NamedAlarm::NOT_APPLYING, explain(*group, *trouble));
+                let (kind, reason) = (Alarm::NOT_APPLYING, explain(*group, *trouble));
                 tracing::error!(%node, "alarm {kind}: {reason}");
             }
             (Some(_), None) => {
@@ -299,6 +289,7 @@ impl ConditionHandler<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Handle;
     use crate::tests::{detached, head, id, led_by, node_record, raft, run, stepped};
 
     const LEADERLESS: i32 = 9;
@@ -385,7 +376,7 @@ mod tests {
             (&[(1, removed), (2, None)], (false, true)),
         ] {
             *handle.conditions.lock() = node(members);
-            assert_eq!((handle.has_left(), handle.is_ready()), expected);
+            assert_eq!((handle.internal().has_left(), handle.internal().is_ready()), expected);
         }
     }
 
@@ -430,7 +421,11 @@ mod tests {
             *handle.conditions.lock() = node(members);
             handle.set_catalog(head(1, 1), [node_record(0, state)]);
             assert_eq!(
-                (handle.is_spare(), handle.is_ready(), handle.has_left()),
+                (
+                    handle.internal().is_spare(),
+                    handle.internal().is_ready(),
+                    handle.internal().has_left()
+                ),
                 (is_spare, is_spare, has_left)
             );
         }
@@ -446,7 +441,7 @@ mod tests {
             let handle = detached();
             handle.set_condition(1, Some(led_by(None, None)));
             handle.set_condition(1, Some(next));
-            assert_eq!(handle.awaits_first_leader(id(1)), waits, "{next:?}");
+            assert_eq!(handle.internal().awaits_first_leader(id(1)), waits, "{next:?}");
         }
     }
 }

@@ -49,7 +49,6 @@ impl EventLoop {
             }
             Command::Status { reply } => drop(reply.send(self.status_view().status())),
             Command::ClearAlarms { reply } => self.set_aside_handler().clear_alarms(reply),
-            Command::NamedAlarms { reply } => drop(reply.send(self.status_view().named_alarms())),
             Command::Log { group, from, to, reply } => {
                 self.read_handler().log(group, from, to, reply)
             }

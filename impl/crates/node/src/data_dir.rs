@@ -1,8 +1,9 @@
 //! Holds the lock on the data directory, and monitors its disk.
 
 use super::{Data, NodeOptions, StartError, alarms::FlushWatch, event_loop::EventLoop, set_aside};
-use roadstead_base::api_types::{Alarm, AlarmKind};
+use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
+use roadstead_spec::NodeId;
 use roadstead_store::{
     Expected, Reclaimer, Store,
     format::FolderLock,
@@ -49,7 +50,7 @@ impl DataDir {
         }
         if self.short_since.is_none() {
             self.short_since = Some(Instant::now());
-            tracing::error!("alarm {}: {}", AlarmKind::NoSpace, self.explain_space());
+            tracing::error!("alarm {}: {}", Alarm::NO_SPACE, self.explain_space());
         }
     }
 
@@ -57,13 +58,10 @@ impl DataDir {
         self.space.as_ref().map(SpaceWatch::explain).unwrap_or_default()
     }
 
-    pub(super) fn alarms(&self) -> Vec<Alarm> {
-        let no_space = |since: Instant| Alarm {
-            kind: AlarmKind::NoSpace,
-            seconds: since.elapsed().as_secs_f64(),
-            reason: self.explain_space(),
-        };
-        self.short_since.map(no_space).into_iter().collect()
+    pub(super) fn alarm(&self, node: NodeId) -> Option<Alarm> {
+        let (since, mut alarm) = (self.short_since?, Alarm::new(Alarm::NO_SPACE, node.0));
+        (alarm.seconds, alarm.reason) = (since.elapsed().as_secs_f64(), self.explain_space());
+        Some(alarm)
     }
 
     pub(super) fn reclaim(&self, reply: oneshot::Sender<Result<(), String>>) {

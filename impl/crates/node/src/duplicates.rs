@@ -1,9 +1,9 @@
 //! Stores for which contract groups this node's JSON-RPC returns the hash of a duplicate
-//! transaction, as release 0.3 did, and no error.
+//! transaction, and no error. Groups that are older than the setting start out that way.
 //!
-//! The setting is not replicated: release 0.3 would skip its entry, and compute another state.
+//! The setting is not replicated: it changes only a response.
 
-use crate::{handle::Handle, options::Data};
+use crate::{Internal, options::Data};
 use roadstead_base::env::fs;
 use roadstead_rt::worker;
 use roadstead_spec::GroupId;
@@ -15,7 +15,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// In the data directory. Releases that do not know the file ignore it.
+/// In the data directory.
 const FILE: &str = "contract-duplicates";
 
 /// A group and its generation.
@@ -74,22 +74,20 @@ impl Settings {
     }
 }
 
-impl Handle {
+impl Internal<'_> {
     /// Whether a transaction that is sent again to this generation of a group gets an error.
-    #[doc(hidden)]
-    pub fn refuses_duplicates(&self, group: GroupId, generation: u64) -> bool {
-        !self.duplicates.accepting().contains(&(group, generation))
+    pub fn refuses_duplicates(self, group: GroupId, generation: u64) -> bool {
+        !self.0.duplicates.accepting().contains(&(group, generation))
     }
 
     /// Changes that, durably.
-    #[doc(hidden)]
     pub async fn set_refuses_duplicates(
-        &self,
+        self,
         group: GroupId,
         generation: u64,
         refuses: bool,
     ) -> io::Result<()> {
-        let settings = Arc::clone(&self.duplicates);
+        let settings = Arc::clone(&self.0.duplicates);
         let writing = Arc::clone(&settings.writing).lock_owned().await;
         let (_, done) = worker::run("settings", move || {
             let _writing = writing;
@@ -102,6 +100,7 @@ impl Handle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Handle;
     use crate::tests::{detached, id, raft, run, stepped};
 
     #[test]
@@ -116,7 +115,8 @@ mod tests {
                 duplicates: Arc::new(Settings::open(&data, records.iter())),
                 ..detached()
             };
-            let refuses = |node: &Handle| [1, 2, 3].map(|it| node.refuses_duplicates(id(it), 1));
+            let refuses =
+                |node: &Handle| [1, 2, 3].map(|it| node.internal().refuses_duplicates(id(it), 1));
             let node = open();
             assert_eq!(refuses(&node), [false, false, true]);
             for (group, generation, value, expected) in [
@@ -124,7 +124,7 @@ mod tests {
                 (3, 1, false, [true, false, false]),
                 (2, 2, false, [true, true, false]),
             ] {
-                node.set_refuses_duplicates(id(group), generation, value).await.unwrap();
+                node.internal().set_refuses_duplicates(id(group), generation, value).await.unwrap();
                 assert_eq!([&node, &open()].map(refuses), [expected; 2]);
             }
             std::fs::remove_file(dir.path().join(FILE)).unwrap();

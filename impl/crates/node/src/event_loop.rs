@@ -77,7 +77,6 @@ pub(crate) struct PortInboxes {
 }
 
 /// A node.
-#[doc(hidden)]
 pub struct EventLoop {
     // Fields are dropped in this order: workers end before callers see that the node is gone.
     pub(super) started: Instant,
@@ -163,7 +162,6 @@ impl EventLoop {
     }
 
     /// Where the port listens.
-    #[doc(hidden)]
     pub fn local_addr(&self) -> std::net::SocketAddr {
         self.port.local_addr()
     }
@@ -172,7 +170,6 @@ impl EventLoop {
     ///
     /// # Errors
     /// When storage or state machines failed.
-    #[doc(hidden)]
     pub async fn run(mut self) -> Result<(), Fatal> {
         let Some(mut inboxes) = self.inboxes.take() else { return Ok(()) };
         let (mut internal, mut port) =

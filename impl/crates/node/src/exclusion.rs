@@ -1,27 +1,25 @@
 //! Decides whether this node is excluded from its cluster: either it knows that it has left, or its
 //! peers reject it.
 
-use super::handle::Handle;
+use crate::Internal;
 use roadstead_spec::GroupId;
 use std::mem::replace;
 use tokio::sync::watch;
 
-impl Handle {
+impl Internal<'_> {
     /// Whether the peers reject this node, so that it will never find a leader for `group`; with
     /// `None`, for any group. A group that the node leads on its own needs no peer.
-    #[doc(hidden)]
-    pub fn is_rejected(&self, group: Option<GroupId>) -> bool {
-        let peers_reject = *self.rejection.borrow();
-        peers_reject && !self.conditions.is_led_by(self.cluster.node, group)
+    pub fn is_rejected(self, group: Option<GroupId>) -> bool {
+        let peers_reject = *self.0.rejection.borrow();
+        peers_reject && !self.0.conditions.is_led_by(self.0.cluster.node, group)
     }
 
     /// Follows whether the node can serve nothing until an operator adds it. The watch ends when
     /// all receivers are dropped.
-    #[doc(hidden)]
-    pub fn watch_exclusion(&self) -> watch::Receiver<bool> {
+    pub fn watch_exclusion(self) -> watch::Receiver<bool> {
         let (mut conditions, mut rejection) =
-            (self.conditions.subscribe(), self.rejection.subscribe());
-        let (mut catalog, node) = (self.watch_catalog(), self.clone());
+            (self.0.conditions.subscribe(), self.0.rejection.subscribe());
+        let (mut catalog, node) = (self.watch_catalog(), self.0.clone());
         let (sender, receiver) = watch::channel(false);
         // The node may have been removed before it started.
         catalog.mark_changed();
@@ -34,7 +32,7 @@ impl Handle {
                     _ = rejection.changed() => {}
                     _ = catalog.changed() => {}
                 }
-                let is_excluded = node.has_left() || node.is_rejected(None);
+                let is_excluded = node.internal().has_left() || node.internal().is_rejected(None);
                 if sender.send_if_modified(|it| replace(it, is_excluded) != is_excluded) {
                     if is_excluded {
                         tracing::warn!(
@@ -61,7 +59,7 @@ mod tests {
     fn an_exclusion_follows_conditions_the_catalog_and_the_peers() {
         run(async {
             let handle = detached();
-            let mut exclusion = handle.watch_exclusion();
+            let mut exclusion = handle.internal().watch_exclusion();
             let mut next = async || {
                 let limit = Duration::from_secs(60);
                 roadstead_rt::time::timeout(limit, exclusion.changed()).await.unwrap().unwrap();
@@ -81,8 +79,10 @@ mod tests {
     #[test]
     fn a_rejection_spares_only_the_groups_that_this_node_leads() {
         let handle = detached();
-        let rejected =
-            || [Some(id(1)), Some(id(2)), Some(id(3)), None].map(|it| handle.is_rejected(it));
+        let rejected = || {
+            [Some(id(1)), Some(id(2)), Some(id(3)), None]
+                .map(|it| handle.internal().is_rejected(it))
+        };
         handle.set_condition(1, Some(led_by(None, None)));
         assert_eq!(rejected(), [false; 4]);
         handle.rejection.send_replace(true);

@@ -5,7 +5,7 @@ use super::{
     handle::{Command, Handle},
     options::GroupError,
 };
-use roadstead_applier::{Failure, Job, Work, database::Export};
+use roadstead_applier::{Export, Failure, Job, Work};
 use roadstead_spec::GroupId;
 use tokio::sync::oneshot;
 

@@ -8,7 +8,7 @@
 pub struct Fatal(String);
 
 impl Fatal {
-    #[doc(hidden)]
+    /// An error with this message.
     pub fn new(reason: String) -> Self {
         Self(reason)
     }

@@ -2,14 +2,14 @@
 //! leaves. A database that cannot open a file fails, and the node with it; a client without a
 //! connection tries again.
 
-use roadstead_store::{fjall_engine, segments};
+use roadstead_store::{segments, state_engine};
 use rustix::process::{Resource, getrlimit};
 
 /// The event loop, the port, standard streams, look-ups of names, records, the witness; and the
 /// connections that the port reserves for this machine and for health checks.
 const OWN: u64 = 104;
 /// The log database and the state database.
-const DATABASES: u64 = (segments::FILES_MAX + fjall_engine::FILES_MAX) as u64;
+const DATABASES: u64 = (segments::FILES_MAX + state_engine::FILES_MAX) as u64;
 /// Connections of two lanes, both ways, each with the one that replaces it.
 const PER_PEER: u64 = 8;
 /// With fewer connections than this a node is of no use.

@@ -2,7 +2,7 @@
 //! change. The etcd API prepares the groups, and so opens them again.
 
 use crate::{
-    Handle,
+    Handle, Internal,
     backup::{Reservations, Reserved},
     event_loop::EventLoop,
     handle::Command,
@@ -91,65 +91,6 @@ impl Gates {
 }
 
 impl Handle {
-    /// Enables the gates. The caller must [release](Self::release_gate) every ticket.
-    #[doc(hidden)]
-    pub fn gate_tickets(&self) -> mpsc::UnboundedReceiver<GateTicket> {
-        let (tickets, receiver) = mpsc::unbounded_channel();
-        let (mut users, catalog) = (self.gates.users.subscribe(), self.watch_catalog());
-        users.mark_changed();
-        *self.gates.driver() = Some(Driver { users, catalog, basis: None, tickets });
-        receiver
-    }
-
-    /// See [`roadstead_shard::Shard::release_gate`].
-    #[doc(hidden)]
-    pub async fn release_gate(&self, ticket: GateTicket, is_prepared: bool) {
-        let release = RelayCommand::ReleaseGate(ticket, is_prepared);
-        let _ = self.commands.send(Command::Relay(release)).await;
-    }
-
-    /// A change applies to all requests that arrive after it.
-    #[doc(hidden)]
-    pub fn known_users(&self) -> &watch::Sender<KnownUsers> {
-        &self.gates.users
-    }
-
-    /// Whether the cluster has a catalog, and authentication is known to be enabled.
-    #[doc(hidden)]
-    pub fn is_auth_enabled(&self) -> bool {
-        self.gates.users.borrow().version.is_some_and(|it| it.enabled)
-    }
-
-    /// Exchanges the known version with all peers. Returns for each whether it has responded.
-    #[doc(hidden)]
-    pub async fn exchange_users(&self) -> Vec<bool> {
-        let version = self.gates.users.borrow().version;
-        let responses = self.gossip(Gossip::Users(version)).await;
-        for response in responses.iter().flatten() {
-            self.hear(*response).await;
-        }
-        responses.iter().map(Option::is_some).collect()
-    }
-
-    /// For a group that cannot be found: whether it was deleted, rather than being out of reach.
-    #[doc(hidden)]
-    pub async fn was_deleted(&self, group: GroupId) -> bool {
-        let state = self.with_catalog(|it| Some(it.intent.groups().get(&group)?.state));
-        if let Some(state) = state.flatten() {
-            return state == GroupState::Deleted;
-        }
-        let question = Gossip::Deleted(group, false);
-        let confirms = |it| matches!(it, Gossip::Deleted(_, true));
-        confirms(self.hear(question).await)
-            || self.gossip(question).await.into_iter().flatten().any(confirms)
-    }
-
-    /// The peers that this node has a connection to.
-    #[doc(hidden)]
-    pub async fn connected_peers(&self) -> Vec<NodeId> {
-        self.ask(|reply| Command::Relay(RelayCommand::Connected(reply))).await.unwrap_or_default()
-    }
-
     async fn gossip(&self, message: Gossip) -> Vec<Option<Gossip>> {
         let peers = self.status().await.map(|it| it.peers).unwrap_or_default();
         join_all(peers.iter().map(|it| self.send_gossip(NodeId(it.id), message, GOSSIP_TIMEOUT)))
@@ -170,6 +111,60 @@ impl Handle {
                 Gossip::Deleted(group, asked.await.unwrap_or(false))
             }
         }
+    }
+}
+
+impl<'a> Internal<'a> {
+    /// Enables the gates. The caller must [release](Handle::release_gate) every ticket.
+    pub fn gate_tickets(self) -> mpsc::UnboundedReceiver<GateTicket> {
+        let (tickets, receiver) = mpsc::unbounded_channel();
+        let (mut users, catalog) = (self.0.gates.users.subscribe(), self.watch_catalog());
+        users.mark_changed();
+        *self.0.gates.driver() = Some(Driver { users, catalog, basis: None, tickets });
+        receiver
+    }
+
+    /// See [`roadstead_shard::Shard::release_gate`].
+    pub async fn release_gate(self, ticket: GateTicket, is_prepared: bool) {
+        let release = RelayCommand::ReleaseGate(ticket, is_prepared);
+        let _ = self.0.commands.send(Command::Relay(release)).await;
+    }
+
+    /// A change applies to all requests that arrive after it.
+    pub fn known_users(self) -> &'a watch::Sender<KnownUsers> {
+        &self.0.gates.users
+    }
+
+    /// Whether the cluster has a catalog, and authentication is known to be enabled.
+    pub fn is_auth_enabled(self) -> bool {
+        self.0.gates.users.borrow().version.is_some_and(|it| it.enabled)
+    }
+
+    /// Exchanges the known version with all peers. Returns for each whether it has responded.
+    pub async fn exchange_users(self) -> Vec<bool> {
+        let version = self.0.gates.users.borrow().version;
+        let responses = self.0.gossip(Gossip::Users(version)).await;
+        for response in responses.iter().flatten() {
+            self.0.hear(*response).await;
+        }
+        responses.iter().map(Option::is_some).collect()
+    }
+
+    /// For a group that cannot be found: whether it was deleted, rather than being out of reach.
+    pub async fn was_deleted(self, group: GroupId) -> bool {
+        let state = self.with_catalog(|it| Some(it.intent.groups().get(&group)?.state));
+        if let Some(state) = state.flatten() {
+            return state == GroupState::Deleted;
+        }
+        let question = Gossip::Deleted(group, false);
+        let confirms = |it| matches!(it, Gossip::Deleted(_, true));
+        confirms(self.0.hear(question).await)
+            || self.0.gossip(question).await.into_iter().flatten().any(confirms)
+    }
+
+    /// The peers that this node has a connection to.
+    pub async fn connected_peers(self) -> Vec<NodeId> {
+        self.0.ask(|reply| Command::Relay(RelayCommand::Connected(reply))).await.unwrap_or_default()
     }
 }
 
@@ -194,7 +189,8 @@ impl EventLoop {
         };
         let has_gates = users.version.is_some()
             || (handle.has_catalog() && (!users.is_checked || users.restores > 0));
-        let basis = has_gates.then(|| (users, handle.with_catalog(public).unwrap_or_default()));
+        let basis =
+            has_gates.then(|| (users, handle.internal().with_catalog(public).unwrap_or_default()));
         if driver.basis != basis {
             driver.basis = basis;
             self.shard.reset_gates(has_gates.then_some(roadstead_services::DEFAULT));

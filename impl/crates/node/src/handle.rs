@@ -10,10 +10,10 @@ use super::{
     reply::{self, Reply},
     router::{Directory, Retry},
 };
-use roadstead_applier::database::Export;
+use roadstead_applier::Export;
 use roadstead_backup::Fault;
 use roadstead_base::{
-    api_types::{Approval, Approvals, GroupStatus, LogPage, NamedAlarm, NodeStatus, StateDigest},
+    api_types::{Approval, Approvals, GroupStatus, LogPage, NodeStatus, StateDigest},
     flow::Account,
     outcome::Outcome,
     response::{Rejection, Response},
@@ -75,9 +75,6 @@ pub(crate) enum Command {
     },
     ClearAlarms {
         reply: oneshot::Sender<std::io::Result<Vec<GroupId>>>,
-    },
-    NamedAlarms {
-        reply: oneshot::Sender<Vec<NamedAlarm>>,
     },
     Log {
         group: GroupId,
@@ -222,7 +219,16 @@ pub struct Handle {
     pub(super) tenants: Arc<crate::tenants::Tenants>,
 }
 
+/// The calls of a [`Handle`] that the server's own crates need. The library does not export them.
+#[derive(Clone, Copy, Debug)]
+pub struct Internal<'a>(pub(crate) &'a Handle);
+
 impl Handle {
+    #[doc(hidden)]
+    pub const fn internal(&self) -> Internal<'_> {
+        Internal(self)
+    }
+
     pub(crate) fn new(commands: mpsc::Sender<Command>) -> Self {
         Self {
             commands,
@@ -257,14 +263,7 @@ impl Handle {
         operation: Operation,
         timeout: Duration,
     ) -> Response {
-        self.submit(group, operation, timeout).await.into()
-    }
-
-    /// The same with the reason of a rejection.
-    #[doc(hidden)]
-    pub async fn submit(&self, group: GroupId, operation: Operation, timeout: Duration) -> Outcome {
-        let Allowance { bytes_max, account } = &self.allowance;
-        self.submit_charged(group, operation, timeout, account.as_ref(), *bytes_max).await
+        self.internal().submit(group, operation, timeout).await.into()
     }
 
     pub(crate) async fn submit_charged(
@@ -285,12 +284,6 @@ impl Handle {
         let (reply, in_flight) = reply::channel(&operation, account);
         place.send(Command::Request { group, operation, timeout, answer_bytes_max, reply });
         in_flight.outcome().await
-    }
-
-    /// See [`roadstead_shard::Shard::led_groups`].
-    #[doc(hidden)]
-    pub async fn led_groups(&self, service: &'static str) -> Vec<(GroupId, [u64; 2])> {
-        self.ask(|reply| Command::LedGroups { service, reply }).await.unwrap_or_default()
     }
 
     /// Durably adds a group and opens it. If `machine` is `None`, the group's service creates one.
@@ -425,22 +418,33 @@ impl Handle {
         self.ask(|reply| Command::Observe { groups: None, reply }).await
     }
 
-    /// The same with only these groups.
-    #[doc(hidden)]
-    pub async fn observe_some(&self, groups: Vec<GroupId>) -> Option<Observation> {
-        self.ask(|reply| Command::Observe { groups: Some(groups), reply }).await
-    }
-
-    /// Tells the node to end, without waiting for it.
-    #[doc(hidden)]
-    pub fn shutdown_soon(&self, deadline: Duration) {
-        let (reply, _) = oneshot::channel();
-        let _ = self.commands.try_send(Command::Shutdown { deadline, reply });
-    }
-
     /// Shuts down gracefully: rejects new requests, gives pending ones up to `deadline` to finish,
     /// and syncs all data.
     pub async fn shutdown(&self, deadline: Duration) {
         let _ = self.ask(|reply| Command::Shutdown { deadline, reply }).await;
+    }
+}
+
+impl Internal<'_> {
+    /// The same with the reason of a rejection.
+    pub async fn submit(self, group: GroupId, operation: Operation, timeout: Duration) -> Outcome {
+        let Allowance { bytes_max, account } = &self.0.allowance;
+        self.0.submit_charged(group, operation, timeout, account.as_ref(), *bytes_max).await
+    }
+
+    /// See [`roadstead_shard::Shard::led_groups`].
+    pub async fn led_groups(self, service: &'static str) -> Vec<(GroupId, [u64; 2])> {
+        self.0.ask(|reply| Command::LedGroups { service, reply }).await.unwrap_or_default()
+    }
+
+    /// The same with only these groups.
+    pub async fn observe_some(self, groups: Vec<GroupId>) -> Option<Observation> {
+        self.0.ask(|reply| Command::Observe { groups: Some(groups), reply }).await
+    }
+
+    /// Tells the node to end, without waiting for it.
+    pub fn shutdown_soon(self, deadline: Duration) {
+        let (reply, _) = oneshot::channel();
+        let _ = self.0.commands.try_send(Command::Shutdown { deadline, reply });
     }
 }

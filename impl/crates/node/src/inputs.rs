@@ -119,7 +119,6 @@ impl EventLoop {
                     if !self.peer_handler().remember(peer, met) {
                         return self.port.close(conn, CloseReason::Replaced);
                     }
-                    self.inbox.push(Input::Introduced { peer, features: identity.features });
                 }
                 if via == Via::Dialled && version == Version::Extended {
                     self.workers.save_watermarks();

@@ -3,7 +3,7 @@
 
 use super::{options::GroupError, readers::ReadHandler};
 use roadstead_applier as applier;
-use roadstead_applier::database::Export;
+use roadstead_applier::Export;
 use roadstead_base::{
     api_types::{EntryKind, LOG_ENTRIES_MAX, LOG_PREVIEW_BYTES, LogEntry, LogPage, StateDigest},
     hex,

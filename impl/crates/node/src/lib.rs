@@ -43,7 +43,6 @@ mod introductions;
 mod lifecycle;
 mod members;
 pub mod nuraft;
-#[doc(hidden)]
 pub mod offline;
 mod open;
 mod open_group;
@@ -51,19 +50,16 @@ mod options;
 mod outputs;
 mod peers;
 mod plan;
-#[doc(hidden)]
 pub mod probe;
 mod readers;
 mod relay;
 mod reply;
-#[doc(hidden)]
 pub mod router;
 mod routes;
 mod set_aside;
 mod status;
 mod stored_users;
 mod survey;
-#[doc(hidden)]
 pub mod tenants;
 #[cfg(test)]
 mod tests;
@@ -74,31 +70,22 @@ mod watch;
 mod watermarks;
 mod workers;
 
-#[doc(hidden)]
 pub use backup::{Chunks, Restoring, Saving, keep_schedule, reserve_group};
-#[doc(hidden)]
 pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
-#[doc(hidden)]
 pub use data_dir::replace_store;
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
-#[doc(hidden)]
 pub use gates::KnownUsers;
 pub use group::{Group, Leadership, Members, Ticket};
-pub use handle::{Handle, Observation};
-#[doc(hidden)]
+pub use handle::{Handle, Internal, Observation};
 pub use members::Remembered;
-#[doc(hidden)]
-pub use open::{Resources, open, open_probed};
+pub use open::{open, open_probed};
 pub use open_group::Opened;
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
-#[doc(hidden)]
 pub use roadstead_applier::lower_priority;
 pub use roadstead_shard::NotApproved;
-#[doc(hidden)]
 pub use routes::{PeerRoutes, RouteBoard};
-#[doc(hidden)]
 pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};
 pub use typed::{Typed, TypedGroup, TypedMachine};
 pub use watch::{Events, MemberState, Role, Watch};

@@ -34,7 +34,6 @@ pub struct Remembered {
     /// This node's address, if that was set at run time.
     pub own_address: Option<String>,
     /// The store id of each node that was ever met.
-    #[doc(hidden)]
     pub stores: BTreeMap<NodeId, u128>,
 }
 

@@ -29,7 +29,7 @@ use roadstead_base::{
 };
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
-    Handlers, Listeners, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
+    Handlers, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
@@ -39,9 +39,9 @@ use roadstead_shard::{
 use roadstead_spec::{
     Incarnation, Index, NodeId,
     raft::HardState,
+    version::Release,
     wire::{
-        self, ClusterId, FEATURE_DIGESTS, FEATURE_HISTORY, FEATURE_LANES, FEATURE_MEMBERS,
-        FEATURE_NUMBERS, FEATURE_TRANSFER, StoreId,
+        self, ClusterId, StoreId,
         negotiation::{Local, Policy},
     },
 };
@@ -51,7 +51,7 @@ use roadstead_store::{
     registry::FIRST_EPOCH,
     space::{Disk, Reserve, SpaceWatch},
 };
-use std::{collections::BTreeSet, num::NonZero, path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 /// Reads of sockets that wait for the event loop; a full queue makes the readers wait, so TCP
@@ -62,51 +62,29 @@ const BULK_EVENTS_MAX: usize = 4;
 /// Threads for state machines, and again for signatures. One event loop feeds no more.
 const POOL_THREADS_MAX: usize = 4;
 
-/// Where a node's machine is, and what the node may use of it.
-#[doc(hidden)]
-#[derive(Clone, Debug)]
-pub struct Resources {
-    /// Of each pool, at most.
-    pub threads: usize,
-    /// See [`Shard::set_copy_bandwidth`].
-    pub copy_bytes_per_second: NonZero<u64>,
-    /// Its failure domain.
-    pub zone: Option<String>,
-    /// Its priorities in Raft groups.
-    pub priorities: roadstead_spec::priority::Priorities,
-    /// Its settings for the catalog.
-    pub catalog: roadstead_config::CatalogOptions,
-}
-
 /// Opens the node. Must run inside the `LocalSet` of the runtime that will run the loop. `serve`
 /// gives what answers HTTP and logins on the port, if anything does.
-#[doc(hidden)]
 pub async fn open(
     options: NodeOptions,
-    listeners: &Listeners,
-    resources: Resources,
     nuraft: Option<NuRaft>,
     serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<Handlers>,
 ) -> Result<(EventLoop, Handle), StartError> {
-    open_probed(None, options, listeners, resources, nuraft, serve).await
+    open_probed(None, options, nuraft, serve).await
 }
 
 /// The same, with the simulation's probe.
-#[doc(hidden)]
 pub async fn open_probed(
     probe: Option<Arc<dyn Probe>>,
     mut options: NodeOptions,
-    listeners: &Listeners,
-    resources: Resources,
     nuraft: Option<NuRaft>,
     serve: impl FnOnce(&Handle, &mut NodeOptions) -> Option<Handlers>,
 ) -> Result<(EventLoop, Handle), StartError> {
     options.limits = options.limits.bounded();
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
-    let (tls, entrances) = listeners.open(options.tls.as_ref(), options.node)?;
+    let (tls, entrances) = options.listeners.open(options.tls.as_ref(), options.node)?;
     let certificates = tls.iter().cloned().chain(entrances.tls()).collect();
-    let mut surveyed = Surveyed::new(resources.zone, certificates);
+    let mut surveyed = Surveyed::new(options.zone.clone(), certificates);
     surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());
     let room = measure(&options)?;
     let mut store = open_store(&options)?;
@@ -122,7 +100,7 @@ pub async fn open_probed(
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
-    let cluster = Arc::new(crate::cluster::Shared::open(&options, resources.catalog));
+    let cluster = Arc::new(crate::cluster::Shared::open(&options));
     let planned = plan::plan_groups(&options, cluster.founded_group(), &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
@@ -148,7 +126,7 @@ pub async fn open_probed(
         .transpose()
         .map_err(|source| StartError::System { what: "start the flush monitor thread", source })?;
 
-    let threads = resources.threads.min(POOL_THREADS_MAX);
+    let threads = options.pool_threads().min(POOL_THREADS_MAX);
     let applier = Applier::new(Arc::clone(&store.state)).reading_chunks_once();
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
@@ -188,12 +166,12 @@ pub async fn open_probed(
     let (background, digests) = (background("background")?, background("digests")?);
 
     let seed = random::seed();
-    let mut port_options =
+    let port_options =
         PortOptions { tls, ..port_options(&options, &store.registry, store.identity.store, seed) };
-    port_options.local.features &= !probe.as_ref().map_or(0, |it| it.withheld_features());
     let handlers = serve(&handle, &mut options);
     let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
+    port.set_version(handle.catalog_version());
     port.report_rejection(handle.rejection.clone());
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
         port.detect_rollbacks(watermarks.clone());
@@ -203,20 +181,17 @@ pub async fn open_probed(
         port.serve_tenants(tenants);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
-    shard.set_priority(None, resources.priorities.node);
-    for (group, priority) in resources.priorities.groups {
+    shard.set_priority(None, options.priorities.node);
+    for (group, priority) in options.priorities.groups.clone() {
         shard.set_priority(Some(group), priority);
     }
     shard.set_free_space(space.as_ref().and_then(SpaceWatch::free_space));
-    shard.set_copy_bandwidth(resources.copy_bytes_per_second);
+    shard.set_copy_bandwidth(options.copy_bytes_per_second);
     if signature_threads > 0 {
         shard.lend_checks();
     }
     store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
-    store.registry.met_as_0_1().for_each(|node| shard.set_met_as_0_1(node));
-    shard.set_met_before_format_3(store.registry.met_without(wire::body::FEATURE_FORMAT_3));
-    shard.set_restored_cluster(roadstead_base::settings::ClusterId(options.cluster).is_restored());
     let (store_id, short_since) = (store.identity.store, None);
     let Store { registry, state, reader, lock, .. } = store;
     let mut node = EventLoop {
@@ -464,26 +439,8 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
             store: StoreId(store),
             boot,
             starts,
-            features: FEATURE_LANES
-                | FEATURE_TRANSFER
-                | FEATURE_NUMBERS
-                | FEATURE_MEMBERS
-                | FEATURE_HISTORY
-                | FEATURE_DIGESTS
-                | wire::body::FEATURE_LOGIN
-                | wire::body::FEATURE_EXACT_LIMITS
-                | wire::body::FEATURE_USERS
-                | wire::body::FEATURE_ROUTING
-                | wire::body::FEATURE_RESTORE
-                | wire::body::FEATURE_FORMAT_3
-                | wire::FEATURE_BATCHES
-                | wire::body::FEATURE_REJOIN
-                | wire::body::FEATURE_REACH
-                | wire::body::FEATURE_CONTRACTS
-                | wire::body::FEATURE_CLOCKS
-                | wire::body::FEATURE_EPOCHS
-                | wire::body::FEATURE_QUIET
-                | wire::body::FEATURE_DISCOVERY,
+            features: Release::CURRENT.announce(options.max_cluster_version),
+            version: Release::PREVIOUS,
             policy,
         },
         peers: options.peers.iter().map(|(id, at)| peer_options(registry, *id, at)).collect(),

@@ -3,7 +3,7 @@
 use super::{
     Group,
     event_loop::EventLoop,
-    handle::{Command, Handle},
+    handle::Command,
     open,
     options::{Factory, GroupError, GroupOptions},
     plan,
@@ -11,6 +11,7 @@ use super::{
     status::StatusView,
     survey::Question,
 };
+use crate::Internal;
 use roadstead_base::api_types::GroupState;
 use roadstead_rt::time::Instant;
 use roadstead_spec::{
@@ -98,17 +99,16 @@ pub(crate) enum Step {
     Ask(Round, Vec<NodeId>),
 }
 
-impl Handle {
+impl Internal<'_> {
     /// Implements `Launcher::open_group`. `timeout` is that of the group's requests.
-    #[doc(hidden)]
     pub async fn open_group(
-        &self,
+        self,
         options: GroupOptions,
         mut factory: Option<Factory>,
         timeout: Duration,
     ) -> Result<Opened, GroupError> {
         let id = options.group;
-        let group = Group::of(self.clone(), id, timeout);
+        let group = Group::of(self.0.clone(), id, timeout);
         let (mut retry, mut warned) = (Retry::within(Duration::MAX), Instant::now());
         let mut round = None;
         loop {
@@ -117,7 +117,7 @@ impl Handle {
                 factory: factory.take(),
                 round: round.take(),
             });
-            let step = self.ask(|reply| Command::Open { attempt, reply }).await;
+            let step = self.0.ask(|reply| Command::Open { attempt, reply }).await;
             match step.ok_or(GroupError::ShuttingDown)?? {
                 Step::Open => return Ok(Opened::Member(group)),
                 Step::Joining => return Ok(Opened::Joining(group)),
@@ -134,7 +134,8 @@ impl Handle {
                         retry.pause().await;
                     }
                     for (&peer, response) in &mut round.insert(next).responses {
-                        *response = self.survey(Some(peer), Question::Holding(id.get())).await.ok();
+                        *response =
+                            self.0.survey(Some(peer), Question::Holding(id.get())).await.ok();
                     }
                 }
             }
@@ -149,7 +150,7 @@ fn warn_about(group: GroupId, silent: &[NodeId], warned: &mut Instant) {
             %group, peers = ?Vec::from_iter(silent.iter().map(|it| it.0)),
             "waiting for these peers before creating the group, to check that they have no other \
              group with this id and that this node has not lost its data; make sure that they are \
-             running release 0.4 or later"
+             running"
         );
     }
 }

@@ -7,17 +7,32 @@ use roadstead_base::{
     state_machine::{Genesis, StateMachine},
 };
 use roadstead_config::{
-    EtcdConfig, GENESIS_BYTES_MAX, GroupConfig, HeaderPolicy, NodeConfig, Protocol,
+    BackupSchedule, Browsers, COPY_BYTES_PER_SECOND, CatalogOptions, EtcdConfig, GENESIS_BYTES_MAX,
+    GroupConfig, HeaderPolicy, HostPort, NodeConfig, Protocol,
 };
 use roadstead_net::{
-    port::BindError,
+    port::{BindError, Listeners},
     tls::{TlsError, TlsOptions},
 };
 use roadstead_services as service;
 use roadstead_shard::{NotChanged, NotPassedOn};
-use roadstead_spec::{GroupId, Incarnation, NodeId, cluster::CATALOG, tenant::TENANT};
+use roadstead_spec::{
+    GroupId, Incarnation, NodeId,
+    cluster::CATALOG,
+    priority::Priorities,
+    tenant::{Domain, TENANT},
+    version::Release,
+};
 use roadstead_store::{OpenError, RegistryError, open::Engines, space::SpaceError};
-use std::{collections::BTreeMap, fmt, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap, fmt, net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc,
+    thread::available_parallelism,
+};
+
+/// Cores that the event loop, the storage thread and the applier keep busy under load.
+const OWN_CORES: usize = 2;
+/// The most threads that a node gives a pool by itself. One event loop feeds no more.
+const THREADS_DEFAULT_MAX: usize = 16;
 
 /// Creates a state machine whenever the node needs one for a group.
 pub type Factory = Box<dyn Fn() -> Box<dyn StateMachine> + Send>;
@@ -149,7 +164,6 @@ impl GroupOptions {
     }
 
     /// The group's incarnation: the same on all members that have the same options.
-    #[doc(hidden)]
     pub fn incarnation(&self, cluster: u128) -> Incarnation {
         founding(cluster, (self.group, self.generation), &self.members, &self.genesis)
     }
@@ -195,7 +209,8 @@ impl fmt::Display for Data {
     }
 }
 
-/// The options that a node starts with.
+/// The options that a node starts with. Releases add fields, so end a literal with
+/// `..NodeOptions::new(…)`.
 #[derive(Debug)]
 pub struct NodeOptions {
     /// This node's id.
@@ -236,6 +251,32 @@ pub struct NodeOptions {
     /// Where a node without a trace dumps its latest trace records after a fault. `None` means
     /// `dumps` in the data directory, or no dumps for an in-memory node.
     pub dumps: Option<PathBuf>,
+    /// Which web pages and host names are served.
+    pub browsers: Browsers,
+    /// The address at which others reach this node, if it is not the listen address.
+    pub advertised: Option<HostPort>,
+    /// When and where the node saves its groups.
+    pub backup: Option<BackupSchedule>,
+    /// Settings for the cluster's catalog.
+    pub catalog: CatalogOptions,
+    /// The host name `NAME.domain` selects the tenant `NAME`.
+    pub tenant_domain: Option<Domain>,
+    /// The node's failure domain, such as a rack.
+    pub zone: Option<String>,
+    /// The highest cluster version that the node allows.
+    pub max_cluster_version: Release,
+    /// The node's leader priorities in its Raft groups.
+    pub priorities: Priorities,
+    /// The size of the node's thread pools. `None` derives it from the number of cores.
+    pub threads: Option<usize>,
+    /// The memory budget for replication and databases. `None` derives it from the cgroup's limit.
+    pub memory_bytes: Option<u64>,
+    /// How many nodes share the cgroup's memory limit; `None` if an application embeds the node.
+    pub cgroup_nodes: Option<NonZero<u64>>,
+    /// The total rate at which the node sends data to new members.
+    pub copy_bytes_per_second: NonZero<u64>,
+    /// Further listen addresses, and the rules for certificates.
+    pub listeners: Listeners,
 }
 
 impl NodeOptions {
@@ -265,7 +306,28 @@ impl NodeOptions {
             engines: Engines::default(),
             trace: None,
             dumps: None,
+            browsers: Browsers::default(),
+            advertised: None,
+            backup: None,
+            catalog: CatalogOptions::default(),
+            tenant_domain: None,
+            zone: None,
+            max_cluster_version: Release::CURRENT,
+            priorities: Priorities::default(),
+            threads: None,
+            memory_bytes: None,
+            cgroup_nodes: None,
+            copy_bytes_per_second: COPY_BYTES_PER_SECOND,
+            listeners: Listeners::default(),
         }
+    }
+
+    /// Returns the size of the node's thread pools; see [`Self::threads`].
+    pub fn pool_threads(&self) -> usize {
+        self.threads.unwrap_or_else(|| {
+            let cores = available_parallelism().map_or(1, NonZero::get);
+            cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
+        })
     }
 }
 
@@ -304,6 +366,19 @@ impl From<NodeConfig> for NodeOptions {
             keys: config.keys,
             groups: config.groups.into_iter().map(GroupOptions::from).collect(),
             etcd: config.etcd,
+            browsers: config.browsers,
+            advertised: config.advertised,
+            backup: config.backup,
+            catalog: config.catalog,
+            tenant_domain: config.tenant_domain,
+            zone: config.zone,
+            max_cluster_version: config.max_cluster_version,
+            priorities: config.priorities,
+            threads: config.threads,
+            memory_bytes: config.memory_bytes,
+            cgroup_nodes: config.cgroup_nodes,
+            copy_bytes_per_second: config.copy_bytes_per_second,
+            listeners: config.listeners,
             services: Services::default(),
             engines: Engines::default(),
             trace: None,

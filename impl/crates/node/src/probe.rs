@@ -13,8 +13,6 @@ pub trait Probe: RoundProbe {
     fn opened(&self, store: &Store);
     /// Whether the node reports its watermarks. A Byzantine one would not give itself away.
     fn reports_watermarks(&self) -> bool;
-    /// Feature bits that the node does not announce, like an earlier release.
-    fn withheld_features(&self) -> u64;
     /// All groups are open, and the port accepts connections.
     fn running(&self, inspector: Inspector);
     /// The loop is about to handle an event of the port.

@@ -5,10 +5,11 @@ use super::{
     handle::{Command, Handle},
     reply::{self, InFlight, Reply},
 };
+use crate::Internal;
 use roadstead_base::response::Response;
 use roadstead_shard::{GateTicket, Hop, Operation, PeerCall, ReplyTo, Request};
 use roadstead_spec::{GroupId, NodeId};
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// See the methods of [`Handle`] below.
@@ -21,11 +22,8 @@ pub(crate) enum RelayCommand {
         reply: Reply,
     },
     Respond(PeerCall, Response),
-    PeersMet(oneshot::Sender<BTreeMap<NodeId, bool>>),
-    AbsentOldPeers(oneshot::Sender<Vec<NodeId>>),
     Connected(oneshot::Sender<Vec<NodeId>>),
     CanRelay(oneshot::Sender<bool>),
-    Tls(oneshot::Sender<Option<roadstead_net::tls::NodeTls>>),
     Route(Vec<GroupId>),
     OpenGate(GroupId, u64, oneshot::Sender<()>),
     ReleaseGate(GateTicket, bool),
@@ -33,18 +31,6 @@ pub(crate) enum RelayCommand {
 }
 
 impl Handle {
-    /// Submits a request to a peer, or to this node's replica past its gate.
-    #[doc(hidden)]
-    pub async fn request_as_node(
-        &self,
-        via: Option<Hop>,
-        group: GroupId,
-        operation: Operation,
-        timeout: Duration,
-    ) -> Response {
-        self.relay(via, group, operation, timeout).await.outcome().await.into()
-    }
-
     /// The same without waiting for the outcome. Requests leave in the order of these calls.
     pub(crate) async fn relay(
         &self,
@@ -63,39 +49,36 @@ impl Handle {
     pub(crate) async fn respond(&self, call: PeerCall, response: Response) {
         let _ = self.commands.send(Command::Relay(RelayCommand::Respond(call, response))).await;
     }
+}
 
-    /// The peers that were met since the start, and whether each shares users as this release does.
-    #[doc(hidden)]
-    pub async fn peers_met(&self) -> BTreeMap<NodeId, bool> {
-        self.ask(|reply| Command::Relay(RelayCommand::PeersMet(reply))).await.unwrap_or_default()
-    }
-
-    /// The peers that last ran an earlier release, and have not connected since this node started.
-    #[doc(hidden)]
-    pub async fn absent_old_peers(&self) -> Vec<NodeId> {
-        let ask = |reply| Command::Relay(RelayCommand::AbsentOldPeers(reply));
-        self.ask(ask).await.unwrap_or_default()
+impl Internal<'_> {
+    /// Submits a request to a peer, or to this node's replica past its gate.
+    pub async fn request_as_node(
+        self,
+        via: Option<Hop>,
+        group: GroupId,
+        operation: Operation,
+        timeout: Duration,
+    ) -> Response {
+        self.0.relay(via, group, operation, timeout).await.outcome().await.into()
     }
 
     /// Whether a request can be relayed to some peer.
-    #[doc(hidden)]
-    pub async fn can_relay(&self) -> bool {
-        self.ask(|reply| Command::Relay(RelayCommand::CanRelay(reply))).await.unwrap_or_default()
+    pub async fn can_relay(self) -> bool {
+        self.0.ask(|reply| Command::Relay(RelayCommand::CanRelay(reply))).await.unwrap_or_default()
     }
 
     /// Names the routed groups, the one that decides about users first. If there are several,
     /// clients are kept out of them. To be called before the event loop runs: then the queue of
     /// commands has room, and no request is ahead of this one.
-    #[doc(hidden)]
-    pub fn route(&self, groups: Vec<GroupId>) {
-        self.conditions.route(groups.clone());
-        let _ = self.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
+    pub fn route(self, groups: Vec<GroupId>) {
+        self.0.conditions.route(groups.clone());
+        let _ = self.0.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
     }
 
     /// Lets clients into one generation of a group.
-    #[doc(hidden)]
-    pub async fn open_gate(&self, group: GroupId, generation: u64) {
-        self.ask(|reply| Command::Relay(RelayCommand::OpenGate(group, generation, reply))).await;
+    pub async fn open_gate(self, group: GroupId, generation: u64) {
+        self.0.ask(|reply| Command::Relay(RelayCommand::OpenGate(group, generation, reply))).await;
     }
 }
 
@@ -122,17 +105,12 @@ impl EventLoop {
                 self.shard.request_as_node(now, via, group, request);
             }
             RelayCommand::Respond(call, response) => self.shard.respond(call, response),
-            RelayCommand::PeersMet(reply) => drop(reply.send(self.shard.peers_met())),
-            RelayCommand::AbsentOldPeers(reply) => drop(reply.send(self.shard.absent_old_peers())),
             RelayCommand::Connected(reply) => {
-                let met = self.shard.peers_met().into_keys();
-                let _ = reply.send(met.filter(|it| self.peers.introductions.is_up(*it)).collect());
+                let peers = self.options.peers.keys().copied();
+                let _ =
+                    reply.send(peers.filter(|it| self.peers.introductions.is_up(*it)).collect());
             }
             RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
-            RelayCommand::Tls(reply) => {
-                let first = self.surveyed.certificates.first();
-                let _ = reply.send(first.filter(|_| self.options.tls.is_some()).cloned());
-            }
             RelayCommand::Route(groups) => {
                 self.router.set_routed(&groups);
                 let shard = &mut self.shard;

@@ -1,17 +1,13 @@
 //! Lets the etcd API compare its routes with those of the peers, and raise the alarm `routes`. The
 //! event loop does not interpret routes.
 
-use super::{
-    handle::{Command, Handle},
-    relay::RelayCommand,
-    survey::Question,
-};
+use super::survey::Question;
+use crate::Internal;
 use bytes::Bytes;
 use roadstead_base::{
-    api_types::NamedAlarm,
+    api_types::Alarm,
     response::{Rejection, Response},
 };
-use roadstead_net::tls::NodeTls;
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -38,9 +34,7 @@ struct Posted {
 pub enum PeerRoutes {
     /// What it has passed to [`RouteBoard::set_report`].
     Report(Bytes),
-    /// It runs release 0.3, which has surveys but not this one.
-    Release03,
-    /// It is not connected, or its release has no surveys.
+    /// It is not connected.
     NotAsked,
     /// No response came in time.
     Unanswered,
@@ -63,7 +57,7 @@ impl RouteBoard {
             return;
         }
         match &reason {
-            Some(reason) => tracing::error!("alarm {}: {reason}", NamedAlarm::ROUTES),
+            Some(reason) => tracing::error!("alarm {}: {reason}", Alarm::ROUTES),
             None => tracing::info!(
                 "the `routes` alarm is cleared: this node no longer rejects keys because of \
                  changed or conflicting key routes"
@@ -77,35 +71,26 @@ impl RouteBoard {
         self.lock().report.clone()
     }
 
-    pub(crate) fn alarm(&self, node: NodeId) -> Option<NamedAlarm> {
+    pub(crate) fn alarm(&self, node: NodeId) -> Option<Alarm> {
         let (since, reason) = self.lock().alarm.clone()?;
-        let mut alarm = NamedAlarm::new(NamedAlarm::ROUTES, node.0);
+        let mut alarm = Alarm::new(Alarm::ROUTES, node.0);
         (alarm.seconds, alarm.reason) = (since.elapsed().as_secs_f64(), reason);
         Some(alarm)
     }
 }
 
-impl Handle {
+impl<'a> Internal<'a> {
     /// This node's routes, as the event loop reports them.
-    #[doc(hidden)]
-    pub fn route_board(&self) -> &RouteBoard {
-        &self.routes
+    pub fn route_board(self) -> &'a RouteBoard {
+        &self.0.routes
     }
 
     /// Asks a peer for its routes.
-    #[doc(hidden)]
-    pub async fn peer_routes(&self, peer: NodeId) -> PeerRoutes {
-        match self.survey_peer(peer, Question::Routes).await {
+    pub async fn peer_routes(self, peer: NodeId) -> PeerRoutes {
+        match self.0.survey_peer(peer, Question::Routes).await {
             Response::Answered { answer, .. } => PeerRoutes::Report(answer),
-            Response::Rejected(Rejection::Malformed(_)) => PeerRoutes::Release03,
             Response::Rejected(Rejection::NoSuchGroup) => PeerRoutes::NotAsked,
             _ => PeerRoutes::Unanswered,
         }
-    }
-
-    /// The TLS with which this node dials its peers.
-    #[doc(hidden)]
-    pub async fn peer_tls(&self) -> Option<NodeTls> {
-        self.ask(|reply| Command::Relay(RelayCommand::Tls(reply))).await.flatten()
     }
 }

@@ -12,12 +12,16 @@ use super::{
     survey::Surveyed,
     workers::Workers,
 };
-use roadstead_base::api_types::{NodeStatus, PeerState, PeerStatus, StorageStatus};
+use roadstead_base::api_types::{Alarm, NodeStatus, PeerState, PeerStatus, StorageStatus};
 use roadstead_net::port::{LinkState, Port, PortStatus};
 use roadstead_rt::time::Instant;
 use roadstead_shard::Shard;
-use roadstead_spec::{GroupId, wire::Version};
-use roadstead_store::{Registry, space::SpaceWatch};
+use roadstead_spec::{
+    GroupId, NodeId, priority,
+    version::{self, Release},
+    wire::Version,
+};
+use roadstead_store::{Registry, format::FORMAT, space::SpaceWatch};
 use std::sync::Arc;
 
 /// A read-only view of the node, for status, alarms and surveys.
@@ -42,11 +46,26 @@ impl StatusView<'_> {
         nuraft::port_status(self.port, self.nuraft)
     }
 
+    /// The catalog's, or else the lowest that this node and its peers have announced.
+    fn cluster_version(&self) -> Release {
+        if self.handle.has_catalog() {
+            return self.handle.catalog_version();
+        }
+        let limit =
+            |peer: &NodeId| Some(Release::announced(self.registry.peer(*peer)?.features)?.1);
+        let peers = self.options.peers.keys().filter(|it| **it != self.options.node).map(limit);
+        version::lowest(peers.chain([Some(self.options.max_cluster_version)]))
+    }
+
     pub(super) fn status(&self) -> NodeStatus {
         let port = self.port_status();
         let stats = self.workers.durability.stats();
         let space = self.data_dir.space.as_ref();
         let disk = space.map(SpaceWatch::disk);
+        let priorities = self.shard.priorities();
+        // The commands of release 0.4 reject a status with any other kind in `alarms`.
+        let (alarms, named_alarms) =
+            self.alarms().into_iter().partition(|it| it.kind == Alarm::NO_SPACE);
         NodeStatus {
             node: self.options.node.0,
             cluster: format!("0x{:032x}", self.options.cluster),
@@ -64,7 +83,14 @@ impl StatusView<'_> {
                 reserve_bytes: space.map_or(0, |watch| watch.reserve().bytes()),
             },
             groups: self.shard.counts(),
-            alarms: self.data_dir.alarms(),
+            alarms,
+            named_alarms,
+            data_format: Some(FORMAT),
+            cluster_version: Some(self.cluster_version()),
+            zone: self.options.zone.clone(),
+            priority: Some(priorities.node).filter(|it| *it != priority::DEFAULT),
+            group_priorities: priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect(),
+            transfers: self.shard.transfers(),
         }
     }
 

@@ -1,10 +1,8 @@
 //! Answers queries about users directly from a `kv` group's stored state. So a member knows who may
 //! repair the group even while the group has stopped or does not serve.
 
-use super::{
-    handle::{Command, Handle},
-    readers::ReadHandler,
-};
+use super::{handle::Command, readers::ReadHandler};
+use crate::Internal;
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Read, Space},
@@ -19,11 +17,10 @@ use tokio::sync::oneshot;
 
 const BUSY: Rejection = Rejection::Busy("the node's disk queue is full");
 
-impl Handle {
+impl Internal<'_> {
     /// The answer to a query about users. [`Rejection::GroupFailed`]: the state cannot be read.
-    #[doc(hidden)]
-    pub async fn stored_users(&self, group: GroupId, query: Bytes) -> Answer {
-        self.ask(|reply| Command::StoredUsers { group, query, reply }).await.unwrap_or(Err(BUSY))
+    pub async fn stored_users(self, group: GroupId, query: Bytes) -> Answer {
+        self.0.ask(|reply| Command::StoredUsers { group, query, reply }).await.unwrap_or(Err(BUSY))
     }
 }
 

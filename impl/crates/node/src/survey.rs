@@ -11,9 +11,10 @@ use super::{
     open::millis,
     status::StatusView,
 };
+use crate::Internal;
 use bytes::Bytes;
 use roadstead_base::{
-    api_types::{NamedAlarm, TransferStatus},
+    api_types::{Alarm, TransferStatus},
     histogram::{Counts, quantile},
     overview::EventRow,
     response::{Rejection, Response},
@@ -96,7 +97,7 @@ pub struct NodeReport {
     pub events: Vec<EventRow>,
 }
 
-/// An alarm of either kind: see [`NamedAlarm`].
+/// An [`Alarm`] in the compact encoding between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AlarmReport {
     /// What it is.
@@ -123,7 +124,7 @@ pub struct MemberReport {
 /// Why a survey has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoReport {
-    /// The peer is not connected, or its release has no surveys.
+    /// The peer is not connected.
     NotAsked,
     /// No answer came in time, or none that can be read.
     Unanswered,
@@ -131,55 +132,11 @@ pub enum NoReport {
 
 /// Each takes the peer that is asked; `None` is this node.
 impl Handle {
-    /// Asks for nothing, to measure the round trip.
-    #[doc(hidden)]
-    pub async fn ping(&self, peer: NodeId) -> Result<(), NoReport> {
-        self.survey(Some(peer), Question::Ping).await
-    }
-
-    /// How a node is.
-    #[doc(hidden)]
-    pub async fn node_report(&self, peer: Option<NodeId>) -> Result<NodeReport, NoReport> {
-        self.survey(peer, Question::Node).await
-    }
-
-    /// What it sends to replicas that are catching up. Releases before 0.4 report nothing.
-    #[doc(hidden)]
-    pub async fn transfers(&self, peer: Option<NodeId>) -> Vec<TransferStatus> {
-        self.survey(peer, Question::Transfers).await.unwrap_or_default()
-    }
-
-    /// How its member of a group is, if it has one.
-    #[doc(hidden)]
-    pub async fn member_report(
-        &self,
-        peer: Option<NodeId>,
-        group: GroupId,
-    ) -> Result<Option<MemberReport>, NoReport> {
-        self.survey(peer, Question::Group(group.get())).await
-    }
-
-    /// All its members, ascending. Each page takes a turn of its own.
-    #[doc(hidden)]
-    pub async fn summaries(&self, peer: Option<NodeId>) -> Result<Vec<Summary>, NoReport> {
-        let (mut all, mut from) = (Vec::new(), 0);
-        for _ in 0..PAGES_MAX {
-            let (page, next): (Vec<Summary>, _) =
-                self.survey(peer, Question::Groups { from }).await?;
-            all.extend(page);
-            match next {
-                Some(next) if next > from => from = next,
-                Some(_) => break,
-                None => return Ok(all),
-            }
-        }
-        Err(NoReport::Unanswered)
-    }
-
     pub(super) async fn survey_peer(&self, peer: NodeId, question: Question) -> Response {
         let bytes = encode(&question).unwrap_or_default();
         let query = Operation::Query { bytes, consistency: Consistency::Stale };
-        self.request_as_node(Some(Hop::new(peer, RelayKind::Survey)), Relay::USERS, query, TIMEOUT)
+        self.internal()
+            .request_as_node(Some(Hop::new(peer, RelayKind::Survey)), Relay::USERS, query, TIMEOUT)
             .await
     }
 
@@ -197,6 +154,48 @@ impl Handle {
             },
         };
         answer.and_then(|it| postcard::from_bytes(&it).ok()).ok_or(NoReport::Unanswered)
+    }
+}
+
+impl Internal<'_> {
+    /// Asks for nothing, to measure the round trip.
+    pub async fn ping(self, peer: NodeId) -> Result<(), NoReport> {
+        self.0.survey(Some(peer), Question::Ping).await
+    }
+
+    /// How a node is.
+    pub async fn node_report(self, peer: Option<NodeId>) -> Result<NodeReport, NoReport> {
+        self.0.survey(peer, Question::Node).await
+    }
+
+    /// What it sends to replicas that are catching up.
+    pub async fn transfers(self, peer: Option<NodeId>) -> Vec<TransferStatus> {
+        self.0.survey(peer, Question::Transfers).await.unwrap_or_default()
+    }
+
+    /// How its member of a group is, if it has one.
+    pub async fn member_report(
+        self,
+        peer: Option<NodeId>,
+        group: GroupId,
+    ) -> Result<Option<MemberReport>, NoReport> {
+        self.0.survey(peer, Question::Group(group.get())).await
+    }
+
+    /// All its members, ascending. Each page takes a turn of its own.
+    pub async fn summaries(self, peer: Option<NodeId>) -> Result<Vec<Summary>, NoReport> {
+        let (mut all, mut from) = (Vec::new(), 0);
+        for _ in 0..PAGES_MAX {
+            let (page, next): (Vec<Summary>, _) =
+                self.0.survey(peer, Question::Groups { from }).await?;
+            all.extend(page);
+            match next {
+                Some(next) if next > from => from = next,
+                Some(_) => break,
+                None => return Ok(all),
+            }
+        }
+        Err(NoReport::Unanswered)
     }
 }
 
@@ -328,21 +327,9 @@ impl StatusView<'_> {
     }
 
     fn alarm_reports(&self) -> Vec<AlarmReport> {
-        let node = self.options.node.0;
-        let own = self.data_dir.alarms().into_iter().map(|alarm| AlarmReport {
-            kind: alarm.kind.name().to_owned(),
-            node,
-            group: None,
-            reason: alarm.reason,
-        });
-        let named = self.named_alarms().into_iter();
-        own.chain(named.map(|NamedAlarm { kind, node, group, reason, .. }| AlarmReport {
-            kind,
-            node,
-            group,
-            reason,
-        }))
-        .collect()
+        let report =
+            |Alarm { kind, node, group, reason, .. }| AlarmReport { kind, node, group, reason };
+        self.alarms().into_iter().map(report).collect()
     }
 }
 

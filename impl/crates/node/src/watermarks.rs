@@ -54,10 +54,7 @@ impl Workers {
 mod tests {
     use super::*;
     use crate::tests::{run, stepped};
-    use roadstead_spec::{
-        NodeId,
-        watermark::{FEATURE_WATERMARKS, Watermark},
-    };
+    use roadstead_spec::{NodeId, watermark::Watermark};
 
     #[test]
     fn watermarks_get_a_sync_of_their_own_only_on_an_idle_disk() {
@@ -67,7 +64,7 @@ mod tests {
                 node.workers.watermarks.watermarks.clone(),
                 node.workers.durability.stats().clone(),
             );
-            watermarks.lock().connect(peer, FEATURE_WATERMARKS);
+            watermarks.lock().connect(peer);
             for round in 1..=5 {
                 node.workers.submit_change(roadstead_store::Change::Addresses(Default::default()));
                 watermarks.lock().receive(peer, Watermark::start_of(round));

@@ -29,7 +29,6 @@ use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
 use roadstead_base::{
     env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX, settings::Timers,
 };
-use roadstead_config::Extras;
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
 use roadstead_http::{
@@ -67,13 +66,8 @@ const UNSENT_BYTES_MAX: u32 = 128 << 10;
 const REQUESTS_MAX: u32 = 1024;
 
 /// Serves HTTP connections of the shared port, and logins of native clients.
-pub(crate) fn serve(
-    handle: &Handle,
-    options: &mut NodeOptions,
-    extras: Extras,
-    threads: usize,
-) -> Handlers {
-    let front = Front::new(handle, options, extras);
+pub(crate) fn serve(handle: &Handle, options: &mut NodeOptions) -> Handlers {
+    let front = Front::new(handle, options);
     let Access { users, token, hosts, .. } = &*front.access;
     if options.tls.as_ref().map(|tls| tls.demands.peers).unwrap_or_default()
         < Protection::Certificate
@@ -88,7 +82,7 @@ pub(crate) fn serve(
             Ok(postcard::to_allocvec(&answer).unwrap_or_default().into())
         })
     });
-    (http(front, threads, options.timers), logins, hosts)
+    (http(front, options.pool_threads(), options.timers), logins, hosts)
 }
 
 fn http(front: Front, threads: usize, timers: Timers) -> HttpHandler {
@@ -214,11 +208,11 @@ type Body = axum::body::Body;
 type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>>>>;
 
 impl Front {
-    fn new(handle: &Handle, options: &mut NodeOptions, extras: Extras) -> Self {
-        let hosts = Arc::new(Hosts::new(handle, options, &extras));
-        let joining = Arc::new(roadstead_http::join::Template::new(options, &extras));
+    fn new(handle: &Handle, options: &mut NodeOptions) -> Self {
+        let hosts = Arc::new(Hosts::new(handle, options));
+        let joining = Arc::new(roadstead_http::join::Template::new(options));
         #[cfg(feature = "etcd")]
-        let etcd = etcd::Etcd::new(handle.clone(), options, extras.advertised, extras.etcd);
+        let etcd = etcd::Etcd::new(handle.clone(), options);
         let users = Arc::new(Users::new(
             handle,
             options,
@@ -231,19 +225,19 @@ impl Front {
             Box::pin(async move { users.header_token(group, &credentials).await })
         });
         #[cfg(feature = "etcd")]
-        let admin = Admin::new(handle.clone(), extras.zone, Some(etcd.meter()));
+        let admin = Admin::new(handle.clone(), Some(etcd.meter()));
         #[cfg(not(feature = "etcd"))]
-        let admin = Admin::new(handle.clone(), extras.zone, None);
+        let admin = Admin::new(handle.clone(), None);
         let routes = routes::router(admin, options.limits.http_body_bytes)
             .layer(axum::Extension(joining))
             .layer(axum::Extension(Arc::clone(&hosts)))
             .merge(services::router(handle, options, logins));
         #[cfg(feature = "etcd")]
         let routes = routes.merge(etcd::router(etcd.clone()));
-        let browsers = extras.browsers;
+        let browsers = options.browsers.clone();
         Self {
             node: handle.clone(),
-            exclusion: Exclusion(handle.watch_exclusion()),
+            exclusion: Exclusion(handle.internal().watch_exclusion()),
             audit: AuditLog::new(handle.clone()),
             access: Arc::new(Access {
                 node: options.node,
@@ -405,7 +399,7 @@ impl Visited {
             Ok(Some(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
         };
-        let (call, visited) = (self.front.node.begin_call(), Rc::clone(self));
+        let (call, visited) = (self.front.node.internal().begin_call(), Rc::clone(self));
         Box::pin(async move {
             let _call = call;
             let name = match visited.front.access.authorize(&claim, request.extensions_mut()).await
@@ -465,7 +459,7 @@ impl Visited {
             request.extensions_mut().insert(share);
         }
         request.extensions_mut().insert(self.visitor.clone());
-        let (call, routes) = (self.front.node.begin_call(), self.front.routes.clone());
+        let (call, routes) = (self.front.node.internal().begin_call(), self.front.routes.clone());
         Box::pin(async move {
             let _call = call;
             Ok(routes.call(request).await?.map(Body::new))

@@ -4,7 +4,6 @@
 use roadstead_backup::{Fault, Plan, persist};
 use roadstead_base::{api_types::Role, env::fs, restore::Progress};
 use roadstead_command::failure::Failure;
-use roadstead_config::Extras;
 use roadstead_node::{Data, Handle, NodeOptions, Restoring, reserve_group};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{GroupId, wire::body::Consistency};
@@ -25,9 +24,9 @@ const POLL: Duration = Duration::from_millis(100);
 pub(crate) struct Import(Option<([PathBuf; 2], Arc<Plan>)>);
 
 impl Import {
-    /// Reads the files that `extras` name, and closes the group until it has loaded them.
-    pub(crate) fn of(options: &NodeOptions, extras: &Extras) -> Result<Self, Failure> {
-        let Some(files) = extras.etcd.import.clone() else { return Ok(Self(None)) };
+    /// Reads the files that `options` name, and closes the group until it has loaded them.
+    pub(crate) fn of(options: &NodeOptions) -> Result<Self, Failure> {
+        let Some(files) = options.etcd.import.clone() else { return Ok(Self(None)) };
         let failure = |file: &Path, error: &dyn Display| {
             Failure::logged(1, &format!("{}: {error}", file.display()))
         };
@@ -94,7 +93,7 @@ async fn load(plan: &Arc<Plan>, target: &Restoring) -> Result<(), Fault> {
         plan.load(targets, &mut progress, RETRY_TIME, || ()).await?;
     }
     // The files stay until this member has applied all pieces.
-    target.handle.save(target.group, Consistency::Linearizable).await.map(drop)
+    target.handle.internal().save(target.group, Consistency::Linearizable).await.map(drop)
 }
 
 async fn leads(target: &Restoring) -> bool {

@@ -9,7 +9,7 @@ use roadstead_base::{
     env::Worker,
     state_machine::StateMachine,
 };
-use roadstead_config::{BackupSchedule, Extras, HostName, HostPort, Origin};
+use roadstead_config::{BackupSchedule, HostName, HostPort, Origin};
 use roadstead_node as node;
 use roadstead_node::{
     Factory, GroupError, GroupOptions, Handle, NodeOptions, Opened, StartError, nuraft::NuRaft,
@@ -17,18 +17,10 @@ use roadstead_node::{
 };
 use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Incarnation, NodeId, tenant::Domain};
-use std::{
-    net::SocketAddr, num::NonZero, sync::Arc, thread::available_parallelism, time::Duration,
-};
+use std::{net::SocketAddr, num::NonZero, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
 pub use roadstead_node::{Fatal, Group};
-
-/// Cores that the event loop, the storage thread and the applier keep busy under load.
-const OWN_CORES: usize = 2;
-/// The most threads that a node gives a pool by itself. One event loop feeds no more.
-const THREADS_DEFAULT_MAX: usize = 16;
-const COPY_BYTES_PER_SECOND: NonZero<u64> = NonZero::new(16 << 20).unwrap();
 
 /// A running node. Dropping it shuts the node down like [`Launcher::shutdown`], with a deadline of
 /// [`DROP_DEADLINE`].
@@ -58,13 +50,7 @@ impl Launcher {
 
     /// Prepares a node that [`LauncherBuilder::bind`] starts.
     pub fn builder(options: NodeOptions) -> LauncherBuilder {
-        LauncherBuilder {
-            options,
-            extras: Extras::default(),
-            nuraft: None,
-            probe: None,
-            replaces: None,
-        }
+        LauncherBuilder { options, nuraft: None, probe: None, replaces: None }
     }
 
     /// Returns the address that the node listens on.
@@ -114,7 +100,7 @@ impl Launcher {
         machine: impl Fn() -> M + Send + 'static,
     ) -> Result<Opened, GroupError> {
         let factory: Factory = Box::new(move || Box::new(machine()));
-        self.handle.open_group(options, Some(factory), self.request_timeout).await
+        self.handle.internal().open_group(options, Some(factory), self.request_timeout).await
     }
 
     /// Like [`Launcher::open_group`], for a service in [`NodeOptions::services`].
@@ -122,7 +108,7 @@ impl Launcher {
     /// # Errors
     /// Also fails if the service is not registered.
     pub async fn open_group_of_service(&self, options: GroupOptions) -> Result<Opened, GroupError> {
-        self.handle.open_group(options, None, self.request_timeout).await
+        self.handle.internal().open_group(options, None, self.request_timeout).await
     }
 
     /// Creates a replica of a group with this state machine, or reopens a stored one if `options`
@@ -217,7 +203,7 @@ impl Launcher {
 impl Drop for Launcher {
     fn drop(&mut self) {
         if self.thread.is_some() {
-            self.handle.shutdown_soon(DROP_DEADLINE);
+            self.handle.internal().shutdown_soon(DROP_DEADLINE);
             self.join();
         }
     }
@@ -225,9 +211,7 @@ impl Drop for Launcher {
 
 /// Configures a node before it starts. Created by [`Launcher::builder`].
 ///
-/// Programs build [`NodeOptions`], [`Timers`](roadstead_base::settings::Timers) and
-/// [`Limits`](roadstead_base::settings::Limits) with struct literals, which a further field would break. So a
-/// setting that they lack becomes a method of this type.
+/// Most methods set a field of [`NodeOptions`].
 ///
 /// ```
 /// # mod roadstead {
@@ -247,7 +231,6 @@ impl Drop for Launcher {
 #[must_use = "no node runs until `bind` is awaited"]
 pub struct LauncherBuilder {
     options: NodeOptions,
-    extras: Extras,
     nuraft: Option<NuRaft>,
     probe: Option<Arc<dyn Probe>>,
     replaces: Option<u128>,
@@ -268,14 +251,14 @@ impl LauncherBuilder {
     /// Allows a routing change although `group` still holds keys with this prefix. The keys remain,
     /// but only requests that name the group explicitly can reach them.
     pub fn abandon_keys(mut self, group: GroupId, prefix: impl Into<String>) -> Self {
-        self.extras.etcd.abandon_keys.push((group, prefix.into()));
+        self.options.etcd.abandon_keys.push((group, prefix.into()));
         self
     }
 
     /// Allows cross-origin (CORS) requests from these origins. Browser requests from any other
     /// origin, except the node's own, are rejected on every path.
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {
-        self.extras.browsers.origins.extend(origins);
+        self.options.browsers.origins.extend(origins);
         self
     }
 
@@ -283,42 +266,42 @@ impl LauncherBuilder {
     /// Without TLS, requests for other names get no loopback privileges, and pages under those
     /// names are not served.
     pub fn allow_hosts(mut self, hosts: impl IntoIterator<Item = HostName>) -> Self {
-        self.extras.browsers.hosts.extend(hosts);
+        self.options.browsers.hosts.extend(hosts);
         self
     }
 
     /// Advertises this address in etcd's member list instead of the listen address. An address set
     /// at run time overrides both.
     pub fn advertise(mut self, address: HostPort) -> Self {
-        self.extras.advertised = Some(address);
+        self.options.advertised = Some(address);
         self
     }
 
     /// Sets the node's failure domain, such as a rack. Placement spreads a group's replicas across
     /// zones.
     pub fn zone(mut self, zone: impl Into<String>) -> Self {
-        self.extras.zone = Some(zone.into());
+        self.options.zone = Some(zone.into());
         self
     }
 
     /// Gives a new cluster a catalog, which these nodes create at their first start. All nodes must
     /// name the same ones. A running cluster uses [`Handle::adopt_cluster`] instead.
     pub fn catalog(mut self, founders: impl IntoIterator<Item = NodeId>) -> Self {
-        self.extras.catalog.founders = founders.into_iter().collect();
+        self.options.catalog.founders = founders.into_iter().collect();
         self
     }
 
     /// Sets how long a node may be down before the catalog rebuilds its replicas elsewhere. The
     /// default is ten minutes.
     pub fn replace_after(mut self, time: Duration) -> Self {
-        self.extras.catalog.replace_after = time;
+        self.options.catalog.replace_after = time;
         self
     }
 
     /// Lets the host name `NAME.domain` select the tenant `NAME`. Set the same domain on all nodes:
     /// one without it serves the default group under those names.
     pub fn tenant_domain(mut self, domain: Domain) -> Self {
-        self.extras.tenant_domain = Some(domain);
+        self.options.tenant_domain = Some(domain);
         self
     }
 
@@ -326,7 +309,7 @@ impl LauncherBuilder {
     /// the voter with the highest priority, and a voter with priority 0 leads only if no other can.
     /// [`Handle::set_priority`] changes it at run time, also per group.
     pub fn priority(mut self, priority: u8) -> Self {
-        self.extras.priorities.node = priority;
+        self.options.priorities.node = priority;
         self
     }
 
@@ -334,7 +317,7 @@ impl LauncherBuilder {
     /// thread. State machines and PBFT signatures each get the same number, up to four. The default
     /// is the number of cores minus two, and at most 16.
     pub fn threads(mut self, threads: usize) -> Self {
-        self.extras.threads = Some(threads);
+        self.options.threads = Some(threads);
         self
     }
 
@@ -344,19 +327,19 @@ impl LauncherBuilder {
     /// By default, the budget is at most half of the cgroup's memory limit. If a process runs
     /// several nodes, give each its own budget.
     pub fn memory_bytes(mut self, bytes: u64) -> Self {
-        self.extras.memory_bytes = Some(bytes);
+        self.options.memory_bytes = Some(bytes);
         self
     }
 
     /// Limits the total rate at which this node sends data to new members. The default is 16 MiB/s.
     pub fn copy_bytes_per_second(mut self, bytes: NonZero<u64>) -> Self {
-        self.extras.copy_bytes_per_second = Some(bytes);
+        self.options.copy_bytes_per_second = bytes;
         self
     }
 
     /// Schedules periodic backups of all groups on this node.
     pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
-        self.extras.backup = Some(schedule);
+        self.options.backup = Some(schedule);
         self
     }
 
@@ -370,12 +353,6 @@ impl LauncherBuilder {
     #[doc(hidden)]
     pub fn probe(self, probe: Arc<dyn Probe>) -> Self {
         Self { probe: Some(probe), ..self }
-    }
-
-    /// With all that a configuration can say.
-    #[doc(hidden)]
-    pub fn with(self, extras: Extras) -> Self {
-        Self { extras, ..self }
     }
 
     /// Opens the data directory, its groups and the groups in the options, then listens on `addr`,
@@ -418,33 +395,22 @@ async fn run(builder: LauncherBuilder, opened: oneshot::Sender<Started>) -> Resu
 
 /// Returns the node's handle, address and store id, and what runs it.
 async fn open(
-    LauncherBuilder { mut options, mut extras, nuraft, probe, replaces }: LauncherBuilder,
+    LauncherBuilder { mut options, nuraft, probe, replaces }: LauncherBuilder,
 ) -> Result<(Handle, SocketAddr, u128, impl Future<Output = Result<(), Fatal>>), StartError> {
     node::offline::use_restored_cluster_id(&mut options);
     if let Some(store) = replaces {
         node::replace_store(&options, store)?;
     }
-    crate::memory::apply_budget(&mut options, &extras);
-    let schedule = match extras.backup.take() {
+    crate::memory::apply_budget(&mut options);
+    let schedule = match options.backup.take() {
         Some(plan) => Some(node::keep_schedule(plan, &options)?),
         None => None,
     };
-    let listeners = std::mem::take(&mut extras.listeners);
-    let threads = extras.threads.unwrap_or_else(|| {
-        let cores = available_parallelism().map_or(1, NonZero::get);
-        cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
-    });
-    let copy_bytes_per_second = extras.copy_bytes_per_second.unwrap_or(COPY_BYTES_PER_SECOND);
-    let (zone, priorities) = (extras.zone.clone(), std::mem::take(&mut extras.priorities));
-    let catalog = extras.catalog.clone();
-    let resources = node::Resources { threads, copy_bytes_per_second, zone, priorities, catalog };
     #[cfg(feature = "http")]
-    let serve =
-        |handle: &_, options: &mut _| Some(crate::front::serve(handle, options, extras, threads));
+    let serve = |handle: &_, options: &mut _| Some(crate::front::serve(handle, options));
     #[cfg(not(feature = "http"))]
     let serve = |_: &_, _: &mut _| None;
-    let (node, handle) =
-        node::open_probed(probe, options, &listeners, resources, nuraft, serve).await?;
+    let (node, handle) = node::open_probed(probe, options, nuraft, serve).await?;
     let started = schedule.map(|start| start(handle.clone())).transpose();
     started.map_err(|source| StartError::System { what: "start the backup thread", source })?;
     Ok((handle, node.local_addr(), node.store_id(), node.run()))

@@ -4,28 +4,28 @@ use roadstead_base::{
     env,
     memory::{self, Fitted},
 };
-use roadstead_config::{Extras, cgroup::MemoryLimit};
+use roadstead_config::cgroup::MemoryLimit;
 use roadstead_node::NodeOptions;
 use tracing::{info, warn};
 
-pub(crate) fn apply_budget(options: &mut NodeOptions, extras: &Extras) {
-    if let Some(fitted) = fit(options, extras) {
+pub(crate) fn apply_budget(options: &mut NodeOptions) {
+    if let Some(fitted) = fit(options) {
         options.limits = fitted.limits;
         options.engines.set_sizes(fitted.databases);
     }
 }
 
-fn fit(options: &NodeOptions, extras: &Extras) -> Option<Fitted> {
+fn fit(options: &NodeOptions) -> Option<Fitted> {
     let peers = options.peers.len() as u64;
     // A simulation must not depend on the machine that runs it.
     let limit = env::simulator().is_none().then(|| MemoryLimit::read("/".as_ref())).flatten();
     let usual = memory::bound(&options.limits, peers);
     let derived =
-        limit.map(|it| it.budget(usual.replication + usual.databases, extras.cgroup_nodes));
-    let budget = extras.memory_bytes.or(derived)?;
+        limit.map(|it| it.budget(usual.replication + usual.databases, options.cgroup_nodes));
+    let budget = options.memory_bytes.or(derived)?;
     let fitted = memory::fit(&options.limits, peers, budget);
     let (memory_bytes, cgroup_limit) = (fitted.bytes, limit.map(MemoryLimit::bytes));
-    match extras.memory_bytes {
+    match options.memory_bytes {
         Some(_) if memory_bytes > budget => {
             warn!(
                 "memory_bytes is {budget}, but the node needs at least {memory_bytes} bytes; \

@@ -7,7 +7,7 @@
 
 use crate::launcher::Launcher;
 use roadstead_command::{block_on, failure::Failure, signals::Stop};
-use roadstead_config::{Extras, NodeConfig};
+use roadstead_config::NodeConfig;
 use roadstead_node::{Data, NodeOptions};
 use sd_notify::NotifyState;
 use std::{io::Read, path::PathBuf, thread, time::Duration};
@@ -15,42 +15,41 @@ use tokio::sync::oneshot;
 use tracing::info;
 
 /// Prepares the data directory, which may take long, and completes the configuration.
-type Prepare<'a> = &'a dyn Fn(&mut NodeConfig, &mut Extras) -> Result<(), Failure>;
+type Prepare<'a> = &'a dyn Fn(&mut NodeConfig) -> Result<(), Failure>;
 
 /// Runs the node of this configuration to its end. It records into the folder `trace`.
 pub fn serve(
     mut config: NodeConfig,
-    mut extras: Extras,
     prepare: Option<Prepare<'_>>,
     trace: Option<PathBuf>,
     exit_with_stdin: bool,
 ) -> Result<(), Failure> {
-    extras.cgroup_nodes.get_or_insert(std::num::NonZero::<u64>::MIN);
+    config.cgroup_nodes.get_or_insert(std::num::NonZero::<u64>::MIN);
     if let Some(prepare) = prepare {
-        let _probes = block_on(serve_probes(config.clone(), extras.clone()))?;
-        prepare(&mut config, &mut extras)?;
+        let _probes = block_on(serve_probes(config.clone()))?;
+        prepare(&mut config)?;
     }
     let options = NodeOptions { trace, ..NodeOptions::from(config) };
-    block_on(run(options, extras, exit_with_stdin))
+    block_on(run(options, exit_with_stdin))
 }
 
 /// A node without data, groups or peers on the same addresses. It is live but not ready, and tells
 /// clients that their group is unavailable.
-async fn serve_probes(config: NodeConfig, extras: Extras) -> Result<Launcher, Failure> {
+async fn serve_probes(config: NodeConfig) -> Result<Launcher, Failure> {
     let (listen, groups, peers) = (config.listen, Vec::new(), Default::default());
     let options = NodeOptions { data: Data::Memory, groups, peers, ..config.into() };
-    let started = Launcher::builder(options).with(extras).bind(listen).await;
+    let started = Launcher::builder(options).bind(listen).await;
     let launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     notify(NotifyState::Ready);
     Ok(launcher)
 }
 
-async fn run(options: NodeOptions, extras: Extras, exit_with_stdin: bool) -> Result<(), Failure> {
+async fn run(options: NodeOptions, exit_with_stdin: bool) -> Result<(), Failure> {
     let mut stop = Stop::listen()?;
     let (node, listen, deadline) = (options.node, options.listen, options.timers.shutdown);
     #[cfg(feature = "etcd")]
-    let import = crate::import::Import::of(&options, &extras)?;
-    let started = Launcher::builder(options).with(extras).bind(listen).await;
+    let import = crate::import::Import::of(&options)?;
+    let started = Launcher::builder(options).bind(listen).await;
     let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     notify(NotifyState::Ready);

@@ -55,7 +55,6 @@ impl<'de, T: FromStr> Deserialize<'de> for Number<T> {
 
 /// Refuses a genesis of `contract` that names an account twice, in two spellings: one balance
 /// would be dropped. It is for new groups. One that has begun with such a text must go on opening.
-#[doc(hidden)]
 pub fn check_new_genesis(service: &str, text: &str) -> Result<(), String> {
     let table = DeTable::parse(text).ok().filter(|_| service == "contract");
     let balances = table.as_ref().and_then(|table| table.get_ref().get("balances"));

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, ops::Range};
 /// Says that the store holds the state. No service has this key.
 const WRITTEN: &[u8] = b"\0";
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Initial {
     items: BTreeMap<Bytes, Bytes>,
     is_written: bool,
@@ -18,6 +18,11 @@ impl Initial {
     pub(super) fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.is_written = state.get(WRITTEN)?.is_some();
         Ok(())
+    }
+
+    #[cfg(feature = "evm")]
+    pub(super) const fn is_written(&self) -> bool {
+        self.is_written
     }
 
     /// What queries read.

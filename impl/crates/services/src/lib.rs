@@ -20,7 +20,6 @@ mod genesis;
 mod initial;
 pub mod ledger;
 
-#[doc(hidden)]
 pub use genesis::check_new_genesis;
 pub use roadstead_base::call::Call;
 #[doc(inline)]
@@ -39,7 +38,6 @@ pub const SERVICES: &[(&str, Make)] = &[
 ];
 
 /// What a build with these services lacks; it stands behind the names of services in errors.
-#[doc(hidden)]
 pub fn lacking(services: &[(&str, Make)]) -> &'static str {
     if services.iter().any(|(name, _)| *name == "contract") {
         ""
@@ -62,13 +60,11 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The service's name, if there is such a service.
-#[doc(hidden)]
 pub fn known(name: &str) -> Option<&'static str> {
     names().find(|known| *known == name)
 }
 
 /// What [`known`] knows, for error messages.
-#[doc(hidden)]
 pub fn allowed() -> String {
     allowed_among(SERVICES)
 }

@@ -26,7 +26,6 @@ impl Certified {
 impl Shard {
     /// The client on this connection has shown a certificate. `prefix` gives the first bytes of the
     /// commands that name its user.
-    #[doc(hidden)]
     pub fn certify(&mut self, conn: ConnId, prefix: impl FnOnce() -> Bytes) {
         self.ctx.requests.certified.0.entry(conn).or_insert_with(prefix);
     }

@@ -43,7 +43,6 @@ impl Shard {
     }
 
     /// The states of all groups together have shrunk to so many bytes: the logs follow.
-    #[doc(hidden)]
     pub fn state_shrank(&mut self, now: Millis, bytes: u64) {
         self.ctx.space.state_shrank(now, bytes);
         self.check_all_sleepers();

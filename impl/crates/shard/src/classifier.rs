@@ -13,7 +13,8 @@ pub(crate) struct Classifier {
     makes_room: Predicate,
     is_renewal: Predicate,
     is_for_nodes: Predicate,
-    required_features: fn(&[u8]) -> u64,
+    has_own_size_limit: Predicate,
+    prelude: fn(&[u8], bool) -> Option<bytes::Bytes>,
     pub(crate) clock: Option<fn(u64) -> bytes::Bytes>,
     pub(crate) timed: Option<Timed>,
 }
@@ -24,7 +25,8 @@ impl Classifier {
             makes_room: machine.makes_room(),
             is_renewal: machine.is_renewal(),
             is_for_nodes: machine.is_for_nodes(),
-            required_features: machine.required_features(),
+            has_own_size_limit: machine.has_own_size_limit(),
+            prelude: machine.prelude(),
             clock: machine.clock(),
             timed: machine.timed(),
         }
@@ -52,12 +54,15 @@ impl Classifier {
         restore::is_begin(request) || ask(self.is_for_nodes, request).unwrap_or(true)
     }
 
-    /// The feature bits that all members need for a command.
-    pub(crate) fn required_features(self, command: &[u8]) -> u64 {
-        if restore::is_message(command) {
-            return restore::required_features(command);
-        }
-        ask(self.required_features, command).unwrap_or(u64::MAX)
+    /// The command that the state machine wants right before this one.
+    pub(crate) fn prelude(self, command: &[u8], is_first: bool) -> Option<bytes::Bytes> {
+        catch_unwind(|| (self.prelude)(command, is_first)).ok()?
+    }
+
+    /// Whether the node that built a command has checked its size, in place of `max_entry_bytes`.
+    pub(crate) fn has_own_size_limit(self, command: &[u8]) -> bool {
+        restore::has_own_size_limit(command)
+            || ask(self.has_own_size_limit, command).unwrap_or(false)
     }
 }
 

@@ -5,7 +5,6 @@ use crate::{Shard, context::Context, timers::Millis};
 use roadstead_spec::{
     GroupId, NodeId,
     clock::{self, JumpFilter, Reading, SETTLE_MS},
-    wire::body::FEATURE_CLOCKS,
 };
 use std::collections::BTreeMap;
 
@@ -13,7 +12,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Clocks {
     filter: JumpFilter,
     /// Each node's last time, and when it arrived. Delay only makes a clock seem earlier.
-    reported: BTreeMap<NodeId, (u64, Millis)>,
+    pub(crate) reported: BTreeMap<NodeId, (u64, Millis)>,
 }
 
 impl Clocks {
@@ -52,11 +51,6 @@ impl Context {
         Some(time.saturating_add(self.now.since(*arrived)))
     }
 
-    /// What this node's heartbeat reports to a peer.
-    pub(crate) fn clock_for(&self, peer: NodeId) -> Option<u64> {
-        self.clock_of(self.options.node).filter(|_| self.peers.features.has(peer, FEATURE_CLOCKS))
-    }
-
     /// A group's time, in seconds since 1970. `None` until a quorum has been heard.
     pub(crate) fn quorum_time(
         &self,
@@ -65,11 +59,7 @@ impl Context {
         is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
     ) -> Option<u64> {
         let clocks = voters.filter_map(|node| Some((node, self.clock_of(node)?))).collect();
-        let cannot_report = |node| {
-            self.peers.legacy.carries(group, node)
-                || (self.peers.links.contains(&node)
-                    && !self.peers.features.has(node, FEATURE_CLOCKS))
-        };
+        let cannot_report = |node| self.peers.legacy.carries(group, node);
         Some(clock::quorum_time(&clocks, cannot_report, is_quorum)? / 1_000)
     }
 }

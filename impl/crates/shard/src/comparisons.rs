@@ -23,7 +23,7 @@ use super::{
 };
 use alarms::Alarms;
 use roadstead_applier::{GroupKey, SliceDigest};
-use roadstead_base::api_types::NamedAlarm;
+use roadstead_base::api_types::Alarm;
 use roadstead_spec::{
     Index, NodeId,
     wire::{ExtendedHeader, WireError, body::Comparison},
@@ -62,7 +62,7 @@ struct Compared {
 
 impl Shard {
     /// The alarms of states that differ.
-    pub fn corruptions(&self) -> Vec<NamedAlarm> {
+    pub fn corruptions(&self) -> Vec<Alarm> {
         let mut all = Vec::new();
         for (key, compared) in &self.comparisons.groups {
             let known = all.len();

@@ -1,9 +1,10 @@
 //! Hands what the disk, the applier and the log reader have finished to the group that asked for
 //! it, if that incarnation is still here.
 
-use super::{Lifecycle, LogRead, Rejection, Response, Shard, slot::Phase};
+use super::{Lifecycle, LogRead, Rejection, Shard, slot::Phase};
 use roadstead_applier::{Done, GroupKey, JobName, Outcome};
-use roadstead_spec::{EntryId, Incarnation, outbox::Ticket};
+use roadstead_base::outcome;
+use roadstead_spec::{Incarnation, outbox::Ticket};
 use roadstead_store::{entry::Entry, prefix::Local, submission::Completion};
 
 impl Shard {
@@ -24,15 +25,14 @@ impl Shard {
         match done {
             Done::Checkpoint { durable } => self.checkpointed(durable),
             Done::Group(key, Outcome::Answered { id, answer, applied }) => {
-                let EntryId { index: applied, term } = applied;
-                self.answered(key, id, Response::Answered { applied, term, answer });
+                self.answered(key, id, outcome::Outcome::of_query(applied, answer));
             }
             Done::Group(key, Outcome::Behind { id, .. }) => {
-                self.answered(key, id, Response::Rejected(Rejection::DeadlineExceeded))
+                self.answered(key, id, Rejection::DeadlineExceeded.into())
             }
             Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) }) => {
                 let rejection = Rejection::GroupFailed(reason.to_string());
-                self.answered(key, id, Response::Rejected(rejection));
+                self.answered(key, id, rejection.into());
             }
             Done::Group(key, Outcome::Corrupt { at }) => self.marked_corrupt(key, at),
             Done::Group(key, Outcome::Digested { round, digest, error }) => {

@@ -109,19 +109,6 @@ impl Trouble {
         }
     }
 
-    /// What it means for the group's health.
-    #[doc(hidden)]
-    pub const fn fault(self) -> Fault {
-        match self {
-            Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag => Fault::Lagging,
-            Self::Recovering => Fault::Recovering,
-            Self::Restoring => Fault::Restoring,
-            Self::Removed => Fault::Removed,
-            Self::Failed | Self::NuRaft => Fault::Failed,
-            Self::FollowsNuRaft => Fault::FollowsNuRaft,
-        }
-    }
-
     /// Returns whether the member participates in its group, and is only lagging.
     pub const fn is_lag(self) -> bool {
         matches!(self, Self::DiskStalled | Self::DiskFull | Self::StateMachine | Self::Lag)
@@ -130,6 +117,22 @@ impl Trouble {
     /// Whether the member is working, but the whole group rejects clients.
     pub const fn is_closure(self) -> bool {
         matches!(self, Self::Restoring | Self::FollowsNuRaft)
+    }
+}
+
+impl From<Trouble> for Fault {
+    /// What it means for the group's health.
+    fn from(trouble: Trouble) -> Self {
+        match trouble {
+            Trouble::DiskStalled | Trouble::DiskFull | Trouble::StateMachine | Trouble::Lag => {
+                Self::Lagging
+            }
+            Trouble::Recovering => Self::Recovering,
+            Trouble::Restoring => Self::Restoring,
+            Trouble::Removed => Self::Removed,
+            Trouble::Failed | Trouble::NuRaft => Self::Failed,
+            Trouble::FollowsNuRaft => Self::FollowsNuRaft,
+        }
     }
 }
 

@@ -24,11 +24,11 @@ use super::{
     transfers::Transfers,
 };
 use crate::trace::Keeper;
-use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_applier::TransferId;
 use roadstead_base::settings;
 use roadstead_base::{
+    answer::Answer,
     keys::Keyring,
     outcome::Outcome,
     response::{Rejection, Response},
@@ -39,7 +39,7 @@ use roadstead_spec::{
     raft::{Effect, ReadId},
     wire::{
         Lane, WireError,
-        body::{FEATURE_ROUTING, ForwardResponse, PayloadSpan, Route},
+        body::{ForwardResponse, PayloadSpan, Route},
     },
 };
 use roadstead_store::{Entry, pool::Pool, stats::Histogram};
@@ -138,7 +138,7 @@ pub(crate) struct Context {
     pub(crate) actions: Vec<Action>,
     pub(crate) spans: Vec<PayloadSpan>,
     pub(crate) entry_lists: Pool<Entry>,
-    pub(crate) answer_lists: Pool<(Index, Bytes)>,
+    pub(crate) answer_lists: Pool<(Index, Answer)>,
     /// Records what happens.
     pub(crate) records: Keeper,
     rng: StdRng,
@@ -318,9 +318,7 @@ impl Context {
                     };
                 let term = match (&response, reason) {
                     (Response::Answered { term, .. }, _) => *term,
-                    (_, Some(reason)) if self.peers.features.has(node, FEATURE_ROUTING) => {
-                        Term(reason.code().into())
-                    }
+                    (_, Some(reason)) => Term(reason.code().into()),
                     _ => Term(0),
                 };
                 let outcome = response.as_wire(&self.options.addresses);

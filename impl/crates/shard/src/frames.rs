@@ -62,7 +62,7 @@ impl Shard {
         self.ctx.reports.counters.frames_received += 1;
         let decoded = match header.message_type {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
-            MessageType::ForwardResponse => self.forward_response(peer, &header, &frame, local),
+            MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
             MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
             _ => self.group_frame(peer, &header, &frame, local),
         };
@@ -185,7 +185,6 @@ impl Shard {
 
     fn forward_response(
         &mut self,
-        peer: NodeId,
         header: &ExtendedHeader,
         frame: &Frame,
         local: Local,
@@ -193,7 +192,7 @@ impl Shard {
         let (_, response) = ForwardResponse::decode(header, &frame.body)?;
         if response.origin_boot == self.ctx.options.boot {
             let outcome = Response::from_wire(response.outcome, &frame.body);
-            let outcome = self.ctx.peers.outcome_from(peer, header, outcome);
+            let outcome = Outcome::from_peer(outcome, header);
             self.leader_answered(local, response.request, outcome);
         }
         Ok(())
@@ -277,8 +276,7 @@ impl Shard {
         let slot = slot.filter(|slot| !slot.is_removed()).ok_or(Rejection::NoSuchGroup)?;
         let commit = slot.running().map(|running| running.member().extent().commit);
         let applied = commit.ok_or_else(|| slot.rejection())?;
-        let answer =
-            self.pbft(group).and_then(|it| postcard::to_allocvec(&it.for_clients(&self.ctx)).ok());
+        let answer = self.pbft(group).and_then(|it| postcard::to_allocvec(&it.for_clients()).ok());
         Ok(Response::Answered { applied, term: Term(0), answer: answer.unwrap_or_default().into() })
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Growth {
 impl Growth {
     /// Whether the disk can take so many more bytes of a write.
     pub(crate) fn admits(&self, bytes: u64, may_use_reserve: bool) -> bool {
-        self.fits(self.admitted + bytes, if may_use_reserve { 2 } else { 1 })
+        self.fits(0, self.admitted + bytes, if may_use_reserve { 2 } else { 1 })
     }
 
     /// Whether the applier may write `plain` bytes, and `rewritten` more than it is charged for.
@@ -42,12 +42,17 @@ impl Growth {
             1.. => 4,
             0 => 8,
         };
-        self.fits(self.applying + plain + rewritten, divisor)
+        self.fits(plain, self.applying + rewritten, divisor)
     }
 
     /// Whether these bytes leave the reserve, divided by `divisor`.
-    fn fits(&self, bytes: u64, divisor: u64) -> bool {
-        self.disk.as_ref().is_none_or(|it| bytes + it.reserve().bytes() / divisor <= it.bytes())
+    fn fits(&self, plain: u64, rewritten: u64, divisor: u64) -> bool {
+        self.disk.as_ref().is_none_or(|disk| {
+            // Plain bytes have passed through the log, so they come no faster than the looks expect.
+            let free =
+                if rewritten > 0 { disk.bytes_before_writing(rewritten) } else { disk.bytes() };
+            plain + rewritten + disk.reserve().bytes() / divisor <= free
+        })
     }
 }
 

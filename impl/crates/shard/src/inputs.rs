@@ -25,9 +25,6 @@ impl Shard {
                 }
                 self.ctx.records.linked(linked);
             }
-            Input::Introduced { peer, features } => {
-                self.ctx.peers.features.announced.insert(peer, features);
-            }
             Input::PeerUp(peer) => {
                 self.ctx.peers.links.insert(peer);
                 self.ctx.peers.nodes.liveness.doubt(peer);

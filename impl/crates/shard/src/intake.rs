@@ -29,10 +29,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     GroupId, Index,
-    wire::{
-        ENTRY_BYTES_MAX,
-        body::{Consistency, FEATURE_FORMAT_3},
-    },
+    wire::{ENTRY_BYTES_MAX, body::Consistency},
 };
 use std::collections::VecDeque;
 
@@ -67,6 +64,8 @@ pub(crate) struct Intake {
     pub(crate) read: Meter,
     /// The last time that was queued for the state machine's clock.
     time: Option<u64>,
+    /// Whether a client's write was admitted.
+    has_written: bool,
 }
 
 impl Intake {
@@ -92,6 +91,7 @@ impl Intake {
             written,
             read,
             time: None,
+            has_written: false,
         }
     }
 
@@ -129,11 +129,7 @@ impl Intake {
             ));
         }
         let is_write = !matches!(request.operation, Operation::Query { .. });
-        // The node that built such a command has checked it against its own request limits.
-        let is_exempt = || {
-            self.classifier.is_for_nodes(bytes)
-                && self.classifier.required_features(bytes) == FEATURE_FORMAT_3
-        };
+        let is_exempt = || self.classifier.has_own_size_limit(bytes);
         let is_too_large = (bytes.len() > limits.max_entry_bytes && !is_exempt())
             || request.bytes() > ENTRY_BYTES_MAX as usize;
         (is_write && is_too_large).then(|| Rejection::too_large(limits))
@@ -195,6 +191,9 @@ impl Intake {
         time: impl FnOnce(&Context) -> Option<u64>,
     ) -> Option<Rejection> {
         let is_write = !matches!(request.operation, Operation::Query { .. });
+        if is_write && !matches!(request.reply, ReplyTo::Nobody) {
+            self.queue_prelude(ctx, request);
+        }
         let clock = self.classifier.clock.filter(|_| is_write)?;
         let Some(time) = time(ctx) else { return Some(Rejection::NotLeader { leader: None }) };
         let is_machines = matches!(request.reply, ReplyTo::Nobody);
@@ -205,6 +204,16 @@ impl Intake {
             self.admit(ctx, machine_request(ctx, clock(time)), None);
         }
         None
+    }
+
+    /// Queues what the state machine wants before a client's write. It does not expire before that.
+    fn queue_prelude(&mut self, ctx: &mut Context, write: &Request) {
+        let is_first = !std::mem::replace(&mut self.has_written, true);
+        if let Some(command) = self.classifier.prelude(write.operation.for_machine(), is_first) {
+            let mut prelude = machine_request(ctx, command);
+            prelude.deadline = prelude.deadline.max(write.deadline);
+            self.admit(ctx, prelude, None);
+        }
     }
 
     /// Queues a request, or answers it with `rejection` if there is one. A stale read runs as soon
@@ -326,12 +335,12 @@ impl Intake {
         reply: ReplyTo,
         bytes: usize,
         since: Millis,
-        response: Response,
+        outcome: Outcome,
     ) {
         ctx.reports.counters.writes += 1;
         ctx.reports.latencies.writes.record(ctx.lasted(since));
         self.written.record(ctx.now, ctx.lasted(since));
-        self.finish(ctx, reply, bytes, Outcome::from_applier(response));
+        self.finish(ctx, reply, bytes, outcome);
     }
 
     /// Answers a write of `bytes` whose outcome this node cannot learn.

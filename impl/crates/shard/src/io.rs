@@ -151,13 +151,6 @@ pub enum Input {
         /// In order.
         frames: Vec<roadstead_base::frame::Frame>,
     },
-    /// What a peer understands, by the feature bits of its hello.
-    Introduced {
-        /// The peer.
-        peer: NodeId,
-        /// The bits.
-        features: u64,
-    },
     /// The connection to a peer stands.
     PeerUp(NodeId),
     /// A connection with a peer was negotiated, whichever side dialled; before anything that it

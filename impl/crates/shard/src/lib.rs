@@ -28,7 +28,6 @@ mod completions;
 mod condition;
 mod context;
 mod disk;
-mod features;
 mod forwards;
 mod frames;
 mod gates;

@@ -10,7 +10,7 @@ use roadstead_spec::{
     raft::Goal,
     trace::Dispatched,
     wire::{
-        ExtendedHeader, FEATURE_HISTORY, StoreId,
+        ExtendedHeader, StoreId,
         body::{Address, Members, Route},
     },
 };
@@ -85,23 +85,6 @@ impl Shard {
         self.ctx.peers.stores.insert(node, store);
     }
 
-    /// A peer ran release 0.1 when it was met last. That holds until its next hello.
-    pub fn set_met_as_0_1(&mut self, node: NodeId) {
-        self.ctx.peers.features.met_as_0_1.insert(node);
-    }
-
-    /// These peers had an earlier data format when they were met last. That holds until their next
-    /// hello.
-    pub fn set_met_before_format_3(&mut self, nodes: impl IntoIterator<Item = NodeId>) {
-        self.ctx.peers.features.met_before_format_3.extend(nodes);
-    }
-
-    /// Lets a quorum use all commands before it has met the other members.
-    #[doc(hidden)]
-    pub fn set_restored_cluster(&mut self, is_restored: bool) {
-        self.ctx.peers.features.is_restored_cluster = is_restored;
-    }
-
     /// These addresses go to all peers that are connected, and to each one that connects.
     pub fn share_addresses(&mut self, addresses: Vec<(NodeId, Address)>) {
         self.addresses = addresses;
@@ -130,7 +113,7 @@ impl Shard {
         }
         let counts = |(node, _): &(NodeId, _)| *node != to && self.ctx.peers.counted.contains(node);
         let stores = Vec::from_iter(self.ctx.peers.stores.clone().into_iter().filter(counts));
-        if !stores.is_empty() && self.ctx.peers.features.has(to, FEATURE_HISTORY) {
+        if !stores.is_empty() {
             self.ctx.send_members(&route, &Members::Stores(stores));
         }
     }

@@ -12,7 +12,7 @@ use roadstead_spec::{
     quiet::{Epoch, Liveness, Message},
     wire::{
         Lane,
-        body::{FEATURE_QUIET, QuietBody, Route},
+        body::{QuietBody, Route},
     },
 };
 use std::collections::BTreeMap;
@@ -65,9 +65,8 @@ impl Context {
     }
 
     pub(crate) fn send_quiet(&mut self, route: &Route, message: Option<Message>) {
-        if self.peers.links.contains(&route.to) && self.peers.features.has(route.to, FEATURE_QUIET)
-        {
-            let clock = self.clock_for(route.to).filter(|_| message.is_none());
+        if self.peers.links.contains(&route.to) {
+            let clock = self.clock_of(self.options.node).filter(|_| message.is_none());
             let body = QuietBody { epoch: self.peers.nodes.liveness.epoch(), message, clock };
             encoded(body.encode(route, self.frames.to(route.to, Lane::Control)));
         }

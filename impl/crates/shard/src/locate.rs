@@ -17,7 +17,7 @@ use roadstead_base::settings::HostPort;
 use roadstead_spec::{
     NodeId,
     pbft::epoch::vouched_version,
-    wire::body::{Address, FEATURE_REJOIN, Locate, Located, Members, Route},
+    wire::body::{Address, Locate, Located, Members, Route},
 };
 use roadstead_store::Local;
 use std::collections::BTreeMap;
@@ -153,9 +153,7 @@ impl Shard {
     }
 
     fn send_in(&mut self, group: Local, to: NodeId, message: &Members) {
-        if let Some(slot) = self.slot_at(group)
-            && self.ctx.peers.features.has(to, FEATURE_REJOIN)
-        {
+        if let Some(slot) = self.slot_at(group) {
             let (group, incarnation) = (slot.record.group, slot.key.incarnation);
             let route = Route { from: self.ctx.options.node, to, group, incarnation };
             self.ctx.send_members(&route, message);

@@ -10,7 +10,6 @@ use super::{
 };
 use roadstead_applier::{GroupKey, QueryId, Work};
 use roadstead_base::{
-    answer_limit,
     flow::{Quota, Usage},
     response::Rejection,
 };
@@ -83,7 +82,6 @@ impl Context {
             ReplyTo::Local(token) => self.requests.queries.limits.get(&token).copied(),
             _ => Some(u64::from(ENTRY_BYTES_MAX)),
         };
-        let query = answer_limit::attach(bytes_max, bytes);
-        self.out.job(key, Work::Query { id, min_applied: Index(0), query });
+        self.out.job(key, Work::Query { id, min_applied: Index(0), query: bytes, bytes_max });
     }
 }

@@ -11,19 +11,16 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     frame::Frame,
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     wire::{
         ExtendedHeader, Lane, WireError,
-        body::{
-            self, ClientResponse, FEATURE_ROUTING, FEATURE_USERS, ForwardResponse, Purpose, Relay,
-            RelayKind, Route, Routing,
-        },
+        body::{self, ClientResponse, ForwardResponse, Purpose, Relay, RelayKind, Route, Routing},
     },
 };
-use std::collections::BTreeMap;
 
 /// Surveys that one turn answers. Each may look at thousands of groups.
 const SURVEYS_MAX: usize = 16;
@@ -34,21 +31,13 @@ pub struct Hop {
     peer: NodeId,
     kind: RelayKind,
     purpose: Option<Purpose>,
-    required: u64,
     is_renewal: bool,
 }
 
 impl Hop {
     /// A plain request.
     pub const fn new(peer: NodeId, kind: RelayKind) -> Self {
-        Self { peer, kind, purpose: None, required: 0, is_renewal: false }
-    }
-
-    /// The same for a command that requires these features. A peer that lacks them would propose it
-    /// unchecked.
-    #[must_use]
-    pub const fn requiring(self, required: u64) -> Self {
-        Self { required, ..self }
+        Self { peer, kind, purpose: None, is_renewal: false }
     }
 
     /// Marks a lease renewal, which may exceed its group's quota of forwarded requests.
@@ -57,7 +46,7 @@ impl Hop {
         Self { is_renewal, ..self }
     }
 
-    /// The same with a purpose, for a peer with [`FEATURE_ROUTING`].
+    /// The same with a purpose.
     #[must_use]
     pub const fn with(self, purpose: Purpose) -> Self {
         Self { purpose: Some(purpose), ..self }
@@ -83,24 +72,6 @@ impl Shard {
     /// Peers that ask for [`Relay::USERS`] reach this group.
     pub fn set_users_group(&mut self, group: GroupId) {
         self.users_group = Some(group);
-    }
-
-    /// The peers whose release is known, and whether each has [`FEATURE_USERS`].
-    pub fn peers_met(&self) -> BTreeMap<NodeId, bool> {
-        let Context { peers, options, .. } = &self.ctx;
-        let met = options
-            .addresses
-            .keys()
-            .copied()
-            .filter(|it| *it != options.node && peers.features.is_known(*it));
-        met.map(|peer| (peer, !self.ctx.peers.features.may_lack(peer, FEATURE_USERS))).collect()
-    }
-
-    /// The peers that last ran an earlier release, and have not connected since this node started.
-    #[doc(hidden)]
-    pub fn absent_old_peers(&self) -> Vec<NodeId> {
-        let features = &self.ctx.peers.features;
-        features.met_before_format_3.iter().copied().filter(|it| !features.is_known(*it)).collect()
     }
 
     /// Whether frames can be sent to a peer.
@@ -265,7 +236,7 @@ impl Shard {
         if let Response::Committed { index, .. } = response {
             self.ctx.requests.relayed.note(asked.group, index, self.ctx.now);
         }
-        let outcome = self.ctx.peers.outcome_from(peer, header, response);
+        let outcome = Outcome::from_peer(response, header);
         self.ctx.reply(asked.group, asked.reply, outcome);
         Ok(())
     }
@@ -275,18 +246,13 @@ impl Context {
     /// Hands a request to a peer. An answer from before `floor` is refused.
     pub(crate) fn relay(
         &mut self,
-        Hop { peer: to, kind, purpose, required, is_renewal }: Hop,
+        Hop { peer: to, kind, purpose, is_renewal }: Hop,
         (group, incarnation): (GroupId, Option<Incarnation>),
         request: &Request,
         floor: Index,
     ) -> Result<(), Rejection> {
-        if !self.peers.can_relay_to(to, kind)
-            || (purpose.is_some() && !self.peers.features.has(to, FEATURE_ROUTING))
-        {
+        if !self.peers.links.contains(&to) {
             return Err(Rejection::NoSuchGroup);
-        }
-        if self.peers.features.may_lack(to, required) {
-            return Err(crate::features::too_old(to));
         }
         let operation = match &request.operation {
             Operation::Write(command) => body::Operation::Write(command),

@@ -1,9 +1,7 @@
 //! Hands each request to its group, and answers those that no group holds any more: queries that
 //! the applier has done, and forwarded writes whose answer will not come.
 
-use super::{
-    Operation, Rejection, ReplyTo, Request, Response, Shard, member::Origin, queries::Asked,
-};
+use super::{Operation, Rejection, ReplyTo, Request, Shard, member::Origin, queries::Asked};
 use roadstead_applier::{GroupKey, QueryId};
 use roadstead_base::{
     outcome::{Outcome, Reason},
@@ -75,7 +73,7 @@ impl Shard {
         self.dirty = dirty;
     }
 
-    pub(super) fn answered(&mut self, key: GroupKey, id: QueryId, response: Response) {
+    pub(super) fn answered(&mut self, key: GroupKey, id: QueryId, outcome: Outcome) {
         let Some(Asked { reply, since, .. }) = self.ctx.requests.queries.remove(id) else { return };
         let slot = self.slots.get_mut(key.local.0 as usize).and_then(Option::as_mut);
         let group = slot.as_ref().map_or(GroupId::DEFAULT, |slot| slot.record.group);
@@ -85,6 +83,6 @@ impl Shard {
         }
         self.ctx.reports.counters.queries += 1;
         self.ctx.reports.latencies.reads.record(self.ctx.lasted(since));
-        self.ctx.reply(group, reply, Outcome::from_applier(response));
+        self.ctx.reply(group, reply, outcome);
     }
 }

@@ -83,7 +83,6 @@ impl Shard {
     }
 
     /// Tells a node that ends whether its fronts have accepted calls that are not answered yet.
-    #[doc(hidden)]
     pub fn set_has_calls(&mut self, has_calls: bool) {
         self.clients.have_calls = has_calls;
     }

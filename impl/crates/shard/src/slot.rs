@@ -13,7 +13,7 @@ use super::{
     raft,
     timers::Millis,
 };
-use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work, database};
+use roadstead_applier::{Gone, GroupKey, Outcome, StateEpoch, Work};
 use roadstead_base::restore::Closure;
 use roadstead_base::{
     outcome::{self, Reason},
@@ -170,7 +170,7 @@ impl Slot {
                 fail(ctx, &record, Halt::MetNuRaft)
             }
             (Ok(recovered), Ok(mut machine)) => {
-                has_database = database::prepare(&mut *machine, &record, recovered.last);
+                has_database = roadstead_applier::prepare(&mut *machine, &record, recovered.last);
                 let classifier = Classifier::of(&*machine);
                 let estimator = Estimator::new(&*machine, gauge.clone());
                 ctx.out.job(key, Work::Open { machine, epoch, log_base: recovered.base.index });

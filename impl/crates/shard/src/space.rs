@@ -8,7 +8,7 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     wire::{
         Lane,
-        body::{FEATURE_REJOIN, NoSpace, Route},
+        body::{NoSpace, Route},
     },
 };
 use roadstead_store::space::Room;
@@ -84,19 +84,13 @@ impl Context {
     pub(crate) fn report_if_full(&mut self) {
         let (from, group, incarnation) = (self.options.node, GroupId::DEFAULT, Incarnation(0));
         for &to in &self.peers.links {
-            if self.space.room == Room::Full && self.peers.features.has(to, FEATURE_REJOIN) {
+            if self.space.room == Room::Full {
                 let route = Route { from, to, group, incarnation };
                 encoded(
                     NoSpace { appends: false }.encode(&route, self.frames.to(to, Lane::Control)),
                 );
             }
         }
-    }
-
-    /// Whether a peer's disk is full, or this one is and the peer would not report it.
-    pub(crate) fn may_be_full(&self, peer: NodeId) -> bool {
-        self.space.is_full_at(peer, self.now)
-            || (self.space.room == Room::Full && !self.peers.features.has(peer, FEATURE_REJOIN))
     }
 
     /// A peer reports that its disk runs full.

@@ -37,7 +37,6 @@ impl Shard {
 
     /// The groups of a service that this node leads, each with a mark that changes when its data
     /// does. It takes a small part of the time of [`Shard::statuses`].
-    #[doc(hidden)]
     pub fn led_groups(&self, service: &str) -> Vec<(GroupId, [u64; 2])> {
         let slots = self.slots.iter().flatten();
         slots

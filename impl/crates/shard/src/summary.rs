@@ -76,7 +76,6 @@ impl Summary {
     }
 
     /// What the verdict on health needs of it.
-    #[doc(hidden)]
     pub fn facts(&self, node: NodeId) -> ReplicaFacts {
         let mut it = ReplicaFacts::default();
         (it.node, it.is_pbft) = (node, self.is_pbft);
@@ -84,7 +83,7 @@ impl Summary {
         it.voters = self.voters.iter().copied().map(NodeId).collect();
         it.leader = self.leader.map(NodeId);
         (it.term, it.commit) = (Term(self.epoch), Index(self.commit));
-        it.fault = self.lacks_space.then_some(Fault::NoSpace).or(self.trouble.map(Trouble::fault));
+        it.fault = self.lacks_space.then_some(Fault::NoSpace).or(self.trouble.map(Into::into));
         it.reason = self.trouble.map(|trouble| self.explain(node, trouble));
         it.has_equivocation = self.has_liar;
         it
@@ -122,7 +121,6 @@ impl Shard {
     }
 
     /// What a tenant's replica stores, if it runs. This does not wake it.
-    #[doc(hidden)]
     pub fn tenant_data(&self, group: GroupId) -> Option<TenantData> {
         let slot = self.slot(group).filter(|it| matches!(it.phase, Phase::Running(_)))?;
         let (size, mut data) = (slot.size.as_ref()?, TenantData::default());

@@ -4,8 +4,8 @@
 use super::{
     format::{self, FolderLock, FormatError, Identity},
     journal::Journal,
-    meta, migration,
-    open::{Examined, Folder, OpenError},
+    meta, migrate,
+    open::{Folder, OpenError},
     recover,
     witness::Mark,
 };
@@ -73,7 +73,7 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
     let _lock = FolderLock::take(dir)?;
     let witness = folder.open_witness(identity.store)?;
     let newest = witness.newest();
-    let examined = Examined::read(dir, identity, &witness)?;
+    let examined = migrate::examine(dir, identity, &witness)?;
     let mut report = Report {
         identity,
         witness: newest,
@@ -84,7 +84,7 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
     };
     let opened = examined.open().and_then(|log| {
         report.database = Some(meta::get_mark(&*log)?);
-        migration::preview(log)
+        migrate::preview(log)
     });
     let log = match opened {
         Ok(log) => log,

@@ -9,7 +9,7 @@
 //! What a start checks, in this order ([`open`]): the lock and the identity of the folder, the
 //! records of the log database (`segments.rs`), the witness against that database, the digest of
 //! all terms and votes, and every log item of every group. A folder of an earlier format is
-//! migrated on the way (`migration.rs`).
+//! migrated on the way (`migrate.rs`).
 
 #![cfg_attr(
     test,
@@ -23,7 +23,6 @@
 mod advice;
 pub mod check;
 pub mod entry;
-pub mod fjall_engine;
 pub mod format;
 mod held;
 pub mod item;
@@ -34,8 +33,7 @@ pub mod log_error;
 mod log_size;
 pub mod memory;
 mod meta;
-mod migration;
-#[doc(hidden)]
+mod migrate;
 pub mod offline;
 pub mod open;
 mod overlay;
@@ -51,12 +49,10 @@ pub mod recover;
 pub mod registry;
 pub mod repair;
 mod rounds;
-#[doc(hidden)]
 pub mod segments;
 mod share;
 pub mod space;
-mod sparse;
-mod state_engine;
+pub mod state_engine;
 pub mod stats;
 pub mod storage;
 pub mod submission;

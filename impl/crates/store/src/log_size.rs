@@ -56,7 +56,6 @@ impl LogSize {
     }
 
     /// Bytes of the entries that follow `index`, to within one stretch.
-    #[doc(hidden)]
     pub fn bytes_after(&self, index: Index) -> u64 {
         self.stretches.iter().rev().take_while(|it| it.first > index).map(|it| it.bytes).sum()
     }

@@ -9,8 +9,8 @@
 
 use super::{
     format::{self, Expected, FolderLock, FormatError, Identity},
-    journal, meta, migration,
-    open::{self, Engines, Examined, Folder, OpenError, Store, private_folder},
+    meta, migrate,
+    open::{self, Engines, Folder, OpenError, Store, private_folder},
     overlay::Overlay,
     reader::LogReader,
     recover::{self, OpenedGroup},
@@ -187,7 +187,7 @@ pub fn assign(dir: &Path, node: NodeId) -> Result<(), OpenError> {
         return Err(refusal("cannot use", dir, "a node has run in this directory").into());
     }
     let witness = Folder(dir).open_witness(found.store)?;
-    let identity = Identity { node, ..migration::migrate(dir, found, &witness)? };
+    let identity = Identity { node, ..migrate::migrate(dir, found, &witness)? };
     // After a crash the database may name another node than the file. The start verifies it.
     let path = Folder(dir).log();
     let log =
@@ -221,7 +221,7 @@ impl ReadOnly {
         let (folder, identity) = (Folder(dir), identity(dir)?);
         let lock = FolderLock::take(dir)?;
         let witness = folder.open_witness(identity.store)?;
-        let log = migration::preview(Examined::read(dir, identity, &witness)?.open()?)?;
+        let log = migrate::preview(migrate::examine(dir, identity, &witness)?.open()?)?;
         // The data is read in order, so caches would only take memory.
         let mut engines = Engines::default();
         engines.set_sizes(Databases { state_cache: 1 << 20, ..Databases::default() });
@@ -234,7 +234,7 @@ impl ReadOnly {
         };
         let known = stored.peers.keys().chain(stored.addresses.keys());
         let peers = known.copied().filter(is_peer).collect();
-        journal::cut_state(&folder.state())?;
+        migrate::cut_state(&folder.state())?;
         let state = engines.open_state(&folder.state())?;
         Ok(Self { identity, groups, peers, reader: LogReader::new(log), state, _lock: lock })
     }

@@ -7,7 +7,6 @@ pub(crate) use examined::Examined;
 
 use super::{
     advice::REPLACE,
-    fjall_engine::Kind,
     format,
     format::{Expected, FORMAT, FolderLock, FormatError, Identity},
     journal,
@@ -16,7 +15,7 @@ use super::{
     memory::MemoryEngine,
     meta,
     meta::MetaError,
-    migration,
+    migrate::migrate,
     prefix::Local,
     reader::LogReader,
     record::RecordError,
@@ -147,6 +146,15 @@ pub struct Seams {
     pub start: u64,
 }
 
+/// One of a node's two databases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Kind {
+    /// The log database, with the `Meta` and `Log` keyspaces.
+    Log,
+    /// The state database, with the `State` keyspace.
+    State,
+}
+
 /// Optional wrappers around a node's databases, for example to inject faults or delays in tests, or
 /// to record operations. The default has no wrapper.
 #[derive(Clone, Default)]
@@ -167,7 +175,6 @@ impl Engines {
     }
 
     /// Sets the size parameters of the databases.
-    #[doc(hidden)]
     pub const fn set_sizes(&mut self, sizes: Databases) {
         self.sizes = sizes;
     }
@@ -268,15 +275,13 @@ impl Store {
         };
         identity.check(dir, expected)?;
         let witness = folder.open_witness(identity.store)?;
-        let identity = migration::migrate(dir, identity, &witness)?;
+        let identity = migrate(dir, identity, &witness)?;
         let examined = Examined::read(dir, identity, &witness)?;
         let torn = examined.journal.damage.clone();
         let log = engines.wrap(Kind::Log, examined.open()?);
         if let Some(journal::Damage { file, offset, .. }) = torn {
             tracing::warn!(file = %file.display(), offset, "discarding a torn write at the end of the log");
         }
-        migration::finish(dir)?;
-        journal::cut_state(&folder.state())?;
         let state = engines.open_state(&folder.state())?;
         Self::recover(identity, log, state, witness, random()? as u64)
     }
@@ -319,12 +324,6 @@ impl Store {
     /// empty and the witness blank.
     pub fn open_with(seams: Seams, expected: Expected) -> Result<Self, OpenError> {
         Self::over(seams, expected, false)
-    }
-
-    /// The same; a store that is made takes the place of a lost one, as with [`Store::replace`].
-    #[doc(hidden)]
-    pub fn replace_with(seams: Seams, expected: Expected) -> Result<Self, OpenError> {
-        Self::over(seams, expected, true)
     }
 
     fn over(seams: Seams, expected: Expected, forgot: bool) -> Result<Self, OpenError> {

@@ -4,7 +4,7 @@
 //! them owns a [`Pool`], and the pools of a process exchange empty lists in batches.
 
 use crate::entry::Entry;
-use bytes::Bytes;
+use roadstead_base::answer::Answer;
 use roadstead_spec::Index;
 use std::sync::Mutex;
 
@@ -29,9 +29,9 @@ impl Default for Pool<Entry> {
     }
 }
 
-impl Default for Pool<(Index, Bytes)> {
+impl Default for Pool<(Index, Answer)> {
     fn default() -> Self {
-        static STOCK: Mutex<Vec<Vec<(Index, Bytes)>>> = Mutex::new(Vec::new());
+        static STOCK: Mutex<Vec<Vec<(Index, Answer)>>> = Mutex::new(Vec::new());
         Self { own: Vec::new(), stock: &STOCK }
     }
 }

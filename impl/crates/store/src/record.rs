@@ -50,7 +50,6 @@ pub(crate) fn encode_as(
 }
 
 /// Like [`encode`], but reuses a buffer.
-#[doc(hidden)]
 pub fn encode_in(
     buffer: Vec<u8>,
     key: &[u8],

@@ -195,7 +195,8 @@ pub struct Met {
     pub store: u128,
     /// The start that it was in; all zero if only an invitation has told of it.
     pub start: Start,
-    /// The feature bits of its hello. Zero if it was last met before format 3, or never.
+    /// The feature bits of its hello, which name its release. Zero if it was last met before
+    /// format 3, or never.
     #[serde(deserialize_with = "record::or_default")]
     pub features: u64,
 }
@@ -502,25 +503,9 @@ impl Registry {
         &self.boots
     }
 
-    #[doc(hidden)]
-    pub fn lives(&self) -> &Boots {
-        self.boots()
-    }
-
     /// What is remembered of a peer.
     pub fn peer(&self, node: NodeId) -> Option<Met> {
         self.peers.get(&node).copied()
-    }
-
-    /// The peers that ran release 0.1 when they were met last.
-    pub fn met_as_0_1(&self) -> impl Iterator<Item = NodeId> {
-        self.peers.iter().filter(|(_, met)| met.start.is_uncounted()).map(|(node, _)| *node)
-    }
-
-    /// The peers that were met, and did not announce this feature the last time.
-    pub fn met_without(&self, feature: u64) -> impl Iterator<Item = NodeId> {
-        let lacks = move |met: &Met| met.start != Start::default() && met.features & feature == 0;
-        self.peers.iter().filter(move |(_, met)| lacks(met)).map(|(node, _)| *node)
     }
 
     /// The data folders of all nodes that were met, or named by an invitation.

@@ -19,7 +19,8 @@ use super::{
     check::{GroupReport, Report, check},
     format::{self, Expected, FolderLock, FormatError},
     journal::{Damage, JournalError, Verdict},
-    open::{Examined, Folder, OpenError, Store},
+    migrate,
+    open::{Folder, OpenError, Store},
     submission::{Submission, Write},
 };
 use roadstead_spec::{GroupId, Incarnation};
@@ -82,10 +83,10 @@ pub fn repair(dir: &Path, yes: bool) -> Result<Option<Repair>, RepairError> {
     let _lock = FolderLock::take(dir).map_err(OpenError::from)?;
     let witness = folder.open_witness(identity.store).map_err(OpenError::from)?;
     let witnessed = witness.newest().batch;
-    let examined = Examined::read(dir, identity, &witness)?;
+    let examined = migrate::examine(dir, identity, &witness)?;
     let damage = examined.journal.damage.clone();
-    // fjall would truncate its journal, even in a dry run.
-    if !examined.is_fjall() {
+    // A dry run must change nothing, and a repair keeps what it cuts.
+    if !examined.opening_truncates() {
         examined.open().map_err(|error| RepairError::Refused(error.to_string()))?;
     }
     let Some(damage) = damage else { return Ok(None) };

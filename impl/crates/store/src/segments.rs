@@ -127,6 +127,7 @@ impl SegmentEngine {
     }
 
     /// The size of the records in all segments that are still needed.
+    #[cfg(test)]
     pub(crate) fn record_bytes(&self) -> u64 {
         self.shared.index().total().written
     }

@@ -205,6 +205,9 @@ pub struct FreeSpace {
     /// The state database's count of committed bytes at which the disk is full. So commits count at
     /// once, and not only from the next look on.
     full_at: Arc<AtomicU64>,
+    /// The same count at the last look.
+    looked_at: Arc<AtomicU64>,
+    folder: PathBuf,
     /// Weak, because dropping the database flushes it, which the node must wait for.
     state: Weak<dyn Engine>,
     reserve: Reserve,
@@ -214,6 +217,16 @@ impl FreeSpace {
     /// Bytes.
     pub fn bytes(&self) -> u64 {
         self.full_at.load(Relaxed).saturating_sub(self.written().0)
+    }
+
+    /// The same for a decision to write `planned` bytes at once. Other programs may have filled the
+    /// disk since the last look, so one look is good for an eighth of the reserve. Beyond that,
+    /// this asks the file system on the caller's thread.
+    pub fn bytes_before_writing(&self, planned: u64) -> u64 {
+        let (committed, in_memory) = self.written();
+        let unseen = committed.saturating_sub(self.looked_at.load(Relaxed)) + planned;
+        let disk = (unseen > self.reserve.0 / 8).then(|| Disk::of(&self.folder).ok()).flatten();
+        disk.map_or(u64::MAX, |it| it.free.saturating_sub(in_memory)).min(self.bytes())
     }
 
     /// What stays free.
@@ -230,6 +243,7 @@ impl FreeSpace {
         let (committed, in_memory) = self.written();
         let free = measure();
         self.full_at.store(committed.saturating_add(free.saturating_sub(in_memory)), Relaxed);
+        self.looked_at.store(committed, Relaxed);
         free
     }
 }
@@ -238,7 +252,6 @@ impl FreeSpace {
 /// thread ends when this is dropped.
 #[derive(Debug)]
 pub struct SpaceWatch {
-    folder: PathBuf,
     free: Arc<AtomicU64>,
     left: FreeSpace,
     total: u64,
@@ -259,15 +272,16 @@ impl SpaceWatch {
         on_change: impl Fn(Room) + Send + 'static,
     ) -> io::Result<Self> {
         let free = Arc::new(AtomicU64::new(disk.free));
-        let (shown, place) = (Arc::clone(&free), folder.clone());
-        let left = FreeSpace { full_at: Arc::default(), state, reserve };
+        let shown = Arc::clone(&free);
+        let (full_at, looked_at) = Default::default();
+        let left = FreeSpace { full_at, looked_at, folder, state, reserve };
         left.update(|| disk.free);
         let (updated, mut last, mut room) = (left.clone(), None, Room::Enough);
         let (stop, _) = Worker::repeat("space", move || {
             // If the disk cannot be measured, its last figures count. The next sync finds out whether
             // it is broken.
             let free = updated.update(|| {
-                last.map_or(disk.free, |last| Disk::of(&place).map_or(last, |it| it.free))
+                last.map_or(disk.free, |last| Disk::of(&updated.folder).map_or(last, |it| it.free))
             });
             last = Some(free);
             shown.store(free, Relaxed);
@@ -277,7 +291,7 @@ impl SpaceWatch {
             }
             reserve.next_look(room, free)
         })?;
-        Ok(Self { folder, free, left, total: disk.total, _stop: stop })
+        Ok(Self { free, left, total: disk.total, _stop: stop })
     }
 
     /// The disk at the last look.
@@ -305,7 +319,7 @@ impl SpaceWatch {
              accepted), remove unrelated files from the disk, or enlarge the disk",
             text(disk.free),
             text(disk.total),
-            self.folder.display(),
+            self.left.folder.display(),
             text(self.reserve().bytes()),
             text(self.reserve().enough()),
         )
@@ -425,6 +439,17 @@ mod tests {
         assert_eq!(reserve.next_look(Room::Enough, GIB + GIB / 4).as_millis(), 250);
         assert_eq!(reserve.spare(Disk { free: GIB / 8 + 10, total: 8 * GIB }), 5);
         assert_eq!([3 << 10, 3 << 20, 30 * GIB].map(super::text), ["3 KiB", "3 MiB", "30 GiB"]);
+    }
+
+    #[test]
+    fn a_large_write_does_not_trust_the_last_look() {
+        let dir = tempfile::tempdir().unwrap();
+        let (full_at, looked_at) = Default::default();
+        let (folder, reserve) = (dir.path().to_owned(), Reserve(800));
+        let space = super::FreeSpace { full_at, looked_at, folder, state: no_state(), reserve };
+        let outdated = space.update(|| u64::MAX / 2);
+        assert_eq!(space.bytes_before_writing(100), outdated);
+        assert!(space.bytes_before_writing(101) <= Disk::of(dir.path()).unwrap().total);
     }
 
     #[test]

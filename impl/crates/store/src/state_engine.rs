@@ -65,7 +65,7 @@ pub const FILES_MAX: usize = CACHED_FILES + PASSING_FILES;
 const FLUSHED_KEY: &[u8] = &[0xff, 0xff];
 
 /// The state database. Dropping it flushes what is in no journal.
-pub(crate) struct StateEngine {
+pub struct StateEngine {
     shared: Arc<Shared>,
     upkeep: Mutex<Upkeep>,
     workers: Vec<Joined>,
@@ -101,7 +101,7 @@ impl Shared {
 impl StateEngine {
     /// Opens the database in `path`, creating it if there is none. The sizes are not stored, so the
     /// next start may have larger ones.
-    pub(crate) fn open(path: &Path, sizes: Databases) -> Result<Self, EngineError> {
+    pub fn open(path: &Path, sizes: Databases) -> Result<Self, EngineError> {
         let shared = open::open(path, sizes).map_err(|source| error("open", path, source))?;
         let mut engine = Self {
             shared: Arc::new(shared),
@@ -122,7 +122,7 @@ impl StateEngine {
     }
 
     /// Bytes on disk, journals included.
-    pub(crate) fn disk_bytes(&self) -> Result<u64, EngineError> {
+    pub fn disk_bytes(&self) -> Result<u64, EngineError> {
         let journals = lock(&self.shared.writer).journal_bytes().map_err(self.failed("measure"))?;
         Ok(journals + self.shared.layers().tables.bytes())
     }

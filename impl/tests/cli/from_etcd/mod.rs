@@ -139,6 +139,20 @@ fn snapshot(member: &Member) -> (String, Vec<String>) {
     (file, seen(&member.client))
 }
 
+/// The malformed URL keeps a member from starting. It is reported only if all flags were accepted.
+#[test]
+fn the_flags_of_etcd_are_accepted() {
+    let dir = TempDir::new().unwrap();
+    fs::write(dir.path().join("1"), "listen-peer-urls: not-a-url").unwrap(); // for `--config-file`
+    let is_accepted = |flag: &str| {
+        let arguments = [format!("{flag}=1"), "--listen-peer-urls=not-a-url".to_owned()];
+        let ended = ours().current_dir(&dir).args(arguments).output().unwrap();
+        String::from_utf8_lossy(&ended.stderr).contains("not-a-url")
+    };
+    let refused = include_str!("flags.txt").lines().chain(["--no-such-flag"]);
+    assert_eq!(Vec::from_iter(refused.filter(|it| !is_accepted(it))), ["--no-such-flag"]);
+}
+
 #[test]
 #[ignore = "needs etcd"]
 fn a_snapshot_of_etcd_moves_in_whole() {

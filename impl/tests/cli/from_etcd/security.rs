@@ -1,14 +1,12 @@
 //! etcd's security settings take effect on a running member.
 
 use super::{Member, Running, does, etcdctl, ours};
-use roadstead::{
-    NodeId,
-    tls::authority::{Authority, files},
-};
+use roadstead::NodeId;
 use roadstead_harness::{
     admin,
     cluster::{free_endpoint, roadstead, until},
 };
+use roadstead_net::tls::authority::{Authority, files};
 use roadstead_tools::{Tool, require};
 use serde_json::json;
 use std::{
@@ -184,8 +182,9 @@ fn a_revocation_locks_out_new_and_open_connections() {
     let text =
         format!("node = 1\ncluster = 'c'\ndata = 'n'\nlisten.addr = '{node}'\ntls = {{{tls}}}");
     fs::write(&config, text).unwrap();
-    let embedded = roadstead::config::NodeConfig::load(&config).unwrap_err();
-    assert!(embedded.to_string().contains("tls.crl"), "{embedded}");
+    let embedded = roadstead::config::NodeConfig::load(&config).unwrap();
+    let options = roadstead::NodeOptions::from(embedded);
+    assert!(options.listeners.policy.crl.unwrap().ends_with("crl.pem"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
     let _node = Running(
         command.args(["node", "--config"]).arg(config).stderr(Stdio::null()).spawn().unwrap(),

@@ -2,15 +2,12 @@
 //! and alter their records.
 
 use super::unpack;
-use roadstead::{
-    NodeId,
-    config::ClusterId,
-    store::{
-        Expected, OpenError, Store,
-        check::check,
-        format::{FORMAT, FormatError},
-        repair::repair,
-    },
+use roadstead::{NodeId, config::ClusterId};
+use roadstead_store::{
+    Expected, OpenError, Store,
+    check::check,
+    format::{FORMAT, FormatError},
+    repair::repair,
 };
 use roadstead_tools::{Tool, require};
 use std::{fs, path::PathBuf, process::Command};

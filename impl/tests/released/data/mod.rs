@@ -12,7 +12,8 @@ use crate::{
     admin,
     cluster::{Cluster, free_endpoint, until},
 };
-use roadstead::store::{check::check, format::FORMAT};
+use roadstead_backup::{Error, Format, Source};
+use roadstead_store::{check::check, format::FORMAT};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::{
@@ -101,7 +102,7 @@ fn a_backup_of_format_1_is_restored_whole() {
 #[test]
 fn a_backup_of_format_2_is_restored_whole() {
     let (cluster, file) = (Cluster::start(&[1], ""), "tests/released/data/format-2.backup");
-    let source = roadstead_backup::Source::open(file, true).unwrap();
+    let source = Source::open(file, true).unwrap();
     assert_eq!(source.parts[1].provenance.as_ref().unwrap().founders, [2, 3]);
     let intent = source.catalog.unwrap().intent;
     let listed = intent.groups().values().filter(|it| it.is_listed());
@@ -127,6 +128,26 @@ fn backups_of_0_3_are_restored_whole() {
 #[test]
 fn backups_of_0_4_are_restored_whole() {
     restores_keys(Fixture::unpack("0.4.0-backup", 4));
+}
+
+#[test]
+fn a_damaged_file_of_kv_save_of_0_3_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    unpack("0.3.0-backup", directory.path(), &["./plain.backup"]);
+    let path = directory.path().join("plain.backup");
+    let file = fs::read(&path).unwrap();
+    let open = |bytes: &[u8]| {
+        fs::write(&path, bytes).unwrap();
+        Source::open(path.as_path(), true)
+    };
+    assert_eq!(open(&file).unwrap().format, Format::Keys);
+    assert!(matches!(open(&file[1..]), Err(Error::Foreign)));
+    for at in [20, 32, file.len() - 1] {
+        assert!(matches!(open(&file[..at]), Err(Error::Damaged(_))), "{at}");
+        let mut corrupt = file.clone();
+        corrupt[at] ^= 1;
+        assert!(matches!(open(&corrupt), Err(Error::Damaged(_))), "{at}");
+    }
 }
 
 /// Restores the files of `kv save` and `etcdctl snapshot save` into empty nodes.

@@ -1,5 +1,5 @@
 //! A cluster that `cluster init` made, with tenants in every state, and their backups.
-//! `conformance/releases/tenants.py` describes it.
+//! `conformance/releases/tenant_scenarios.py` describes it.
 
 use super::{Cluster, Fixture, admin, holds, list, until};
 use serde_json::json;

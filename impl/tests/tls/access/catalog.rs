@@ -131,7 +131,7 @@ async fn a_node_knows_without_any_quorum_whether_groups_are_closed() {
     })
     .await;
     turn_users_on(&proxy).await;
-    assert!(second.handle().is_auth_enabled());
+    assert!(second.handle().internal().is_auth_enabled());
     until("the file", || async { fs::metadata(directory.path().join("d2/users.json")).ok() }).await;
     for node in [first, second] {
         node.shutdown(Duration::ZERO).await.unwrap();
@@ -194,7 +194,7 @@ async fn changes_are_recorded_with_their_callers_and_without_secrets() {
     let (log, absent) = (log().await, [hashes(), vec![PASSWORD.into(), "denied".into()]].concat());
     assert!(!absent.iter().any(|it| log.contains(it)), "{log}");
 
-    let catalog = site.node.handle().with_catalog(|it| it.head.lineage.group).unwrap();
+    let catalog = site.node.handle().internal().with_catalog(|it| it.head.lineage.group).unwrap();
     assert!(call(&nobody, catalog, "kv/put").await.text.contains("is the catalog"));
     let page = otto.ask(&format!("GET /v1/groups/{catalog}/log")).await.text;
     let page: Value = serde_json::from_str(&page).unwrap();

@@ -126,7 +126,7 @@ impl Caller {
 
 /// The cells of a section's rows in the table, without their backticks.
 fn rows(section: &str) -> Vec<Vec<String>> {
-    let page = roadstead::access::page().replace('`', "");
+    let page = roadstead_net::access::page().replace('`', "");
     let table = page.split("\n## ").find(|it| it.starts_with(section)).unwrap();
     let cells =
         |row: &str| row.trim_matches('|').split('|').map(|it| it.trim().to_owned()).collect();
@@ -139,7 +139,8 @@ fn the_page_has_the_table() {
     const MARK: &str = "<!-- What follows is generated from impl/crates/net/src/access. -->\n";
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/access-table.md");
     let found = std::fs::read_to_string(file).unwrap();
-    let expected = [found.split_once(MARK).unwrap().0, MARK, &roadstead::access::page()].concat();
+    let expected =
+        [found.split_once(MARK).unwrap().0, MARK, &roadstead_net::access::page()].concat();
     if std::env::var_os("ROADSTEAD_REWRITE").is_some() {
         return std::fs::write(file, expected).unwrap();
     }

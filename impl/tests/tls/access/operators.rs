@@ -81,7 +81,7 @@ async fn a_node_whose_users_are_out_of_reach_takes_no_client_for_an_operator() {
     let guest = Some(config(&certificates, Some("guest"), &["h2"]));
     let (guest, begun) = (Caller::connect(addresses[1], guest).await, Instant::now());
     loop {
-        let has_met = nodes[0].handle().can_relay().await;
+        let has_met = nodes[0].handle().internal().can_relay().await;
         assert_eq!(guest.ask("DELETE /v1/groups/12").await.status, 503);
         if has_met {
             return;

@@ -11,9 +11,9 @@ use roadstead::{
     GroupId,
     client::{Client, ClientOptions, KvClient},
     config::Token,
-    port::Stream,
-    tls::{ClientTls, Demands, Protection, TenantCertificate, authority::Signed},
+    tls::{ClientTls, Demands, Protection, TenantCertificate},
 };
+use roadstead_net::{port::Stream, tls::authority::Signed};
 use roadstead_spec::{
     cluster::{Certificate, TenantChange, TenantRequest, TenantSettings},
     wire::{Direction, MessageType},
@@ -238,7 +238,7 @@ async fn operators_keep_their_rights_beside_tenants_and_can_list_other_certifica
 async fn an_application_cannot_become_an_operator_before_the_first_tenant() {
     let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
     let (shop, nobody) = (site.caller(Some("shop")).await, site.caller(None).await);
-    let catalog = site.node.handle().with_catalog(|it| it.head.lineage.group).unwrap();
+    let catalog = site.node.handle().internal().with_catalog(|it| it.head.lineage.group).unwrap();
     let prepares = async |caller: &Caller| {
         let added = caller.http("POST", "/v1/catalog", &add_operator("shop")).await;
         let restored = caller.ask(&format!("POST /v1/groups/{catalog}/restore")).await;

@@ -249,7 +249,7 @@ async fn what_has_no_row_is_refused() {
     let routes = BTreeSet::from_iter(rows("HTTP routes").into_iter().map(|row| row[0].clone()));
     let api = ["http/src", "etcd/src", "server/src"].map(source).concat();
     // `Handle::route` is not the router's.
-    let api = api.replace("handle.route(", "");
+    let api = api.replace("handle.internal().route(", "");
     let routed = api.split(".route(").skip(1).filter_map(|call| call.split('"').nth(1));
     let paths = BTreeSet::from_iter(routes.iter().map(|it| it.split_once(' ').unwrap().1));
     assert_eq!(BTreeSet::from_iter(routed.filter(|it| *it != "/v3/{*path}")), paths);

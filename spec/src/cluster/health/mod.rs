@@ -1,7 +1,7 @@
 //! The one verdict on a cluster's health, which status, console, metrics and probes all show.
 //!
 //! It takes a [`Survey`] rather than the controller's observations, because it must also work
-//! without a catalog, without the catalog's quorum, and with nodes of earlier releases.
+//! without a catalog, and without the catalog's quorum.
 
 mod cause;
 mod group;

@@ -13,7 +13,7 @@ use alloc::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What all nodes report at about the same time. Earlier releases leave parts of it empty.
+/// What all nodes report at about the same time.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Survey {

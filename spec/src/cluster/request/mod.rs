@@ -130,9 +130,9 @@ pub fn decide(
             Ok(vec![Record::Settings(Settings {
                 is_paused,
                 is_restored: before.is_restored && is_paused,
-                may_lack_tenants: before.may_lack_tenants,
                 replace_after_ms: replace_after_ms.or(before.replace_after_ms),
                 moves: moves.or(before.moves),
+                ..before.clone()
             })])
         }
         Request::SetOperator { ref name, operator: None }

@@ -36,7 +36,7 @@ pub fn decide_tenant<R: Rules>(
     let missing = || R::check_names(intent, observed).err().unwrap_or(TenantRefusal::NotFound);
     let find = || intent.find_tenant(name, request.id).ok_or_else(missing);
     match &request.change {
-        _ if request.is_ambiguous(intent) => Err(TenantRefusal::Ambiguous.into()),
+        _ if crate::cluster::is_ambiguous(request, intent) => Err(TenantRefusal::Ambiguous.into()),
         TenantChange::Create(settings) => cluster.create::<R>(request, settings, inputs),
         TenantChange::Set(settings) => cluster.set::<R>(find()?, settings),
         TenantChange::Suspend => cluster.set_state::<R>(find()?, TenantState::Suspended),
@@ -87,17 +87,13 @@ impl Cluster<'_> {
             return Err(TenantRefusal::NotSealed(id).into());
         }
         R::check_names(intent, self.observed)?;
-        // A release without tenants would serve their clients from the default group.
-        let nodes = || intent.nodes().keys().copied().filter(|it| !intent.is_leaving(*it));
-        if let Some(node) = nodes().find(|it| inputs.is_outdated(*it)) {
-            return Err(TenantRefusal::OutdatedNode(node).into());
-        }
 
         let mut tenant = Tenant::new(settings.first_policy(request.name.clone(), tenant_id));
         tenant.created_at = Some(inputs.now());
         tenant.describe_certificates(&settings.certificates);
         let (id, is_pbft) = (self.next_tenant_group()?, settings.is_pbft() == Some(true));
-        let replicas = if is_pbft { pbft::MEMBERS_MIN } else { nodes().count().min(REPLICAS) };
+        let nodes = intent.nodes().keys().filter(|it| !intent.is_leaving(**it));
+        let replicas = if is_pbft { pbft::MEMBERS_MIN } else { nodes.count().min(REPLICAS) };
         let replicas = settings.replicas.unwrap_or(replicas);
         let (genesis, salt) = inputs.genesis(&tenant.policy);
         let new = NewGroups {

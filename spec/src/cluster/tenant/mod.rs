@@ -10,7 +10,7 @@ mod request;
 mod upkeep;
 
 pub(super) use index::TenantIndex;
-pub use request::{Limit, TenantChange, TenantInputs, TenantRequest, TenantSettings};
+pub use request::{Limit, TenantChange, TenantInputs, TenantRequest, TenantSettings, is_ambiguous};
 pub(super) use upkeep::unlisted;
 pub use upkeep::{confirm_policy, expire_tenants};
 

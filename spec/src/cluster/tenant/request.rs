@@ -2,7 +2,6 @@
 
 use super::Certificate;
 use crate::{
-    NodeId,
     cluster::{Intent, TenantRefusal},
     raft::NodeSet,
     tenant::{Fingerprint, Policy, TenantId, TenantName},
@@ -34,14 +33,13 @@ impl TenantRequest {
     pub const fn new(name: TenantName, change: TenantChange) -> Self {
         Self { name, id: None, change }
     }
+}
 
-    /// Whether it may be meant for an earlier tenant of the name, and would destroy the newest.
-    #[doc(hidden)]
-    pub fn is_ambiguous(&self, intent: &Intent) -> bool {
-        matches!(self.change, TenantChange::Purge | TenantChange::Delete { grace_seconds: Some(_) })
-            && self.id.is_none()
-            && intent.tenants_named(self.name.as_str()).nth(1).is_some()
-    }
+/// Whether it may be meant for an earlier tenant of the name, and would destroy the newest.
+pub fn is_ambiguous(request: &TenantRequest, intent: &Intent) -> bool {
+    matches!(request.change, TenantChange::Purge | TenantChange::Delete { grace_seconds: Some(_) })
+        && request.id.is_none()
+        && intent.tenants_named(request.name.as_str()).nth(1).is_some()
 }
 
 /// The change that a [`TenantRequest`] makes.
@@ -113,7 +111,6 @@ impl TenantSettings {
     ///
     /// # Errors
     /// If a value is out of range, or two contradict each other.
-    #[doc(hidden)]
     pub fn check(&self) -> Result<(), TenantRefusal> {
         let is_bad_user = |it: &str| it.len() > USER_BYTES_MAX || it.contains(char::is_control);
         let certificates = || self.certificates.iter();
@@ -181,10 +178,4 @@ pub trait TenantInputs {
     /// The genesis of a group that begins with this policy, and its
     /// [salt](crate::cluster::NewGroups::salt).
     fn genesis(&self, policy: &Policy) -> (String, u128);
-
-    /// Whether a node has rejected the controller's last poll as an unknown message. Silence does
-    /// not count, since a node with a stalled disk is silent too.
-    fn is_outdated(&self, _node: NodeId) -> bool {
-        false
-    }
 }

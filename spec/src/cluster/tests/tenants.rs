@@ -23,16 +23,11 @@ struct Cluster {
     observed: Observed,
     now: u64,
     next_id: u64,
-    outdated: Option<NodeId>,
 }
 
 impl TenantInputs for Cluster {
     fn now(&self) -> u64 {
         self.now
-    }
-
-    fn is_outdated(&self, node: NodeId) -> bool {
-        self.outdated == Some(node)
     }
 
     fn new_id(&self) -> TenantId {
@@ -215,12 +210,9 @@ fn a_pbft_tenant_is_listed_until_its_members_approve_the_purge() {
 }
 
 #[test]
-fn an_outdated_node_prevents_creation_but_a_silent_one_does_not() {
+fn a_silent_node_does_not_prevent_creation() {
     let mut it = Cluster::new();
     it.observed.set_node(NodeId(4), None);
-    it.outdated = Some(NodeId(4));
-    assert_eq!(it.change(create()), Err(TenantRefusal::OutdatedNode(NodeId(4)).into()));
-    it.outdated = None;
     assert_eq!(it.change(create()), Ok(FIRST_TENANT_GROUP));
 }
 

@@ -9,19 +9,6 @@ use crate::{GroupId, Index, NodeId, Term};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this node knows [`MessageType::Login`], and takes commands that name the
-/// user of the client's certificate.
-pub const FEATURE_LOGIN: u64 = 256;
-/// Feature bit of a hello: this node knows the key-value commands whose keys are counted exactly.
-pub const FEATURE_EXACT_LIMITS: u64 = 1024;
-/// Feature bit of a hello: this node knows the commands that restore a group from a backup.
-pub const FEATURE_RESTORE: u64 = 2048;
-/// Feature bit of a hello: this node knows the command that upgrades a contract group.
-pub const FEATURE_CONTRACTS: u64 = 16384;
-/// Feature bit: the node's data directory has format 3, so it applies the commands of that format,
-/// and cannot be opened by a release that does not.
-pub const FEATURE_FORMAT_3: u64 = 1 << 30;
-
 /// A write or a query, for the group in the header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientRequest<'a> {

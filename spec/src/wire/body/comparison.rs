@@ -6,9 +6,6 @@ use crate::{Incarnation, Index, NodeId};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this end knows [`MessageType::Comparison`].
-pub const FEATURE_DIGESTS: u64 = 128;
-
 /// The body of a [`MessageType::Comparison`]. The order is sent: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Comparison {

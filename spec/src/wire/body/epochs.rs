@@ -11,10 +11,6 @@ use crate::{
 use alloc::{string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this node knows PBFT's epochs, confirmed expiries, and requests that
-/// share a signature.
-pub const FEATURE_EPOCHS: u64 = 32768;
-
 /// What a change begins with. No configuration of Raft does.
 const CHANGE_TAG: &[u8] = b"pbft";
 
@@ -106,7 +102,7 @@ pub struct EpochsAnswer {
     pub addresses: Vec<(NodeId, String)>,
 }
 
-/// Only for nodes with [`FEATURE_EPOCHS`]. The order is sent: append only.
+/// A message about a change of the members. The order is sent: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EpochBody {
     /// All that the sender says just now, perhaps nothing. It replaces what it said before.

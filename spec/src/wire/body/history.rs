@@ -7,10 +7,6 @@ use crate::{
     wire::{BodyError, ExtendedHeader, MessageType, WireError},
 };
 
-/// Feature bit of a hello: this end reads a [`Summary`] before a message of Raft, and knows
-/// [`MessageType::Diverged`].
-pub const FEATURE_HISTORY: u64 = 64;
-
 impl Summary {
     /// Appends a whole frame of [`MessageType::Diverged`].
     pub fn encode(&self, route: &Route, out: &mut impl Sink) -> Result<(), WireError> {

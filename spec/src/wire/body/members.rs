@@ -11,16 +11,6 @@ use crate::{
 use alloc::{boxed::Box, string::String, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this end knows configuration entries and [`MessageType::Members`].
-pub const FEATURE_MEMBERS: u64 = 32;
-
-/// Feature bit of a hello: this end knows [`Members::Locate`], [`Members::Located`], and
-/// [invitations to founders](Invitation::is_for_founder).
-pub const FEATURE_REJOIN: u64 = 1 << 20;
-
-/// Feature bit of a hello: this end knows [`Members::Reach`].
-pub const FEATURE_REACH: u64 = 1 << 25;
-
 /// The body of a [`MessageType::Members`]. The order is sent: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Members {
@@ -42,22 +32,19 @@ pub enum Members {
     /// Addresses of nodes that were set at run time. The frame's group means nothing.
     Addresses(Vec<(NodeId, Address)>),
     /// The data folders whose acknowledgements the sender has counted as a leader. The frame's group
-    /// means nothing. Only for nodes with [`super::FEATURE_HISTORY`].
+    /// means nothing.
     Stores(Vec<(NodeId, StoreId)>),
-    /// The sender follows this node, which the receiver may not know as a member yet. Only for nodes
-    /// with [`super::FEATURE_DISCOVERY`].
+    /// The sender follows this node, which the receiver may not know as a member yet.
     Leader(NodeId),
-    /// A member tells its leader its priority. Only for nodes with [`super::FEATURE_DISCOVERY`].
+    /// A member tells its leader its priority.
     Priority(Offer),
-    /// A PBFT group has or wants the receiver as a member. Only for nodes with
-    /// [`super::FEATURE_EPOCHS`].
+    /// A PBFT group has or wants the receiver as a member.
     InviteToEpoch(Box<super::EpochInvitation>),
-    /// A member cannot reach another one, and asks for its address. Only for nodes with
-    /// [`FEATURE_REJOIN`].
+    /// A member cannot reach another one, and asks for its address.
     Locate(Locate),
     /// The response, from a member that knows a newer address.
     Located(Box<Located>),
-    /// The sender's links. The frame's group means nothing. Only for nodes with [`FEATURE_REACH`].
+    /// The sender's links. The frame's group means nothing.
     Reach(Report),
 }
 

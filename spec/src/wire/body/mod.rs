@@ -18,33 +18,22 @@ mod raft;
 mod relay;
 mod snapshot;
 
-pub use client::{
-    ClientRequest, ClientResponse, Consistency, FEATURE_CONTRACTS, FEATURE_EXACT_LIMITS,
-    FEATURE_FORMAT_3, FEATURE_LOGIN, FEATURE_RESTORE, LeaderHint, Operation, Rejection,
-};
-pub use comparison::{Comparison, DigestRequest, FEATURE_DIGESTS};
-pub use epochs::{
-    Ballot, EpochBody, EpochInvitation, Epochs, EpochsAnswer, FEATURE_EPOCHS, Founding, Resolution,
-};
-pub use history::FEATURE_HISTORY;
-pub use members::{
-    Address, FEATURE_MEMBERS, FEATURE_REACH, FEATURE_REJOIN, Invitation, Locate, Located, Members,
-};
+pub use client::{ClientRequest, ClientResponse, Consistency, LeaderHint, Operation, Rejection};
+pub use comparison::{Comparison, DigestRequest};
+pub use epochs::{Ballot, EpochBody, EpochInvitation, Epochs, EpochsAnswer, Founding, Resolution};
+pub use members::{Address, Invitation, Locate, Located, Members};
 pub use node::{Forward, ForwardResponse, NoSpace, NotTaken};
-pub use numbered::{FEATURE_NUMBERS, Numbered, PATH_MAX, Path, Receipt, split_path};
+pub use numbered::{Numbered, PATH_MAX, Path, Receipt, split_path};
 pub use pbft::{
-    Bundle, Checkpoint, Entries, FEATURE_PBFT_CONTROL, Fetch, PackedEntry, PbftBody, Proposal,
-    Signature, Signed, Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes,
-    unpack_entries,
+    Bundle, Checkpoint, Entries, Fetch, PackedEntry, PbftBody, Proposal, Signature, Signed,
+    Standing, StateDigest, StateTransfer, Vote, pack_entries, packed_bytes, unpack_entries,
 };
-pub use quiet::{FEATURE_CLOCKS, FEATURE_QUIET, QuietBody};
+pub use quiet::QuietBody;
 pub use raft::{
     EntryKind, NUMBER_MAX, PAYLOAD_HEADER_BYTES, PayloadSpan, Payloads, RaftBody, encode_raft,
     encode_raft_with, header_of,
 };
-pub use relay::{
-    FEATURE_DISCOVERY, FEATURE_ROUTING, FEATURE_USERS, Purpose, Reason, Relay, RelayKind, Routing,
-};
+pub use relay::{Purpose, Reason, Relay, RelayKind, Routing};
 pub use snapshot::{SnapshotAnswer, SnapshotChunk, SnapshotResult};
 
 use super::batch::Sink;
@@ -142,7 +131,6 @@ impl postcard::ser_flavors::Flavor for Appender<'_> {
 ///
 /// # Errors
 /// When the value has no such encoding.
-#[doc(hidden)]
 pub fn put<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), BodyError> {
     postcard::serialize_with_flavor(value, Appender(out)).map_err(BodyError::from)
 }

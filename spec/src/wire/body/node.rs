@@ -24,8 +24,7 @@ pub struct Forward<'a> {
     /// The command.
     #[serde(borrow, serialize_with = "as_bytes")]
     pub command: &'a [u8],
-    /// Whether it is a [`super::Numbered`] one. Then a byte 1 follows, which an older release
-    /// refuses.
+    /// Whether it is a [`super::Numbered`] one. Then a byte 1 follows.
     #[serde(skip)]
     pub numbered: bool,
 }

@@ -6,8 +6,6 @@ use crate::{EntryId, sessions::Stamp, wire::error::BodyError};
 use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this node knows [`Numbered`] commands.
-pub const FEATURE_NUMBERS: u64 = 16;
 /// Hashes of a path at most.
 pub const PATH_MAX: u8 = 8;
 /// Room for what stands beside a command or an answer.

@@ -19,10 +19,6 @@ use alloc::{boxed::Box, vec::Vec};
 use core::{fmt, ops::Range};
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this node knows the variants of [`PbftBody`] from `Part` on. It shares
-/// the bit with other messages of the same release.
-pub const FEATURE_PBFT_CONTROL: u64 = super::FEATURE_REJOIN;
-
 /// An Ed25519 signature, as raw bytes. The type does not define which data is signed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -8,11 +8,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this end knows [`MessageType::Quiet`].
-pub const FEATURE_QUIET: u64 = 4096;
-/// Feature bit of a hello: this end sends and reads [`QuietBody::clock`].
-pub const FEATURE_CLOCKS: u64 = 1 << 28;
-
 /// The body of a [`MessageType::Quiet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuietBody {
@@ -21,7 +16,7 @@ pub struct QuietBody {
     /// For the frame's group. Without one the frame is the node's heartbeat.
     pub message: Option<Message>,
     /// The sender's [wall clock](crate::clock), in milliseconds since 1970. It follows the other
-    /// fields, and an older release refuses it.
+    /// fields.
     #[serde(skip)]
     pub clock: Option<u64>,
 }

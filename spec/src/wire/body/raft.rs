@@ -130,7 +130,7 @@ pub fn encode_raft<'a>(
     encode_raft_with(None, route, message, payloads, limits, out)
 }
 
-/// The same with a summary of the sender's history, for a peer with [`super::FEATURE_HISTORY`].
+/// The same with a summary of the sender's history.
 pub fn encode_raft_with<'a>(
     summary: Option<&Summary>,
     route: &Route,
@@ -160,8 +160,7 @@ const RECOVERY_RESPONSE: u8 = 9;
 /// Stands before a summary; no variant has this number.
 const SUMMARY: u8 = 0xff;
 
-/// Configurations travel as payloads only, and a roster only if there is one: so groups whose
-/// members never changed send what releases before [`super::FEATURE_MEMBERS`] read.
+/// Configurations travel as payloads only, and a roster only if there is one.
 fn put_message(message: &Message, body: &mut Vec<u8>) -> Result<(), BodyError> {
     match message {
         Message::AppendEntries { term, slice, commit, round } => {

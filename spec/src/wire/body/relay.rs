@@ -7,17 +7,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Feature bit of a hello: this end knows [`MessageType::Relay`], and the commands with which
-/// key-value groups share users and leases.
-pub const FEATURE_USERS: u64 = 512;
-
-/// Feature bit of a hello: this node knows [`MessageType::Proxy`], [`MessageType::Survey`],
-/// [`MessageType::Discover`], [`super::Members::Leader`] and [`super::Members::Priority`].
-pub const FEATURE_DISCOVERY: u64 = 8192;
-
-/// Feature bit of a hello: this node accepts [`Routing`] options, and reads [`Reason`] codes.
-pub const FEATURE_ROUTING: u64 = 1 << 27;
-
 /// Why a replica does not serve, where its [`super::Rejection`] is ambiguous. The code travels in
 /// the header's term of a [`super::ForwardResponse`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,14 +108,6 @@ impl RelayKind {
         let all = [Self::Own, Self::Proxy, Self::Survey];
         all.into_iter().find(|kind| kind.message_type() == message_type)
     }
-
-    /// The feature bit that the receiver must have announced.
-    pub const fn feature(self) -> u64 {
-        match self {
-            Self::Own => FEATURE_USERS,
-            Self::Proxy | Self::Survey => FEATURE_DISCOVERY,
-        }
-    }
 }
 
 /// A request to a peer: see [`RelayKind`]. The header's index is the request's number at the
@@ -168,7 +149,7 @@ impl<'a> Relay<'a> {
         encode_group(header, route.incarnation, self, out)
     }
 
-    /// The same with options, for a receiver that has announced [`FEATURE_ROUTING`].
+    /// The same with options.
     pub fn encode_routed(
         &self,
         kind: RelayKind,

@@ -2,7 +2,7 @@
 
 use super::{
     Compared, Known, Link, Local, NEGOTIATION_BODY_BYTES_MAX, Policy, Refusal, RefusalCode,
-    VERSION, negotiation_limits, recognise,
+    VERSION, check_release, negotiation_limits, recognise,
 };
 use crate::NodeId;
 use crate::watermark::Pair;
@@ -230,6 +230,7 @@ fn identify(
     let Known::Peer { store, start } = known(node) else {
         return Err((RefusalCode::UnknownNode, Refusal::UnknownNode(node)));
     };
+    check_release(hello, local.version).map_err(|why| (RefusalCode::NoCommonVersion, why))?;
     // Reports on the control connection may overtake an offer for the bulk lane.
     let watermarks = watermarks.filter(|_| Lane::of_features(hello.features) == Lane::Control);
     recognise(hello, store, start, watermarks).map(Link::Node).map_err(|why| match why {

@@ -1,10 +1,11 @@
 //! The end that opens the connection.
 
 use super::{
-    Caller, Known, Link, Policy, Recollection, Refusal, RefusalCode, VERSION, negotiation_limits,
-    recognise,
+    Caller, Known, Link, Policy, Recollection, Refusal, RefusalCode, VERSION, check_release,
+    negotiation_limits, recognise,
 };
 use crate::NodeId;
+use crate::version::Release;
 use crate::watermark::Pair;
 use crate::wire::error::WireError;
 use crate::wire::frame::next_frame;
@@ -224,6 +225,8 @@ fn on_hello(
     if caller.node() == Some(node) {
         return Err(Refusal::SameNode(node));
     }
+    let version = if let Caller::Node(local) = caller { local.version } else { Release::PREVIOUS };
+    check_release(&hello, version)?;
     recognise(&hello, target.store, target.start, watermarks.zip(Hello::watermarks(context)))
         .map(Link::Node)
 }

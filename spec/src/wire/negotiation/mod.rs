@@ -33,7 +33,8 @@ use super::header::{Limits, Version};
 use super::hello::{ClusterId, HELLO_BYTES_MAX, Hello, HelloKind, Start, Starts, StoreId};
 use super::lane::Lane;
 use crate::NodeId;
-use crate::watermark::{FEATURE_WATERMARKS, Pair, Watermark};
+use crate::version::Release;
+use crate::watermark::{Pair, Watermark};
 
 /// `header = "auto" | "legacy" | "extended"`: a policy between nodes; clients always need version
 /// 1.
@@ -66,6 +67,8 @@ pub struct Local {
     pub starts: Starts,
     /// Feature bits to announce.
     pub features: u64,
+    /// The cluster version. A peer of an older release is refused.
+    pub version: Release,
     /// What it agrees to.
     pub policy: Policy,
 }
@@ -87,8 +90,7 @@ impl Greeting {
         let (boot, starts) = shown.unwrap_or((local.boot, local.starts));
         let floor = shown.map(|_| Watermark::start_of(boot)).unwrap_or_default();
         let watermarks = watermarks.map(|pair| Pair { own: pair.own.max(floor), ..pair });
-        let features = local.features | watermarks.map_or(0, |_| FEATURE_WATERMARKS);
-        Self { local: Local { boot, starts, features, ..local }, watermarks }
+        Self { local: Local { boot, starts, ..local }, watermarks }
     }
 
     /// As an offer for this lane.
@@ -239,8 +241,8 @@ impl From<Option<Option<StoreId>>> for Known {
     }
 }
 
-/// Feature bits of this release.
-pub const FEATURES: u64 = 0;
+/// The feature bits of a node of this release that does not hold the cluster version back.
+pub const FEATURES: u64 = Release::CURRENT.announce(Release::CURRENT);
 
 /// Most bytes of a body in a negotiation: a hello with its entry header and a legacy peer's meta.
 pub const NEGOTIATION_BODY_BYTES_MAX: u32 = HELLO_BYTES_MAX as u32 + 4096;
@@ -252,6 +254,18 @@ const fn negotiation_limits() -> Limits {
 impl Local {
     const fn caller(self) -> Caller {
         Caller::Node(self)
+    }
+}
+
+/// Refuses a node whose release cannot take part in a cluster of this version.
+fn check_release(hello: &Hello, version: Release) -> Result<(), Refusal> {
+    let node = NodeId(hello.node);
+    match Release::announced(hello.features) {
+        None => Err(Refusal::Unsupported(node)),
+        Some((release, _)) if release < version => {
+            Err(Refusal::OldRelease { node, release, version })
+        }
+        Some(_) => Ok(()),
     }
 }
 
@@ -291,8 +305,7 @@ fn forgotten_boot(hello: &Hello, met: Start, watermarks: Compared) -> Option<u64
 /// Whether a folder has forgotten the start in which it was met: it was started less often since,
 /// or was in another start then. One whose hello does not reach back that far is believed.
 ///
-/// Release 0.1 does not count its starts, so nothing follows from a meeting with it. But it cannot
-/// open a folder that counts them: if it comes after such a one, it runs on a copy from before.
+/// Nothing follows from a meeting that was [not counted](Start::UNCOUNTED).
 fn is_older_copy(hello: &Hello, met: Start) -> bool {
     let is_other = |back| ![0, met.number].contains(&hello.starts.back(back));
     met.number != 0

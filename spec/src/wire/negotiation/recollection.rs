@@ -2,7 +2,7 @@
 //!
 //! A node that has lost data may have lost the addresses of its peers, too, and then dials nobody
 //! who could refuse it. So a peer says it unasked, in a second entry of its offer: the magic
-//! `ROADSEEN`, postcard of [`Recollection`], and a CRC-32 of both. Earlier releases and NuRaft
+//! `ROADSEEN`, postcard of [`Recollection`], and a CRC-32 of both. NuRaft servers
 //! ignore that entry.
 
 use super::{Greeting, Local, VERSION, forgotten_boot, negotiation_limits};

@@ -1,6 +1,7 @@
 //! Why a connection carries nothing.
 
 use crate::NodeId;
+use crate::version::Release;
 use crate::wire::error::WireError;
 use crate::wire::hello::{ClusterId, HelloError, StoreId};
 use crate::wire::message_type::MessageType;
@@ -17,7 +18,7 @@ pub enum RefusalCode {
     WrongNode = 2,
     /// The dialer's data folder is not the one that its node id had before.
     WrongStore = 3,
-    /// No header version in common.
+    /// No header version in common, or the dialer's release is too old.
     NoCommonVersion = 4,
     /// The hello could not be read.
     MalformedHello = 5,
@@ -65,7 +66,9 @@ impl fmt::Display for RefusalCode {
                 "the peer knows our node id with a different data directory: restore that \
                  directory, or if it is lost, declare a replaced disk as the peer's log describes"
             }
-            Self::NoCommonVersion => "no header version in common: upgrade the older node",
+            Self::NoCommonVersion => {
+                "no version in common: upgrade the older node, which the peer's log names"
+            }
             Self::MalformedHello => {
                 "the peer could not decode our handshake: the message was damaged in transit"
             }
@@ -186,6 +189,25 @@ pub enum Refusal {
         lowest: u16,
         /// The peer's highest.
         highest: u16,
+    },
+    /// The node runs a release before 0.4.
+    #[error(
+        "node {0} runs a release before 0.4, which this release does not work with; stop all nodes \
+         and upgrade them together, or upgrade the cluster to 0.4 first (docs/operate/upgrade.md)"
+    )]
+    Unsupported(NodeId),
+    /// The node's release is older than the cluster version.
+    #[error(
+        "node {node} runs release {release}, but the cluster version has risen to {version}; start \
+         that node with release {version}"
+    )]
+    OldRelease {
+        /// Which node.
+        node: NodeId,
+        /// Its release.
+        release: Release,
+        /// The cluster version.
+        version: Release,
     },
     /// The peer speaks version 0 only and this end needs version 1.
     #[error(

@@ -12,8 +12,8 @@ use futures_util::future::join_all;
 use roadstead::{
     Group,
     service::kv::{self, Answer, PutRequest, RangeRequest, Request},
-    shard::{Operation, Rejection, Response},
 };
+use roadstead_shard::{Operation, Rejection, Response};
 use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -14,12 +14,10 @@ use crate::sim::{
     workload::{any_node, check, draw, think},
 };
 use futures_util::future::{join, join_all};
-use roadstead::{
-    api::types::{AlarmKind, NamedAlarm, Role},
-    shard::Response,
-};
+use roadstead::api::types::{Alarm, Role};
 use roadstead_base::{overview::Health, settings::Timers};
 use roadstead_rt::time::sleep;
+use roadstead_shard::Response;
 use roadstead_spec::{GroupId, NodeId, pbft::transfer::INTERVAL_TIMEOUTS, wire::body::Consistency};
 
 impl Admin {
@@ -54,8 +52,8 @@ impl Admin {
         group: GroupId,
     ) -> Result<(), String> {
         match kind {
-            FaultKind::DiskFull => has_alarm(node, AlarmKind::NoSpace.name()).await,
-            FaultKind::Stalled(_) => has_alarm(node, NamedAlarm::NOT_APPLYING).await,
+            FaultKind::DiskFull => has_alarm(node, Alarm::NO_SPACE).await,
+            FaultKind::Stalled(_) => has_alarm(node, Alarm::NOT_APPLYING).await,
             FaultKind::StalledDisk => {
                 let probe = get(node, "/readyz").await;
                 ensure(matches!(probe, Some((503, _))), probe)
@@ -101,7 +99,7 @@ impl Admin {
             // A PBFT member trusts no other to read for it, so it must not miss a write.
             if self.plan.pbft_groups.contains(&group) {
                 for node in self.plan.members() {
-                    has_alarm(node, AlarmKind::NoSpace.name()).await?;
+                    has_alarm(node, Alarm::NO_SPACE).await?;
                 }
             }
             for node in self.plan.members() {

@@ -11,7 +11,7 @@ use crate::{
     },
 };
 use futures_util::future::join_all;
-use roadstead::api::types::{MembersChange, NamedAlarm};
+use roadstead::api::types::{Alarm, MembersChange};
 use roadstead_spec::{GroupId, Index, NodeId, wire::body::Consistency};
 
 impl Admin {
@@ -123,8 +123,8 @@ impl Admin {
             // A state that does not change is not compared again.
             let _ = self.put(others[0], group).await;
             think(1000).await;
-            let alarms = started(node).await.named_alarms().await;
-            let has_alarm = alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT && it.outvoted);
+            let alarms = started(node).await.alarms().await;
+            let has_alarm = alarms.iter().any(|it| it.kind == Alarm::CORRUPT && it.outvoted);
             is_replaced = !has_alarm && is_intact().await;
             ensure(has_alarm || is_replaced, alarms)
         })

@@ -7,7 +7,7 @@ use crate::sim::{
     workload::{any_node, check, draw, group_id, think},
     world,
 };
-use roadstead::api::types::{GroupState, GroupStatus, NamedAlarm, PeerState, Role};
+use roadstead::api::types::{Alarm, GroupState, GroupStatus, PeerState, Role};
 use roadstead_base::overview::{Health, Overview};
 use roadstead_rt::{tcp::TcpStream, time::timeout};
 use roadstead_spec::{Index, NodeId};
@@ -35,7 +35,7 @@ pub(super) async fn overview(node: NodeId) -> Result<Overview, String> {
 
 /// Whether a node has raised this alarm.
 pub(super) async fn has_alarm(node: NodeId, kind: &str) -> Result<(), String> {
-    let alarms = started(node).await.node_report(None).await.unwrap_or_default().alarms;
+    let alarms = started(node).await.internal().node_report(None).await.unwrap_or_default().alarms;
     ensure(alarms.iter().any(|it| it.kind == kind), alarms)
 }
 
@@ -87,8 +87,8 @@ impl Admin {
                     }
                 }
             }
-            let alarms = node.named_alarms().await;
-            let is_false = alarms.iter().any(|it| it.kind == NamedAlarm::CORRUPT);
+            let alarms = node.alarms().await;
+            let is_false = alarms.iter().any(|it| it.kind == Alarm::CORRUPT);
             check(Check::Status, !is_false, || format!("false corruption alarm: {alarms:?}"));
         }
     }
@@ -113,10 +113,10 @@ impl Admin {
 
     async fn healthy_groups(&self, id: NodeId) -> Result<Vec<GroupStatus>, String> {
         let node = started(id).await;
-        let (alarms, seen) = (node.named_alarms().await, node.observe().await.ok_or("it is down")?);
+        let seen = node.observe().await.ok_or("it is down")?;
         let is_connected = seen.status.peers.iter().all(|it| it.state == PeerState::Connected);
-        let is_quiet = alarms.is_empty() && seen.status.alarms.is_empty();
-        ensure(is_connected && is_quiet && node.is_ready(), (&alarms, &seen.status))?;
+        let is_quiet = seen.status.all_alarms().next().is_none();
+        ensure(is_connected && is_quiet && node.internal().is_ready(), &seen.status)?;
         let tuning = self.plan.tuning;
         for it in &seen.groups {
             let serves = it.state == GroupState::Running

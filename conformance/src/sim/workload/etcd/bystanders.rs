@@ -8,10 +8,8 @@ use crate::sim::{
     tally::Check,
     workload::{check, now, think, with_cluster},
 };
-use roadstead::{
-    applier::{Job, Work},
-    shard::Outputs,
-};
+use roadstead_applier::{Job, Work};
+use roadstead_shard::Outputs;
 use roadstead_spec::NodeId;
 use std::{collections::BTreeMap, ops::Range};
 

@@ -18,9 +18,14 @@ impl Etcd {
     /// The highest revision at which the group may have been compacted.
     pub(super) fn compactable(&self, space: &Space) -> i64 {
         let history = space.history.borrow();
-        let old = (now() + jumps(0..=now())).checked_sub(RETENTION.as_micros() as Micros);
-        let automatic = old.filter(|_| self.swarm.auto_compaction).map(|it| history.ceiling(it));
+        let automatic = self.expired_until().map(|it| history.ceiling(it));
         history.compacting.max(automatic.unwrap_or_default())
+    }
+
+    /// The time up to which auto-compaction may have removed revisions, if any.
+    pub(super) fn expired_until(&self) -> Option<Micros> {
+        let old = (now() + jumps(0..=now())).checked_sub(RETENTION.as_micros() as Micros);
+        old.filter(|_| self.swarm.auto_compaction)
     }
 
     /// Compacts right after some writes, which other watches may not have read yet.

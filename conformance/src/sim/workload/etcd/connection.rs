@@ -3,6 +3,7 @@
 use super::{
     Etcd, chance, conditions,
     error::{Error, PRECONDITION},
+    members::ADMIN_TOKEN,
     pick,
     tenants::Tenant,
     transport::{Channel, Encoding},
@@ -56,6 +57,8 @@ pub(super) struct Session<'a> {
     pub(super) patience: Duration,
     /// Whether some calls require a leader, or have a short deadline.
     pub(super) is_hasty: bool,
+    /// Whether it presents the admin token besides its user's.
+    pub(super) is_admin: bool,
     /// Each group's last write on this connection, which stale reads must show.
     pub(super) written: BTreeMap<i32, i64>,
     channel: Option<Channel>,
@@ -86,6 +89,7 @@ impl Etcd {
             group: None,
             patience: PATIENCE,
             is_hasty: false,
+            is_admin: false,
             written: BTreeMap::new(),
             channel: None,
         }
@@ -181,9 +185,15 @@ impl Session<'_> {
                 .then(|| format!("{}m", draw(1..300)).parse().expect("it is ASCII"));
             let leader = (self.is_hasty && chance(4)).then(|| HeaderValue::from_static("true"));
             let group = self.group.map(HeaderValue::from);
-            for (name, value) in
-                [("grpc-timeout", timeout), ("hasleader", leader), ("roadstead-group", group)]
-            {
+            let admin = self
+                .is_admin
+                .then(|| format!("Bearer {ADMIN_TOKEN}").parse().expect("it is ASCII"));
+            for (name, value) in [
+                ("grpc-timeout", timeout),
+                ("hasleader", leader),
+                ("roadstead-group", group),
+                ("authorization", admin),
+            ] {
                 value.map(|it| channel.metadata.insert(name, it));
             }
             Some(channel)

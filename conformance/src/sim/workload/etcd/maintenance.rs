@@ -12,8 +12,8 @@ use crate::sim::{
 };
 use bytes::{Buf, Bytes};
 use futures_util::{TryStreamExt, future::join_all};
-use roadstead::service::kv::export::Record as Stored;
 use roadstead_backup::file::{Reader, Record};
+use roadstead_kv::export::Record as Stored;
 use roadstead_proto::{
     etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
     health::{

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::sim::{
     tally::Check,
-    workload::{check, draw, now, think},
+    workload::{check, draw, now, think, with_cluster},
     world::network::name_of,
 };
 use roadstead_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
@@ -16,6 +16,9 @@ use roadstead_spec::NodeId;
 use tonic::Code;
 
 const NO_MEMBER: Error = Error::Other(Code::NotFound);
+
+/// While a cluster has tenants, `root` may not change members without it.
+pub(super) const ADMIN_TOKEN: &str = "token-of-the-operator";
 
 pub(super) fn url(id: u64) -> String {
     format!("http://{}", name_of(NodeId(id as u32)))
@@ -56,6 +59,7 @@ impl Etcd {
             if self.is_protected.get() {
                 let mut session =
                     self.session_at(NodeId(draw(space.hosts.clone()))).in_group(space.group);
+                session.is_admin = with_cluster(|it| it.plan.has_tenants);
                 let _ = self.change_member(&mut session, space).await;
             }
         }

@@ -27,7 +27,7 @@ mod watch_stream;
 mod watches;
 
 pub(super) use bystanders::Jobs;
-pub(in crate::sim) use swarm::{configure, configure_extras};
+pub(in crate::sim) use swarm::{configure, configure_flags};
 
 use super::{awaits, draw, expect, now, retry};
 use crate::sim::{plan::Plan, tally::Check};

@@ -1,7 +1,7 @@
 //! What a seed draws for this workload. Each run has only some activities, so that these are intense
 //! (Groce et al., "Swarm Testing", 2012).
 
-use super::{GROUPS, alarms, bystanders, compaction, routes, watches};
+use super::{GROUPS, alarms, bystanders, compaction, members, routes, watches};
 use crate::sim::{
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
     workload::group_id,
@@ -9,9 +9,9 @@ use crate::sim::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     NodeOptions,
-    config::{Extras, Limits, Route},
-    service::kv::Published,
+    config::{Limits, Route, Token},
 };
+use roadstead_kv::Published;
 use roadstead_spec::NodeId;
 use std::ops::RangeInclusive;
 
@@ -46,8 +46,9 @@ impl Swarm {
         let mut rng = StdRng::seed_from_u64(plan.seed ^ 0x6574_6364);
         let (last, think_ms) = (plan.nodes, [60, 200, 500][rng.random_range(0..3)]);
         let first = [1, 1, 2, 2, last][rng.random_range(0..5)];
-        let has_own_clients = plan.has_restores || plan.has_tenants;
-        let calm = rng.random_ratio(35, 100) && !has_own_clients;
+        let has_own_clients = plan.has_restores || !plan.has_etcd_clients;
+        // The tenants' operator injects faults of its own, and the controller moves leaders.
+        let calm = rng.random_ratio(35, 100) && !has_own_clients && !plan.has_tenants;
         let authentication = rng.random_ratio(45, 100);
         let mut on = |percent| rng.random_ratio(percent, 100) && !has_own_clients;
         let (bystanders, large_values) = (calm && on(30), !calm && on(20));
@@ -121,16 +122,20 @@ pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
         // A few large values fill a lowered queue, and the node then rightly rejects writes.
         options.limits.apply_queue_bytes = Limits::default().apply_queue_bytes;
     }
+    if swarm.members && plan.has_tenants {
+        options.admin_token = Token::parse(members::ADMIN_TOKEN);
+    }
     options.etcd.default_group = Some(group_id(default));
     options.etcd.progress = Some(watches::PROGRESS);
     options.etcd.history = swarm.auto_compaction.then_some(compaction::RETENTION);
 }
 
 /// The settings that only etcd's flags have.
-pub(in crate::sim) fn configure_extras(plan: &Plan, node: NodeId, extras: &mut Extras) {
+pub(in crate::sim) fn configure_flags(plan: &Plan, options: &mut NodeOptions) {
+    let node = options.node;
     if plan.has_etcd_clients && Swarm::of(plan).quota {
-        let client_urls = vec![super::members::url(node.0.into())];
-        extras.etcd.member = Some(Published { name: format!("node-{node}"), client_urls });
-        extras.etcd.quota_bytes = Some(alarms::QUOTA_BYTES as u64);
+        let client_urls = vec![members::url(node.0.into())];
+        options.etcd.member = Some(Published { name: format!("node-{node}"), client_urls });
+        options.etcd.quota_bytes = Some(alarms::QUOTA_BYTES as u64);
     }
 }

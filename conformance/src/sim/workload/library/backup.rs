@@ -4,12 +4,13 @@ use super::{PATIENCE, handle, lifecycle::any_member};
 use crate::sim::workload::{draw, group_id, retry, think};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use roadstead::{Group, GroupOptions, config::Protocol, node::Restoring};
+use roadstead::{Group, GroupOptions, config::Protocol};
 use roadstead_backup::{Fault, Plan, Source, Target, file::Writer};
 use roadstead_base::{
     env::fs,
     restore::{Begin, Progress},
 };
+use roadstead_node::Restoring;
 use roadstead_spec::{Index, NodeId, wire::body::Consistency};
 use std::{cell::Cell, path::PathBuf, sync::Arc};
 
@@ -21,7 +22,7 @@ pub(super) struct Backup {
 
 impl Backup {
     pub(super) async fn save(node: NodeId, group: i32, consistency: Consistency) -> Option<Self> {
-        let saving = handle(node)?.save(group_id(group), consistency).await.ok()?;
+        let saving = handle(node)?.internal().save(group_id(group), consistency).await.ok()?;
         // The view must not see what is written meanwhile.
         think(200).await;
         let mut writer = Writer::new(Vec::new()).ok()?;

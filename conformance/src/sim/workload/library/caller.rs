@@ -13,12 +13,10 @@ use crate::sim::{
 use futures_util::future::join_all;
 use roadstead::{
     Group, NoAnswer, Rejection, Response,
-    node::{
-        Handle, Ticket,
-        router::{Scope, Target},
-    },
-    shard::Operation,
+    node::{Handle, Ticket},
 };
+use roadstead_node::router::{Scope, Target};
+use roadstead_shard::Operation;
 use roadstead_spec::{Index, NodeId, sessions::ANSWER_BYTES_MAX, wire::body::Consistency};
 use std::time::Duration;
 
@@ -56,7 +54,7 @@ pub(super) fn draw_burst() -> u32 {
 }
 
 pub(super) fn decode(request: &Request, result: &[u8]) -> Reply {
-    request.decode_reply(result).unwrap_or_else(|| {
+    postcard::from_bytes::<Option<Reply>>(result).ok().flatten().unwrap_or_else(|| {
         check(Check::TableRead, false, || {
             format!("{result:?} is not a valid result of {request:?}")
         });
@@ -116,7 +114,7 @@ impl Caller {
     async fn route(&self, handle: &Handle, operation: Operation) -> Response {
         let mut target = Target::new(self.group.id(), PATIENCE);
         target.scope = Scope::Proxy;
-        handle.send(target, operation).await.into()
+        handle.internal().send(target, operation).await.into()
     }
 
     /// Which of the library's calls to use. The first one is [`Self::route`].

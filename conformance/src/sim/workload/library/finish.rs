@@ -6,7 +6,7 @@ use super::{
     group_options, history, inspection, is_database,
     lifecycle::any_member,
     swarm::Activity,
-    table::{TIMER, Table, TableId, encode, prefix},
+    table::{TIMER, Table, TableId, encode},
 };
 use crate::sim::{
     plan::Plan,
@@ -68,7 +68,7 @@ async fn resolve_tickets(table: TableId, options: &GroupOptions) {
             let response =
                 Caller::on(any_member(options), table)?.send(&command, &mut ticket).await;
             let reply = history(table, |it| encode(&it.execution(&command).map(|it| &it.reply)));
-            let is_large = prefix(&encode(&command)).len() + reply.len() > ANSWER_BYTES_MAX;
+            let is_large = reply.len() > ANSWER_BYTES_MAX;
             (matches!(response, Response::Committed { .. }) || is_large || may_evict).then_some(())
         })
         .await;

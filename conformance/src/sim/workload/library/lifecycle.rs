@@ -9,9 +9,9 @@ use futures_util::future::join_all;
 use roadstead::{
     GroupOptions,
     node::{GroupError, Handle},
-    store::RegistryError,
 };
 use roadstead_spec::NodeId;
+use roadstead_store::RegistryError;
 
 pub(super) fn any_member(options: &GroupOptions) -> NodeId {
     options.members[draw(0..options.members.len())]

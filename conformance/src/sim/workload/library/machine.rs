@@ -100,8 +100,7 @@ impl StateMachine for Machine {
             if is_observed() {
                 self.report(command, &result);
             }
-            let answer = [table::prefix(&command.payload), result].concat();
-            answers.push(if command.awaited { answer.into() } else { Bytes::new() });
+            answers.push(if command.awaited { result } else { Bytes::new() });
         }
         if self.defect.is_due() {
             // The node must discard the whole batch.
@@ -120,7 +119,7 @@ impl StateMachine for Machine {
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
         self.defect.fail()?;
         self.check_memory(state)?;
-        Ok([table::prefix(query), Typed(Table).query(query, state)?].concat().into())
+        Typed(Table).query(query, state)
     }
 
     fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {

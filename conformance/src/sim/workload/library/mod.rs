@@ -33,12 +33,8 @@ use database::Stored;
 use futures_util::{FutureExt, future::join_all};
 use history::History;
 use machine::Machine;
-use roadstead::{
-    GroupOptions, NodeOptions,
-    applier::{Job, Work},
-    launcher::LauncherBuilder,
-    node::Services,
-};
+use roadstead::{GroupOptions, NodeOptions, launcher::LauncherBuilder, node::Services};
+use roadstead_applier::{Job, Work};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
     cell::RefCell,

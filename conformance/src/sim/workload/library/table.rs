@@ -8,7 +8,6 @@ use roadstead::{
     EntryId, StateMachineError, StateRead, StateWrite, TypedMachine,
     state_machine::{KEY_BYTES_MAX, VisitState},
 };
-use roadstead_base::restore::Closure;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -31,8 +30,6 @@ pub(super) struct TableId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Class {
     Plain,
-    /// The result begins like one of the applier's own refusals.
-    Ambiguous,
     Long,
     FreesSpace,
     Renewal,
@@ -41,8 +38,8 @@ pub(super) enum Class {
 
 impl Class {
     pub(super) fn draw() -> Self {
-        let rare = [Self::Ambiguous, Self::Long, Self::FreesSpace, Self::Renewal, Self::ForNodes];
-        rare.get(draw(0..8_usize)).copied().unwrap_or(Self::Plain)
+        let classes = [Self::Plain, Self::Long, Self::FreesSpace, Self::Renewal, Self::ForNodes];
+        classes.get(draw(0..8_usize)).copied().unwrap_or(Self::Plain)
     }
 
     pub(super) fn matches(self, request: &[u8]) -> bool {
@@ -150,15 +147,6 @@ impl Request {
         self.steps.iter().try_for_each(|step| reply.read(step, state))?;
         Ok(reply)
     }
-
-    pub(super) fn decode_reply(&self, result: &[u8]) -> Option<Reply> {
-        postcard::from_bytes(result.strip_prefix(&prefix(&[self.class as u8])[..])?).ok()?
-    }
-}
-
-/// What a machine puts before its reply to this request.
-pub(super) fn prefix(request: &[u8]) -> Bytes {
-    if Class::Ambiguous.matches(request) { Closure::Restore.refusal() } else { Bytes::new() }
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Bytes {

@@ -104,7 +104,7 @@ fn open() -> Work {
 }
 
 fn query() -> Work {
-    Work::Query { id: QueryId(0), min_applied: Index(0), query: Bytes::new() }
+    Work::Query { id: QueryId(0), bytes_max: None, min_applied: Index(0), query: Bytes::new() }
 }
 
 /// A command for each letter. `[` begins a bundle of two, always with the same number.
@@ -122,7 +122,7 @@ fn apply(first: u64, letters: &str) -> Work {
 fn words(outcomes: Vec<Outcome>) -> Vec<String> {
     let word = |outcome| match outcome {
         Outcome::Applied { answers, .. } => format!("Applied {}", answers.len()),
-        Outcome::Answered { answer, .. } => format!("={}", answer.escape_ascii()),
+        Outcome::Answered { answer: Ok(answer), .. } => format!("={}", answer.escape_ascii()),
         other => format!("{other:?}").split(' ').take(1).collect(),
     };
     outcomes.into_iter().map(word).collect()
@@ -231,7 +231,12 @@ fn long_queries_of_groups_take_turns_and_are_bounded_in_age() {
     let mut node = Node::new();
     for (local, word) in [(0, "a"), (1, "b")] {
         let open = Work::Open { machine: Box::new(Echo), epoch: StateEpoch(1), log_base: Index(0) };
-        let query = |_| Work::Query { id: QueryId(0), min_applied: Index(0), query: word.into() };
+        let query = |_| Work::Query {
+            id: QueryId(0),
+            bytes_max: None,
+            min_applied: Index(0),
+            query: word.into(),
+        };
         node.ask(local, [open].into_iter().chain((0..4).map(query)));
     }
     assert_eq!(node.slices(4), ["=a", "=a", "=b", "=a"]);
@@ -272,7 +277,12 @@ fn groups_with_much_to_apply_take_turns_on_the_pool_and_hold_up_no_other() {
 #[test]
 fn a_group_that_always_has_much_to_apply_answers_short_and_long_queries() {
     let mut node = Node::with_fast_groups();
-    let long = Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    let long = Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: "long".into(),
+    };
     assert!(node.ask(0, [much(1), query(), long]).is_empty());
     assert!(node.ask(0, [much(101)]).is_empty());
     assert_eq!(node.slices(1), ["Applied 100", "=100"]);
@@ -283,7 +293,12 @@ fn a_group_that_always_has_much_to_apply_answers_short_and_long_queries() {
 #[test]
 fn a_long_query_waits_for_its_group_to_come_back_from_the_pool() {
     let mut node = Node::with_fast_groups();
-    let long = || Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    let long = || Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: "long".into(),
+    };
     node.ask(1, [long()]);
     node.ask(0, [long(), much(1)]);
     let reader = node.0.background.ready.remove(0);
@@ -319,7 +334,12 @@ fn a_slow_group_answers_a_bounded_number_of_queries_and_none_without_room() {
 #[test]
 fn long_queries_wait_for_room_and_for_their_thread() {
     let mut node = Node::with_fast_groups();
-    let long = || Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    let long = || Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: "long".into(),
+    };
     node.ask(0, [long()]);
     node.ask(1, [long()]);
     assert_eq!((node.0.background.ready.len(), node.0.background_due()), (1, None));
@@ -333,7 +353,12 @@ fn long_queries_wait_for_room_and_for_their_thread() {
 fn without_a_pool_entries_go_before_a_long_query() {
     let mut node = Node::with_fast_groups();
     node.0.background.machine_threads = 0;
-    let long = Work::Query { id: QueryId(0), min_applied: Index(0), query: "long".into() };
+    let long = Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: "long".into(),
+    };
     let half = "a".repeat(600);
     assert_eq!(words(node.ask(0, [long, apply(1, &half), apply(601, &half)])), ["Applied 600"]);
     assert_eq!(node.slices(2), ["Applied 600", "=1200"]);

@@ -145,7 +145,6 @@ impl Read for Reader<'_> {
 }
 
 /// A database's state at one entry, for a backup or a digest.
-#[doc(hidden)]
 pub struct Export {
     /// That entry.
     pub applied: Index,

@@ -64,7 +64,6 @@ impl Setup {
 }
 
 /// Says whether a machine runs a database. If so, it learns whose that is.
-#[doc(hidden)]
 pub fn prepare(machine: &mut dyn StateMachine, record: &GroupRecord, log_last: Index) -> bool {
     let place = Place { group: record.group, copy: record.local.0 };
     let (generation, is_pbft) = (record.generation, record.protocol == Protocol::Pbft);

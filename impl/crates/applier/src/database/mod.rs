@@ -6,7 +6,7 @@
 
 mod calls;
 pub(crate) mod image;
-mod machine;
+pub(crate) mod machine;
 mod stream;
 pub mod testing;
 #[cfg(test)]
@@ -14,12 +14,8 @@ mod tests;
 mod threads;
 
 pub(crate) use calls::{Call, Called};
-#[doc(hidden)]
-pub use image::Export;
-pub(crate) use image::Image;
+pub(crate) use image::{Export, Image};
 pub use machine::DatabaseMachine;
-#[doc(hidden)]
-pub use machine::prepare;
 pub(crate) use stream::Stream;
 pub(crate) use threads::{Pulse, THREADS, Threads, Watchdog};
 

@@ -176,15 +176,20 @@ impl Member {
         let entries = all.get(range).unwrap_or_default().iter().map(entry).collect();
         match self.run(Work::Apply { first, entries, answers_from: Some(first) })? {
             Some(Outcome::Applied { answers, .. }) => {
-                Ok(answers.into_iter().map(|it| it.1).collect())
+                answers.into_iter().map(|(_, it)| it.map_err(unexpected)).collect()
             }
             other => Err(unexpected(other)),
         }
     }
 
     fn query(&mut self, query: Bytes) -> Result<Bytes, DatabaseError> {
-        match self.run(Work::Query { id: QueryId(0), min_applied: Index(0), query })? {
-            Some(Outcome::Answered { answer, .. }) => Ok(answer),
+        match self.run(Work::Query {
+            id: QueryId(0),
+            min_applied: Index(0),
+            query,
+            bytes_max: None,
+        })? {
+            Some(Outcome::Answered { answer: Ok(answer), .. }) => Ok(answer),
             other => Err(unexpected(other)),
         }
     }
@@ -249,7 +254,7 @@ fn same(what: &str, got: &Bytes, expected: &Bytes) -> Result<(), DatabaseError> 
     }
 }
 
-fn unexpected(outcome: Option<Outcome>) -> DatabaseError {
+fn unexpected(outcome: impl std::fmt::Debug) -> DatabaseError {
     format!(
         "the test harness got the unexpected result {outcome:?}; please report this as a bug in \
          Roadstead"

@@ -161,7 +161,7 @@ fn apply(first: u64, payload: impl Into<Bytes>) -> Work {
 }
 
 fn query() -> Work {
-    Work::Query { id: QueryId(0), min_applied: Index(0), query: Bytes::new() }
+    Work::Query { id: QueryId(0), bytes_max: None, min_applied: Index(0), query: Bytes::new() }
 }
 
 /// The test takes the place of the threads.
@@ -204,6 +204,10 @@ impl Host {
     }
 
     fn answer(&mut self, work: Work) -> Bytes {
+        self.try_answer(work).unwrap()
+    }
+
+    fn try_answer(&mut self, work: Work) -> roadstead_base::answer::Answer {
         match self.run(work).remove(0) {
             Outcome::Answered { answer, .. } => answer,
             Outcome::Applied { mut answers, .. } => answers.remove(0).1,
@@ -282,7 +286,7 @@ fn pbft_needs_canonical_snapshots_and_open_snapshots_are_bounded() {
             genesis,
         };
         let mut machine = DatabaseMachine::new(Letters::new(dir.path(), flaw));
-        assert!(prepare(&mut machine, &record, Index(7)));
+        assert!(machine::prepare(&mut machine, &record, Index(7)));
         assert!(format!("{machine:?}").contains("copy: 3"));
         assert_eq!(machine.open_database().ok(), opens.then_some(Index(7)));
         assert_eq!(Vec::from_iter((0..40).filter_map(|_| machine.image().ok())).len(), 32);
@@ -315,8 +319,12 @@ fn steps_of_nuraft_apply_once_and_in_order() {
     assert_eq!([0, 0, 2, 1].map(|it| take(&mut host, it, letter())), [true, false, false, true]);
     assert_eq!(host.answer(query()), "aa");
     let first = Step { number: 0, position: Position::default(), action: letter() };
-    let ask =
-        |it: Message| Work::Query { id: QueryId(0), min_applied: Index(0), query: it.encode() };
+    let ask = |it: Message| Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: it.encode(),
+    };
     assert!(
         matches!(Answer::decode(&host.answer(ask(Message::NuRaft(first)))), Some(Answer::Ignored(it)) if it.steps == 2)
     );
@@ -330,7 +338,7 @@ fn steps_of_nuraft_apply_once_and_in_order() {
     );
     assert!(host.export().is_none());
     host.reopen(SETUP, 0);
-    assert_eq!(host.answer(query()), roadstead_base::restore::Closure::NuRaft.refusal());
+    assert_eq!(host.try_answer(query()), Err(roadstead_base::restore::Closure::NuRaft.refusal()));
     assert!(take(&mut host, 5, Action::Install(2)));
     assert_eq!(host.durable(), Some(8));
     let piece = prefix::state_data(KEY.local, 1).key(&1_u64.to_be_bytes());

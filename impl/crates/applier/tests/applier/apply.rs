@@ -17,7 +17,11 @@ fn answers_come_per_command_and_noops_only_move_the_applied_index() {
         node.one(group(1), Work::Apply { first: Index(1), entries, answers_from: Some(Index(3)) });
     let Outcome::Applied { through, answers, .. } = outcome else { panic!("{outcome:?}") };
     assert_eq!(through, id(2, 4));
-    assert_eq!(answers, [(Index(4), "2".into())], "index 2 was not asked for, index 3 is a no-op");
+    assert_eq!(
+        answers,
+        [(Index(4), Ok("2".into()))],
+        "index 2 was not asked for, index 3 is a no-op"
+    );
     let outcome = node.one(
         group(1),
         Work::Apply { first: Index(5), entries: vec![command(2, "del a")], answers_from: None },
@@ -74,7 +78,7 @@ fn queries_of_a_turn_see_its_applies() {
     match &node.turn(jobs)[..] {
         [
             Done::Group(_, Outcome::Applied { .. }),
-            Done::Group(_, Outcome::Answered { id: QueryId(7), answer, applied }),
+            Done::Group(_, Outcome::Answered { id: QueryId(7), answer: Ok(answer), applied }),
             Done::Group(_, Outcome::Behind { id: QueryId(7), applied: behind }),
         ] => assert_eq!((&answer[..], *applied, *behind), (&b"1"[..], id(1, 1), id(1, 1))),
         other => panic!("{other:?}"),
@@ -170,9 +174,12 @@ fn copy_of(work: &Work) -> Work {
         Work::Apply { first, entries, answers_from } => {
             Work::Apply { first: *first, entries: entries.clone(), answers_from: *answers_from }
         }
-        Work::Query { id, min_applied, query } => {
-            Work::Query { id: *id, min_applied: *min_applied, query: query.clone() }
-        }
+        Work::Query { id, min_applied, query, bytes_max } => Work::Query {
+            id: *id,
+            min_applied: *min_applied,
+            query: query.clone(),
+            bytes_max: *bytes_max,
+        },
         other => panic!("{other:?}"),
     }
 }

@@ -71,7 +71,7 @@ fn queries_and_the_end_wait_for_the_applies_before_them() {
     );
     let done = node.turn(Vec::new());
     assert!(
-        matches!(&done[..], [_, Done::Group(_, Outcome::Answered { answer, .. })] if answer == "1"),
+        matches!(&done[..], [_, Done::Group(_, Outcome::Answered { answer: Ok(answer), .. })] if answer == "1"),
         "{done:?}"
     );
 
@@ -145,10 +145,12 @@ fn a_long_query_holds_up_its_own_group_only() {
         );
     }
     end.send(()).unwrap();
-    assert!(matches!(next(), (1, Outcome::Answered { answer, .. }) if answer == "at last"));
+    assert!(
+        matches!(next(), (1, Outcome::Answered { answer: Ok(answer), .. }) if answer == "at last")
+    );
     assert!(matches!(
         next(),
-        (1, Outcome::Applied { answers, .. }) if answers == [(Index(1), "own".into())]
+        (1, Outcome::Applied { answers, .. }) if answers == [(Index(1), Ok("own".into()))]
     ));
     assert!(matches!(next(), (1, Outcome::Closed)));
     thread.stop();
@@ -216,7 +218,7 @@ fn a_slow_machine_holds_up_its_own_group_only() {
     end.send(()).unwrap();
     assert!(is_applied(1));
     assert!(
-        matches!(next(), Done::Group(_, Outcome::Answered { answer, .. }) if answer == "second")
+        matches!(next(), Done::Group(_, Outcome::Answered { answer: Ok(answer), .. }) if answer == "second")
     );
     assert!(matches!(next(), Done::Group(_, Outcome::Closed)));
 }

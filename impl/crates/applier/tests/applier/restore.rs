@@ -4,6 +4,7 @@ use crate::support::{FIRST_EPOCH, Node, Tally, group};
 use bytes::Bytes;
 use roadstead_applier::{Done, Job, Outcome, QueryId, Work, standing};
 use roadstead_base::{
+    answer::Withheld,
     nuraft::{Action, Answer, Step},
     restore::{Begin, Body, Closure, Message, Order, Progress, Status, link},
     state_machine::{Command, StateMachine, StateMachineError, StateRead, StateWrite},
@@ -71,7 +72,18 @@ impl Member {
     }
 
     fn run(&mut self, work: Work) -> Bytes {
-        let mut last = Bytes::new();
+        self.try_run(work).unwrap()
+    }
+
+    fn refusal(&mut self, command: &'static str) -> Withheld {
+        let entries =
+            vec![Entry { term: Term(1), kind: EntryKind::Command, payload: command.into() }];
+        let first = self.applied.next();
+        self.try_run(Work::Apply { first, entries, answers_from: Some(first) }).unwrap_err()
+    }
+
+    fn try_run(&mut self, work: Work) -> Result<Bytes, Withheld> {
+        let mut last = Ok(Bytes::new());
         for done in self.node.turn(vec![Job::Group(group(1), work)]) {
             match done {
                 Done::Group(_, Outcome::Closure(closure)) => self.closures.push(closure),
@@ -106,8 +118,13 @@ impl Member {
     fn progress(&mut self, backup: &[Message]) -> Progress {
         let Message::Begin(begin) = &backup[0] else { panic!("not a backup") };
         let query = Message::Ask { id: begin.id() }.encode();
-        Progress::decode(&self.run(Work::Query { id: QueryId(0), min_applied: Index(0), query }))
-            .unwrap()
+        Progress::decode(&self.run(Work::Query {
+            id: QueryId(0),
+            bytes_max: None,
+            min_applied: Index(0),
+            query,
+        }))
+        .unwrap()
     }
 }
 
@@ -137,11 +154,11 @@ fn a_group_is_closed_until_it_has_all_pieces_in_order() {
     for (message, pieces) in [(0, 0), (2, 0), (1, 1), (1, 1), (0, 1), (2, 2)] {
         assert_eq!(member.send(&messages[message]), Progress::Loading(pieces));
     }
-    assert_eq!(member.write("put b 1"), Closure::Restore.refusal());
+    assert_eq!(member.refusal("put b 1"), Closure::Restore.refusal());
     member.restart();
     let read = member.node.one(group(1), crate::support::query("get a", 0));
     assert!(
-        matches!(read, Outcome::Answered { answer, .. } if answer == Closure::Restore.refusal())
+        matches!(read, Outcome::Answered { answer, .. } if answer == Err(Closure::Restore.refusal()))
     );
     assert!(standing(&member.node.engine, group(1).local, FIRST_EPOCH).unwrap().is_closed);
     assert_eq!(member.send(&messages[3]), Progress::Done);
@@ -235,7 +252,7 @@ impl Member {
         while status.stage.work().is_some() {
             self.node = self.node.copy();
             if status.is_closed {
-                assert_eq!(self.write("put early 1"), Closure::Restore.refusal());
+                assert_eq!(self.refusal("put early 1"), Closure::Restore.refusal());
             }
             status = self.status_after(&Message::Advance { id: [0; 32] });
         }

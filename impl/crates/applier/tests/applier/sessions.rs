@@ -33,7 +33,7 @@ fn executed(node: &mut Node, first: u64, entries: Vec<Entry>) -> Vec<u64> {
         Receipt::Digest(..) => panic!("the answer is short"),
         Receipt::Expired => 0,
     };
-    answers.iter().map(|(_, receipt)| entry(receipt)).collect()
+    answers.iter().map(|(_, receipt)| entry(receipt.as_ref().unwrap())).collect()
 }
 
 #[test]

@@ -136,6 +136,7 @@ pub(crate) fn apply(first: u64, commands: &[&str]) -> Work {
 pub(crate) fn query(text: &str, min_applied: u64) -> Work {
     Work::Query {
         id: QueryId(7),
+        bytes_max: None,
         min_applied: Index(min_applied),
         query: Bytes::copy_from_slice(text.as_bytes()),
     }
@@ -214,7 +215,7 @@ impl Node {
     ) -> Vec<String> {
         match self.one(group, apply(first, commands)) {
             Outcome::Applied { answers, .. } => {
-                answers.into_iter().map(|(_, answer)| text(&answer)).collect()
+                answers.into_iter().map(|(_, answer)| text(&answer.unwrap())).collect()
             }
             other => panic!("{other:?}"),
         }
@@ -222,7 +223,7 @@ impl Node {
 
     pub(crate) fn answer(&mut self, group: GroupKey, query_text: &str) -> String {
         match self.one(group, query(query_text, 0)) {
-            Outcome::Answered { answer, .. } => text(&answer),
+            Outcome::Answered { answer: Ok(answer), .. } => text(&answer),
             other => panic!("{other:?}"),
         }
     }

@@ -1,4 +1,4 @@
-//! The applier on its threads, over fjall.
+//! The applier on its threads, over the state engine.
 
 use crate::support::*;
 use roadstead_applier::{
@@ -6,8 +6,8 @@ use roadstead_applier::{
 };
 use roadstead_store::{
     engine::{Engine, EngineError},
-    fjall_engine::{FjallEngine, Kind},
     memory::MemoryEngine,
+    state_engine::StateEngine,
 };
 use std::{
     path::Path,
@@ -33,7 +33,7 @@ fn spawn(engine: Arc<dyn Engine>) -> (ApplierThread, Receiver<Done>, Receiver<En
 }
 
 fn fjall(folder: &Path) -> Arc<dyn Engine> {
-    Arc::new(FjallEngine::open(folder, Kind::State).unwrap())
+    Arc::new(StateEngine::open(folder, Default::default()).unwrap())
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn applies_checkpoints_and_finds_all_again() {
     ));
     assert!(matches!(
         done.recv_timeout(TIMEOUT),
-        Ok(Done::Group(_, Outcome::Answered { answer, .. })) if answer == "101"
+        Ok(Done::Group(_, Outcome::Answered { answer: Ok(answer), .. })) if answer == "101"
     ));
 }
 
@@ -152,7 +152,7 @@ fn a_snapshot_over_fjall_is_the_state_at_its_applied_entry() {
     {
         let outcome = run(&mut to, query(text, 200));
         assert!(
-            matches!(&outcome, Outcome::Answered { answer, .. } if answer == expected),
+            matches!(&outcome, Outcome::Answered { answer: Ok(answer), .. } if answer == expected),
             "{text}: {outcome:?}"
         );
     }

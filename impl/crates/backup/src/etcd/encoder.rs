@@ -193,7 +193,7 @@ fn change(kv: &KeyValue<&[u8]>, is_deletion: bool) -> Vec<u8> {
 /// etcd uses binary search on a user's roles and a role's permissions, which are sorted here too.
 fn auth_buckets(pages: &mut Pages<'_>, users: Users) -> io::Result<[(&'static str, u64); 3]> {
     let revision = users.revision().max(1).to_be_bytes();
-    let Accounts { is_enabled, users, roles } = users.into_accounts();
+    let Accounts { is_enabled, users, roles } = roadstead_kv::accounts(users);
     let auth = [("authEnabled", vec![is_enabled.into()]), ("authRevision", revision.into())];
     let users = users.into_iter().map(|(name, password, roles)| {
         let options = Some(authpb::UserAddOptions { no_password: password.is_none() });

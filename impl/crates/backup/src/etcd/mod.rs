@@ -5,7 +5,6 @@ mod bolt;
 mod bolt_writer;
 mod encoder;
 mod membership;
-mod stored_plan;
 mod wal;
 
 pub use self::encoder::{EtcdInput, write_etcd_snapshot};
@@ -91,6 +90,11 @@ fn content_hash(database: &Database) -> Result<[u8; 32], Error> {
 }
 
 impl Snapshot {
+    /// For a file that has been verified, and whose hash is known.
+    pub(super) fn with_hash(file: File, sha256: [u8; 32]) -> Result<Self, Error> {
+        Ok(Self { database: Database::open(file)?, sha256, routes: None })
+    }
+
     pub(super) fn open(mut file: File, needs_hash: bool) -> Result<Self, Error> {
         let bytes = file.size()?;
         let has_hash = bytes % BLOCK == HASH_BYTES;

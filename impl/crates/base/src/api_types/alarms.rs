@@ -1,4 +1,4 @@
-//! The JSON of the alarms that were added after release 0.2.
+//! The JSON of alarms.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 /// can display kinds that they do not know.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct NamedAlarm {
+pub struct Alarm {
     /// The kind of alarm: one of this type's constants, or a kind added by a later release.
     pub kind: String,
-    /// The affected node, which may differ from the node that reports the alarm.
+    /// The affected node, which may differ from the node that reports the alarm. Release 0.4 omits
+    /// it for [`Self::NO_SPACE`], which is always about the reporting node.
+    #[serde(default)]
     pub node: u32,
     /// The affected group, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -23,7 +25,10 @@ pub struct NamedAlarm {
     pub reason: String,
 }
 
-impl NamedAlarm {
+impl Alarm {
+    /// Free disk space is below the reserve, so groups that the node leads reject writes.
+    /// Corresponds to etcd's NOSPACE.
+    pub const NO_SPACE: &'static str = "no_space";
     /// Replicas of a group have different states at the same applied index. Corresponds to etcd's
     /// CORRUPT.
     pub const CORRUPT: &'static str = "corrupt";
@@ -39,8 +44,18 @@ impl NamedAlarm {
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A replica on the node is not applying committed entries.
     pub const NOT_APPLYING: &'static str = "not_applying";
+    /// Every kind that this release raises.
+    pub const KINDS: &'static [&'static str] = &[
+        Self::NO_SPACE,
+        Self::CORRUPT,
+        Self::FALLING_BEHIND,
+        Self::FLUSH_STALLED,
+        Self::NOT_APPLYING,
+        Self::SET_ASIDE,
+        Self::ROUTES,
+    ];
 
-    #[doc(hidden)]
+    /// An alarm about a node, without a group, a duration or a reason.
     pub fn new(kind: &str, node: u32) -> Self {
         let (kind, reason) = (kind.to_owned(), String::new());
         Self { kind, node, group: None, outvoted: false, seconds: 0.0, reason }
@@ -51,12 +66,12 @@ impl NamedAlarm {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AlarmsCleared {
-    /// The groups that had the alarm [`NamedAlarm::SET_ASIDE`] on the node.
+    /// The groups that had the alarm [`Alarm::SET_ASIDE`] on the node.
     pub groups: Vec<i32>,
 }
 
 impl AlarmsCleared {
-    #[doc(hidden)]
+    /// The alarms of these groups were cleared.
     pub const fn new(groups: Vec<i32>) -> Self {
         Self { groups }
     }

@@ -80,7 +80,6 @@ impl Configuration {
     }
 
     /// Whether `node` is a voter or a learner after any change in progress completes.
-    #[doc(hidden)]
     pub fn names(&self, node: u32) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
@@ -152,6 +151,5 @@ impl GroupStatus {
 }
 
 /// Why `group recover` is refused, by the command or by the node.
-#[doc(hidden)]
 pub const HAS_QUORUM: &str = "a quorum of the group's voters is running, so recovery is not \
      needed; remove each lost voter with `roadstead group members GROUP remove NODE`";

@@ -8,10 +8,9 @@ pub use explain::{Explainer, complaints};
 pub use view::{GroupView, MemberView, Statuses};
 
 use crate::{
-    api_types::{GroupState, GroupStatus, NamedAlarm, PeerState, PeerStatus, Role, StatusAnswer},
+    api_types::{Alarm, GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Role},
     catalog::{Head, Progress},
     env::clock::unix_time,
-    outcome::{Reason, reason_of_v0_3},
 };
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
@@ -24,7 +23,7 @@ use roadstead_spec::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// `GET /v1/diagnostics`: what the verdict needs from a node, beyond what earlier releases report.
+/// `GET /v1/diagnostics`: what the verdict needs from a node, beyond its status.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -36,7 +35,7 @@ pub struct Diagnostics {
     /// Its connections.
     pub peers: Vec<PeerStatus>,
     /// Its alarms.
-    pub named_alarms: Vec<NamedAlarm>,
+    pub named_alarms: Vec<Alarm>,
     /// Its disk and certificates.
     pub resources: Resources,
     /// Its replicas that do not serve.
@@ -71,16 +70,9 @@ impl Diagnostics {
         survey.nodes.entry(node).and_modify(|it| {
             (it.resources, it.broken_links) = (self.resources, broken_links(&self.peers));
         });
-        for (id, fault) in &self.faults {
+        for (id, &fault) in &self.faults {
             let replicas = survey.replicas.get_mut(id).into_iter().flatten();
             for replica in replicas.filter(|it| it.node == node) {
-                // A replica that is both closed and lagging reports the closure as its reason, and
-                // the lag as its fault. The lag has an alarm of its own.
-                let fault = match (*fault, replica.reason.as_deref().and_then(reason_of_v0_3)) {
-                    (Fault::Lagging, Some(Reason::Restoring)) => Fault::Restoring,
-                    (Fault::Lagging, Some(Reason::FollowsNuRaft)) => Fault::FollowsNuRaft,
-                    (fault, _) => fault,
-                };
                 if replica.fault.is_none_or(|it| it == Fault::Rejecting && fault.closes_group()) {
                     replica.fault = Some(fault);
                 }
@@ -107,7 +99,7 @@ pub fn add_catalog(survey: &mut Survey, head: Head, progress: Option<Progress>) 
 }
 
 /// Adds a node's responses to `/v1/status` and `/v1/groups`, which every release has.
-pub fn add_status(survey: &mut Survey, status: &StatusAnswer, groups: &[GroupStatus]) {
+pub fn add_status(survey: &mut Survey, status: &NodeStatus, groups: &[GroupStatus]) {
     let (id, mut node) = (NodeId(status.node), NodeFacts::new(Presence::Up, status.listen.clone()));
     (node.zone, node.broken_links) = (status.zone.clone(), broken_links(&status.peers));
     survey.nodes.insert(id, node);
@@ -119,17 +111,17 @@ pub fn add_status(survey: &mut Survey, status: &StatusAnswer, groups: &[GroupSta
         }
     }
     let alarms = status.alarms.iter();
-    survey.alarms.extend(alarms.map(|it| ((id, it.kind.to_string(), None), it.reason.clone())));
+    survey.alarms.extend(alarms.map(|it| ((id, it.kind.clone(), None), it.reason.clone())));
     add_alarms(survey, &status.named_alarms);
     add_replicas(survey, id, groups.iter());
 }
 
-fn add_alarms(survey: &mut Survey, alarms: &[NamedAlarm]) {
+fn add_alarms(survey: &mut Survey, alarms: &[Alarm]) {
     for it in alarms {
         let group = it.group.and_then(GroupId::new);
         let key = (NodeId(it.node), it.kind.clone(), group);
         survey.alarms.entry(key).or_insert_with(|| it.reason.clone());
-        survey.diverged.extend(group.filter(|_| it.kind == NamedAlarm::CORRUPT && !it.outvoted));
+        survey.diverged.extend(group.filter(|_| it.kind == Alarm::CORRUPT && !it.outvoted));
     }
 }
 

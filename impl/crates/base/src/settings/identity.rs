@@ -36,20 +36,17 @@ impl ClusterId {
 
     /// The id that this cluster gets in an offline restore: 24 fixed bits, 56 of `restore`, and its
     /// own low 48. Nodes can thus match it with the `cluster` in their files.
-    #[doc(hidden)]
     #[must_use]
     pub const fn restored(self, restore: u64) -> Self {
         Self(RESTORED << 104 | (restore as u128 >> 8) << 48 | self.0 & INHERITED)
     }
 
     /// Whether an offline restore has assigned this id.
-    #[doc(hidden)]
     pub const fn is_restored(self) -> bool {
         self.0 >> 104 == RESTORED
     }
 
     /// Whether this is the `configured` id, or one that restores have derived from the same id.
-    #[doc(hidden)]
     pub const fn matches(self, configured: Self) -> bool {
         self.0 == configured.0 || (self.is_restored() && (self.0 ^ configured.0) & INHERITED == 0)
     }
@@ -131,7 +128,6 @@ impl Token {
     }
 
     /// The secret, to present it to another node.
-    #[doc(hidden)]
     pub fn expose(&self) -> &str {
         &self.0
     }

@@ -1,7 +1,6 @@
 //! The settings that several crates read: limits, timers, names and addresses; and the reader of a
 //! section of TOML, whose errors name the line.
 
-#[doc(hidden)]
 pub mod error;
 mod identity;
 mod parameters;

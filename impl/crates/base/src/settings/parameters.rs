@@ -292,7 +292,6 @@ impl Limits {
     }
 
     /// Bytes of bulk data with which one group has its part of the queue to a peer: four fill it.
-    #[doc(hidden)]
     pub const fn group_share_of_peer_queue(&self) -> usize {
         self.peer_queue_bytes / 4
     }
@@ -333,7 +332,6 @@ impl Limits {
 
     /// The limits that a node works with, and a warning for each one that is lower than asked for.
     /// A value that a release has accepted must not keep a later one from starting.
-    #[doc(hidden)]
     pub fn bounded(mut self) -> Self {
         let bound = |key: &str, value: &mut usize, max: usize, why: &str| {
             if *value > max {

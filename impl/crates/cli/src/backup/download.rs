@@ -8,7 +8,7 @@ use crate::{
 use bytes::{Buf, Bytes};
 use indicatif::ProgressBar;
 use roadstead_backup::{Export, file::FORMAT};
-use roadstead_base::{api_types::ErrorCode, settings::HostPort};
+use roadstead_base::settings::HostPort;
 use std::{
     io::{self, Read},
     sync::Arc,
@@ -51,13 +51,9 @@ impl Downloader {
     pub(crate) fn open(&self, group: i32, endpoint: &HostPort) -> Result<Export, AdminError> {
         let consistency =
             if self.consistency == Freshness::Stale { "stale" } else { "linearizable" };
-        let path = format!("/v1/groups/{group}/{}?consistency={consistency}", self.route);
-        let get = |path: &str| self.runtime.block_on(self.admin.open(endpoint, path));
-        let download = match get(&format!("{path}&format={FORMAT}")) {
-            // Release 0.3 has only one format.
-            Err(error) if error.code() == Some(ErrorCode::BadRequest) => get(&path)?,
-            download => download?,
-        };
+        let route = self.route;
+        let path = format!("/v1/groups/{group}/{route}?consistency={consistency}&format={FORMAT}");
+        let download = self.runtime.block_on(self.admin.open(endpoint, &path))?;
         let body = Body { download, left: Bytes::new(), runtime: Arc::clone(&self.runtime) };
         let why = match Export::receive(self.bar.wrap_read(body)) {
             Ok(export) if export.header.group == group => return Ok(export),

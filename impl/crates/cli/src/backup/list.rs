@@ -93,7 +93,7 @@ fn directory(args: &Args) -> Result<Location, Failure> {
     let load = |file| Sources::read(Some(file), crate::node::variables())?.load(None);
     let loaded = args.config.as_deref().map(load).transpose();
     let loaded = loaded.map_err(|error| Failure::Usage(error.to_string()))?;
-    match (args.dir.as_ref(), loaded.and_then(|(_, extras)| extras.backup)) {
+    match (args.dir.as_ref(), loaded.and_then(|it| it.backup)) {
         (dir, Some(it)) => Ok(Location::from(dir.unwrap_or(&it.folder)).with_s3(&it.s3)),
         (Some(dir), None) => Ok(dir.into()),
         (None, None) => Err(Failure::Usage(

@@ -13,7 +13,6 @@ use roadstead_backup::{Fault, Format, Part, Plan, RestoreOptions, Routes, Source
 use roadstead_base::{
     api_types::{GroupSpec, GroupState, GroupStatus, Routed, RoutedParts},
     hex,
-    outcome::{Reason, reason_of_v0_3},
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient};
@@ -276,8 +275,6 @@ impl<'a> Loader<'a> {
             client,
             service: status.service.clone(),
             is_pbft: is_pbft(&status.consensus_protocol),
-            was_closed: status.unavailable.as_deref().and_then(reason_of_v0_3)
-                == Some(Reason::Restoring),
             members: holders.clone(),
             to_add: None,
             current: 0.into(),
@@ -365,7 +362,6 @@ impl<'a> Loader<'a> {
             client: client.group(group),
             service: part.service().to_owned(),
             is_pbft: spec.consensus_protocol.as_deref().is_none_or(is_pbft),
-            was_closed: false,
             members: self.founders(&spec, new, output).await?,
             to_add: Some(spec),
             current: 0.into(),
@@ -414,7 +410,7 @@ fn check_existing<'a>(
              --consensus-protocol or --members specify; omit these options, choose another id \
              with --to, or change the configuration files that declare the group"
         ))),
-        // Earlier releases set aside the state of other services than `kv` without naming them.
+        // The `.state` files of release 0.3 do not name their service, which is not `kv`.
         "" if status.service == roadstead_services::DEFAULT => Err(Failure::refused(format!(
             "group {id} is a kv group, but the file contains the data of another service; choose \
              a group with --to"

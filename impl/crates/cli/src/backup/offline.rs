@@ -9,7 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead_backup::{Format, Location, Routes, Source};
-use roadstead_config::{ClusterId, EtcdConfig, Extras, Protocol, Sources};
+use roadstead_config::{ClusterId, EtcdConfig, Protocol, Sources};
 use roadstead_kv::prefix_end;
 use roadstead_node::{
     Data, NodeOptions, Services,
@@ -45,7 +45,7 @@ pub(super) struct Args {
 struct Node {
     dir: PathBuf,
     options: NodeOptions,
-    extras: Extras,
+    store: Option<u128>,
     cluster: Option<u128>,
     has_joined: bool,
 }
@@ -64,33 +64,28 @@ impl Args {
         let Some(file) = &self.config else {
             let (id, dir) = self.id.zip(self.data_dir.clone()).ok_or_else(needs_id)?;
             let options = NodeOptions::new(NodeId(id), (Ipv4Addr::LOCALHOST, 0).into(), &dir);
-            return Ok(Node {
-                dir,
-                options,
-                extras: Extras::default(),
-                cluster: None,
-                has_joined: true,
-            });
+            return Ok(Node { dir, options, store: None, cluster: None, has_joined: true });
         };
         let mut sources = Sources::read(Some(file), variables())?;
         self.id.iter().for_each(|id| sources.set("--id", "node", &id.to_string()));
-        let (config, extras) = sources.load(None)?;
-        let join = extras.join.as_ref();
+        let config = sources.load(None)?;
+        let join = config.join.as_ref();
         if join.is_some_and(|it| it.node.is_none()) {
             return Err(needs_id());
         }
         let cluster = join.map_or(Some(config.cluster), |it| it.cluster).map(|it| it.0);
         let has_joined = join.is_some_and(|it| !it.is_complete);
         let dir = self.data_dir.clone().unwrap_or_else(|| config.data.clone());
+        let store = config.store;
         let options = NodeOptions { data: Data::Folder(dir.clone()), ..config.into() };
-        Ok(Node { dir, options, extras, cluster, has_joined })
+        Ok(Node { dir, options, store, cluster, has_joined })
     }
 }
 
 pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
-    let Node { dir, options: mut node, extras, cluster, has_joined } = args.offline.node()?;
+    let Node { dir, options: mut node, store, cluster, has_joined } = args.offline.node()?;
     let reservation = reserve(&dir)?;
-    let mut source = open(args, &extras)?;
+    let mut source = open(args, &node)?;
     node.cluster = cluster.or(source.cluster).ok_or_else(|| {
         Failure::Usage(
             "the backup does not contain a cluster id; pass --config with a file that sets \
@@ -109,7 +104,7 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
     });
     (options.generation, options.allow_incomplete) = (args.generation, args.allow_incomplete);
     options.token = args.offline.cluster_token.clone().unwrap_or_default();
-    (options.store, options.catalog_founders) = (extras.store, extras.catalog.founders);
+    (options.store, options.catalog_founders) = (store, node.catalog.founders.clone());
     options.has_joined = has_joined;
     let restored = offline::restore(reservation, &node, &plan, &options).map_err(failure)?;
 
@@ -129,9 +124,9 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
     super::load::report_protocols(&groups, output)
 }
 
-fn open(args: &restore::Args, extras: &Extras) -> Result<Source, Failure> {
+fn open(args: &restore::Args, node: &NodeOptions) -> Result<Source, Failure> {
     let sources = args.files.iter().map(|file| {
-        let location = match &extras.backup {
+        let location = match &node.backup {
             Some(schedule) => Location::from(file).with_s3(&schedule.s3),
             None => Location::from(file),
         };

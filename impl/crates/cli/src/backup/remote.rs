@@ -21,8 +21,6 @@ pub(crate) struct Remote {
     pub(super) client: GroupClient,
     pub(super) service: String,
     pub(super) is_pbft: bool,
-    /// Whether its status said so when the command started.
-    pub(super) was_closed: bool,
     /// Those that respond.
     pub(super) members: Vec<(u32, HostPort)>,
     /// Unless they all have the group.
@@ -44,17 +42,14 @@ impl Remote {
         for response in join_all(sent).await {
             match response {
                 Ok(response) => responses.push(response),
-                Err(error) => {
-                    faults.push((error.code() == Some(ErrorCode::NotFound), fault(&error)))
-                }
+                Err(error) => faults.push(fault(&error)),
             }
         }
         if !responses.is_empty() {
             return Ok(responses);
         }
-        // A node that knows the route gives the better reason.
-        faults.sort_by_key(|(is_old, it)| (matches!(it, Fault::Transient(_)), *is_old));
-        Err(faults.into_iter().next().map_or_else(|| self.silent(), |it| it.1))
+        let most_lasting = faults.into_iter().min_by_key(|it| matches!(it, Fault::Transient(_)));
+        Err(most_lasting.unwrap_or_else(|| self.silent()))
     }
 
     /// A new replica opens when its node sees that an order has taken effect. In a PBFT group, the
@@ -74,22 +69,13 @@ impl Remote {
         Asked { service: self.service.clone(), begin: begin.clone(), check_only }
     }
 
-    /// The response is empty if the node does not know the query.
-    async fn query(&self, query: Message) -> Result<Bytes, Fault> {
-        match self.client.query(query.encode(), Consistency::Linearizable).await {
-            Ok(response) => Ok(response.bytes),
-            Err(Rejected::Malformed { .. }) => Ok(Bytes::new()),
-            Err(why) => Err(rejected(&why)),
-        }
-    }
-
     async fn replicate<T>(
         &self,
         command: Bytes,
         decode: fn(&[u8]) -> Option<T>,
     ) -> Result<T, Fault> {
         match self.client.write(command).await {
-            Outcome::Committed { answer, .. } => decode(&answer).ok_or_else(|| self.too_old()),
+            Outcome::Committed { answer, .. } => decode(&answer).ok_or_else(|| self.malformed()),
             Outcome::Rejected { reason } => Err(rejected(&reason)),
             Outcome::Unknown { .. } => Err(self.silent()),
         }
@@ -109,12 +95,8 @@ impl Remote {
         Fault::Transient(format!("group {} does not respond", self.group()))
     }
 
-    fn too_old(&self) -> Fault {
-        Fault::Unsupported(format!(
-            "group {}: a member runs an earlier release that does not support this restore; \
-             upgrade all members",
-            self.group()
-        ))
+    fn malformed(&self) -> Fault {
+        Fault::Final(format!("group {}: malformed response to a restore", self.group()))
     }
 }
 
@@ -168,17 +150,13 @@ impl Restorable for Remote {
     }
 
     async fn status(&self, id: Hash) -> Result<Status, Fault> {
+        let message = Message::Status { id }.encode();
         if self.service == TENANT {
-            return self.post_step(Message::Status { id }.encode()).await;
+            return self.post_step(message).await;
         }
-        if let Some(status) = Status::decode(&self.query(Message::Status { id }).await?) {
-            return Ok(status);
-        }
-        // Release 0.3 reports only the progress.
-        let progress = Progress::decode(&self.query(Message::Ask { id }).await?);
-        let mut status = Status::from(progress.ok_or_else(|| self.too_old())?);
-        status.is_closed |= self.was_closed && status.progress == Progress::NotBegun;
-        Ok(status)
+        let response = self.client.query(message, Consistency::Linearizable).await;
+        Status::decode(&response.map_err(|why| rejected(&why))?.bytes)
+            .ok_or_else(|| self.malformed())
     }
 
     async fn advance(&self, id: Hash) -> Result<Status, Fault> {
@@ -211,8 +189,8 @@ fn fault(error: &AdminError) -> Fault {
         if let AdminError::Refused { body, .. } = error { body.hint.as_deref() } else { None };
     let why = hint.map_or_else(|| error.to_string(), |hint| format!("{error}; {hint}"));
     match error.code() {
-        Some(ErrorCode::Forbidden | ErrorCode::NotFound) => Fault::Unsupported(why),
-        Some(ErrorCode::BadRequest) => Fault::Final(why),
+        Some(ErrorCode::Forbidden) => Fault::Unsupported(why),
+        Some(ErrorCode::BadRequest | ErrorCode::NotFound) => Fault::Final(why),
         _ => Fault::Transient(why),
     }
 }

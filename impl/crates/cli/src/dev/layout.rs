@@ -154,7 +154,7 @@ impl Layout {
             keys,
             tls: tls.is_some(),
             has_catalog: kept.is_empty()
-                || !NodeConfig::load_all(&places[0].config(), [])?.1.catalog.founders.is_empty(),
+                || !NodeConfig::load(&places[0].config())?.catalog.founders.is_empty(),
         };
         let mut cluster = ClusterId::of_name(CLUSTER);
         for place in &places {
@@ -242,13 +242,9 @@ fn find(dir: &Path) -> Result<Vec<NodeConfig>, Failure> {
         if !config.exists() {
             break;
         }
-        nodes.push(load_config(&config)?);
+        nodes.push(NodeConfig::load(&config)?);
     }
     Ok(nodes)
-}
-
-fn load_config(file: &Path) -> Result<NodeConfig, Failure> {
-    Ok(NodeConfig::load_all(file, [])?.0)
 }
 
 fn count(nodes: &[NodeConfig]) -> Option<u32> {
@@ -333,7 +329,7 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
     fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
     let new = NodeConfig::parse(&file, &text)?;
     if file.exists() {
-        let old = load_config(&file)?;
+        let old = NodeConfig::load(&file)?;
         if (old.node, old.listen, &old.peers, &old.groups, old.tls.is_some())
             == (new.node, new.listen, &new.peers, &new.groups, content.tls)
         {
@@ -391,7 +387,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Args, Layout, load_config};
+    use super::{Args, Layout, NodeConfig};
     use crate::failure::Failure;
     use roadstead_config::Protocol;
     use roadstead_tools::free_ports;
@@ -433,7 +429,7 @@ mod tests {
             Args { nodes: Some(5), groups: Some(2), port: Some(free_ports(8)), ..args(dir.path()) };
         let made = prepare(&first);
         assert_eq!((made.nodes.len(), made.groups), (5, vec![1, 2]));
-        let config = load_config(&made.nodes[4].config()).unwrap();
+        let config = NodeConfig::load(&made.nodes[4].config()).unwrap();
         assert_eq!(
             config.etcd.default_group.map(|group| group.get()),
             Some(1),
@@ -474,7 +470,7 @@ mod tests {
         let made = prepare(&Args { tls: true, ..args(dir.path()) });
         let folder = made.tls.unwrap();
         let certificate = fs::read(folder.join("node-3.pem")).unwrap();
-        let config = load_config(&made.nodes[2].config()).unwrap();
+        let config = NodeConfig::load(&made.nodes[2].config()).unwrap();
         assert_eq!(fs::read(config.tls.unwrap().cert).unwrap(), certificate);
         assert_eq!(prepare(&args(dir.path())).tls, Some(folder.clone()));
         assert_eq!(fs::read(folder.join("node-3.pem")).unwrap(), certificate);
@@ -502,7 +498,7 @@ mod tests {
         let port = Some(free_ports(8));
         let pbft = Args { protocol: Some(Protocol::Pbft), port, ..args(dir.path()) };
         let made = prepare(&pbft);
-        let load = |at: usize| load_config(&made.nodes[at].config()).unwrap();
+        let load = |at: usize| NodeConfig::load(&made.nodes[at].config()).unwrap();
         let (first, last) = (load(0), load(3));
         assert_eq!((made.nodes.len(), first.groups[0].protocol), (4, Protocol::Pbft));
         let (one, other) = (first.keys.unwrap(), last.keys.unwrap());

@@ -12,7 +12,7 @@ use roadstead_base::{
     settings::{ClusterId, HostPort},
 };
 use roadstead_command::connector::Connector;
-use roadstead_config::{Extras, GroupConfig, NodeConfig, Protocol};
+use roadstead_config::{GroupConfig, NodeConfig, Protocol};
 use roadstead_net::tls::Role;
 use roadstead_spec::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -130,12 +130,7 @@ impl Member {
         Self { node, cluster: format!("0x{:032x}", cluster.0), peers, is_founder: true }
     }
 
-    pub(super) fn configure(
-        self,
-        folder: &Folder,
-        config: &mut NodeConfig,
-        extras: &mut Extras,
-    ) -> Result<(), String> {
+    pub(super) fn configure(self, folder: &Folder, config: &mut NodeConfig) -> Result<(), String> {
         let damaged = || {
             "member.json is corrupt; remove this member, and add it again with an empty data \
              directory"
@@ -158,14 +153,14 @@ impl Member {
             genesis: String::new(),
         });
         config.groups.extend(group);
-        extras.advertised = config.peers.remove(&config.node);
+        config.advertised = config.peers.remove(&config.node);
         // The flags name the host only if they still have the settings of the first start.
-        let further = extras.listeners.further.iter_mut().filter_map(|it| it.tls.as_mut());
-        let policies = further.map(|(_, policy)| policy).chain([&mut extras.listeners.policy]);
+        let further = config.listeners.further.iter_mut().filter_map(|it| it.tls.as_mut());
+        let policies = further.map(|(_, policy)| policy).chain([&mut config.listeners.policy]);
         for policy in policies.filter(|it| it.role == Role::Peer) {
-            policy.advertised_hosts.extend(extras.advertised.iter().map(|it| it.host.clone()));
+            policy.advertised_hosts.extend(config.advertised.iter().map(|it| it.host.clone()));
         }
-        extras.etcd.import = folder.snapshot();
+        config.etcd.import = folder.snapshot();
         Ok(())
     }
 }

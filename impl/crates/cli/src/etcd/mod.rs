@@ -24,7 +24,7 @@ use crate::{
     node::{Serve, prepare_process, replace_folder, store_id, variables},
     output::Output,
 };
-use roadstead_config::{Extras, NodeConfig};
+use roadstead_config::NodeConfig;
 
 const AFTER_HELP: &str = "\
 Accepts etcd's flags, ETCD_* environment variables and --config-file. Flags that have no effect \
@@ -73,7 +73,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let flags = flags.map_err(usage)?;
     prepare_process();
     // All flags are checked before the folder records anything.
-    let (mut config, mut extras) = node::configure(&flags).map_err(usage)?;
+    let mut config = node::configure(&flags).map_err(usage)?;
     if !flags.unused.is_empty() {
         tracing::warn!(
             "ignoring etcd settings that have no effect in Roadstead: {}",
@@ -90,27 +90,27 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let folder = Folder::open(&node::data_dir(&flags)).map_err(usage)?;
     let bootstrap = folder.etcd_bootstrap().map_err(usage)?;
     auto_tls::generate(&flags).map_err(usage)?;
-    node::check_files(&flags, &config, &extras).map_err(usage)?;
-    let connector = node::peer_connector(&config, &extras).map_err(usage)?;
+    node::check_files(&flags, &config).map_err(usage)?;
+    let connector = node::peer_connector(&config).map_err(usage)?;
     let is_forced = flags.is_set("force-new-cluster").map_err(usage)?;
     config.etcd.default_group = Some(member::GROUP);
-    let prepare = |config: &mut NodeConfig, extras: &mut Extras| {
+    let prepare = |config: &mut NodeConfig| {
         if let Some(bootstrap) = &bootstrap {
             import::convert(&folder, bootstrap)?;
         }
         let member = member::find(&flags, &folder, &connector).map_err(usage)?;
-        member.configure(&folder, config, extras).map_err(usage)?;
+        member.configure(&folder, config).map_err(usage)?;
         // As in etcd, the flag has no effect on an empty directory.
         if is_forced && folder.data().exists() {
             force_new_cluster(config)?;
         }
-        replace_folder(config, replaces.or_else(|| roadstead_join::missed_restore(config, extras)))
+        replace_folder(config, replaces.or_else(|| roadstead_join::missed_restore(config)))
     };
     if bootstrap.is_some() {
-        return serve(config, extras, Some(&prepare), None, false);
+        return serve(config, Some(&prepare), None, false);
     }
-    prepare(&mut config, &mut extras)?;
-    serve(config, extras, None, None, false)
+    prepare(&mut config)?;
+    serve(config, None, None, false)
 }
 
 fn force_new_cluster(config: &NodeConfig) -> Result<(), Failure> {

@@ -8,23 +8,17 @@ use super::{
 };
 use roadstead_base::{
     input,
-    settings::{ClusterId, HostPort, Limits, Timers},
+    settings::{ClusterId, HostPort, Timers},
 };
 use roadstead_command::connector::Connector;
-use roadstead_config::{
-    EtcdConfig, EtcdExtras, Extras, LogConfig, LogFormat, LogLevel, NodeConfig,
-};
+use roadstead_config::{EtcdConfig, LogConfig, LogFormat, LogLevel, NodeConfig};
 use roadstead_kv::{Published, RequestLimits};
 use roadstead_net::{
     port::{BindAddress, Listener, Listeners, Terms},
     tls::{ClientTls, Demands, Protection, Role, TlsOptions},
 };
 use roadstead_spec::NodeId;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 // etcd's defaults.
 const PEER_URL: &str = "http://localhost:2380";
@@ -55,63 +49,46 @@ pub(super) fn log(flags: &Flags) -> LogConfig {
         Some("error" | "panic" | "fatal") => LogLevel::Error,
         _ => LogLevel::Info,
     };
-    LogConfig {
-        format: if flags.text("log-format") == Some("json") {
-            LogFormat::Json
-        } else {
-            LogFormat::Text
-        },
-        level,
+    let mut log = LogConfig::default();
+    log.level = level;
+    if flags.text("log-format") == Some("json") {
+        log.format = LogFormat::Json;
     }
+    log
 }
 
-pub(super) fn configure(flags: &Flags) -> Result<(NodeConfig, Extras), String> {
-    let mut extras = Extras::default();
+pub(super) fn configure(flags: &Flags) -> Result<NodeConfig, String> {
     let mut listeners = peer_listeners(flags)?.into_iter();
     let own = listeners
         .next()
         .ok_or_else(|| flags.refuse("listen-peer-urls", "at least one URL is required"))?;
+    let listen = own.address.socket_addr();
+    let mut config = NodeConfig::new(NodeId(1), ClusterId(0), listen, PathBuf::new());
     let (tls, policy) = own.tls.unzip();
-    (extras.listeners.policy, extras.listeners.terms) =
+    (config.listeners.policy, config.listeners.terms) =
         (policy.unwrap_or_default(), Some(own.terms));
-    extras.listeners.further = listeners.chain(client_listeners(flags)?).collect();
-    extras.listeners.own = Some(own.address.clone());
-    extras.listeners.has_unix_peers = has_unix_peers(flags, &own.address)?;
-    extras.etcd.has_unix_peers = extras.listeners.has_unix_peers;
+    config.listeners.further = listeners.chain(client_listeners(flags)?).collect();
+    config.listeners.own = Some(own.address.clone());
+    config.listeners.has_unix_peers = has_unix_peers(flags, &own.address)?;
     let mut addresses = BTreeSet::from([&own.address]);
-    if let Some(twice) = extras.listeners.further.iter().find(|it| !addresses.insert(&it.address)) {
+    if let Some(twice) = config.listeners.further.iter().find(|it| !addresses.insert(&it.address)) {
         return Err(format!(
             "{} appears in two --listen-*-urls flags; each needs a port of its own",
             twice.address
         ));
     }
     let names = |flag| flags.list(flag).into_iter().filter(|it| it != "*");
-    extras.browsers.origins = names("cors")
+    config.browsers.origins = names("cors")
         .map(|it| origin(&it).parse())
         .collect::<Result<_, _>>()
         .map_err(|why| flags.refuse("cors", &format!("{why}")))?;
-    extras.browsers.hosts = names("host-whitelist")
+    config.browsers.hosts = names("host-whitelist")
         .map(|it| it.parse())
         .collect::<Result<_, _>>()
         .map_err(|why| flags.refuse("host-whitelist", &format!("{why}")))?;
-    let config = NodeConfig {
-        node: NodeId(1),
-        cluster: ClusterId(0),
-        listen: own.address.socket_addr(),
-        data: PathBuf::new(),
-        peers: BTreeMap::new(),
-        keys: None,
-        header: Default::default(),
-        groups: Vec::new(),
-        etcd: keys(flags, &mut extras.etcd)?,
-        timers: timers(flags)?,
-        limits: Limits::default(),
-        reserve_bytes: None,
-        tls,
-        admin_token: None,
-        log: log(flags),
-    };
-    Ok((config, extras))
+    (config.etcd, config.timers) = (keys(flags)?, timers(flags)?);
+    (config.tls, config.log) = (tls, log(flags));
+    Ok(config)
 }
 
 /// etcd requires a port in `--cors`, but browsers omit the default one.
@@ -121,11 +98,7 @@ fn origin(url: &str) -> &str {
 }
 
 /// Reads the certificates once, so that an error says which of the two sets it is about.
-pub(super) fn check_files(
-    flags: &Flags,
-    config: &NodeConfig,
-    extras: &Extras,
-) -> Result<(), String> {
+pub(super) fn check_files(flags: &Flags, config: &NodeConfig) -> Result<(), String> {
     let open = |listeners: Listeners, own, whose: &str| {
         let opened = listeners.open(own, config.node).map(drop);
         opened.map_err(|error| {
@@ -133,21 +106,21 @@ pub(super) fn check_files(
         })
     };
     open(
-        Listeners { further: Vec::new(), ..extras.listeners.clone() },
+        Listeners { further: Vec::new(), ..config.listeners.clone() },
         config.tls.as_ref(),
         "peers",
     )?;
-    open(extras.listeners.clone(), None, "clients")?;
-    if extras.listeners.policy.role == Role::UnverifiedPeer {
+    open(config.listeners.clone(), None, "clients")?;
+    if config.listeners.policy.role == Role::UnverifiedPeer {
         let why =
             "peer links are encrypted but not authenticated; restrict access to the peer URLs";
         tracing::warn!("{}", flags.refuse("peer-auto-tls", why));
     }
     let is_plain =
         |it: &&Listener| it.terms.demands.clients == Protection::Plain && !it.terms.is_for_status;
-    let clients = extras.listeners.further.iter().filter(is_plain).map(|it| ("", &it.address));
+    let clients = config.listeners.further.iter().filter(is_plain).map(|it| ("", &it.address));
     let peers =
-        extras.listeners.own.iter().filter(|_| config.tls.is_none()).map(|it| ("peer-", it));
+        config.listeners.own.iter().filter(|_| config.tls.is_none()).map(|it| ("peer-", it));
     for (prefix, address) in clients.chain(peers) {
         let of_tls = ["cert-file", "trusted-ca-file", "client-cert-auth", "auto-tls"]
             .map(|it| format!("{prefix}{it}"));
@@ -211,23 +184,23 @@ fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), Stri
 }
 
 /// How keys are kept and served.
-fn keys(flags: &Flags, extras: &mut EtcdExtras) -> Result<EtcdConfig, String> {
+fn keys(flags: &Flags) -> Result<EtcdConfig, String> {
     let mut config = EtcdConfig { jwt: jwt(flags)?, ..EtcdConfig::default() };
-    extras.request_limits = request_limits(flags)?;
-    extras.initial_cluster = initial_cluster(flags);
-    extras.bcrypt_cost = security::bcrypt_cost(flags)?;
+    config.request_limits = request_limits(flags)?;
+    config.initial_cluster = initial_cluster(flags);
+    config.bcrypt_cost = security::bcrypt_cost(flags)?;
     let client_urls = Some(flags.list("advertise-client-urls")).filter(|urls| !urls.is_empty());
-    extras.member = Some(Published {
+    config.member = Some(Published {
         name: name(flags).to_owned(),
         client_urls: client_urls.unwrap_or_else(|| vec![CLIENT_URL.to_owned()]),
     });
     let bytes = |text: &str| if text.starts_with('-') { Some(0) } else { input::size(text) };
-    extras.quota_bytes =
+    config.quota_bytes =
         flags.parsed("quota-backend-bytes", "a number of bytes", bytes)?.filter(|it| *it > 0);
     let retention = "auto-compaction-retention";
     let is_revision = |mode: &str| ["periodic", "revision"].iter().position(|it| *it == mode);
     if flags.parsed("auto-compaction-mode", "periodic or revision", is_revision)? == Some(1) {
-        extras.history_revisions = flags
+        config.history_revisions = flags
             .parsed(retention, "a number of revisions", |it| it.parse().ok())?
             .filter(|it| *it > 0);
     } else {
@@ -380,23 +353,23 @@ fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
 }
 
 /// A client for the other members' peer URLs.
-pub(super) fn peer_connector(config: &NodeConfig, extras: &Extras) -> Result<Connector, String> {
-    let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &extras.listeners.policy));
+pub(super) fn peer_connector(config: &NodeConfig) -> Result<Connector, String> {
+    let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &config.listeners.policy));
     let tls = tls.transpose().map_err(|error| error.to_string())?;
-    Ok(Connector::new(member::ANSWER_TIME, tls).over_unix_sockets(extras.listeners.has_unix_peers))
+    Ok(Connector::new(member::ANSWER_TIME, tls).over_unix_sockets(config.listeners.has_unix_peers))
 }
 
 #[cfg(test)]
 mod tests {
     use super::{super::flags::tests::read, *};
 
-    fn configured(arguments: &str) -> Result<(NodeConfig, Extras), String> {
+    fn configured(arguments: &str) -> Result<NodeConfig, String> {
         configure(&read(arguments, &[])?)
     }
 
     #[test]
     fn flags_keep_their_units() {
-        let (config, extras) = configured(
+        let config = configured(
             "--auto-compaction-retention 2 --heartbeat-interval 250 --election-timeout \
                         1250 --quota-backend-bytes 8589934592",
         )
@@ -406,10 +379,10 @@ mod tests {
             (config.timers.heartbeat.as_millis(), config.timers.election_timeout.as_millis()),
             (250, 1250)
         );
-        assert_eq!(extras.etcd.quota_bytes, Some(8 << 30));
-        let (config, extras) =
+        assert_eq!(config.etcd.quota_bytes, Some(8 << 30));
+        let config =
             configured("--auto-compaction-mode revision --auto-compaction-retention 1000").unwrap();
-        assert_eq!((config.etcd.history, extras.etcd.history_revisions), (None, Some(1000)));
+        assert_eq!((config.etcd.history, config.etcd.history_revisions), (None, Some(1000)));
     }
 
     #[test]
@@ -419,7 +392,7 @@ mod tests {
             ("--grpc-keepalive-interval 1ms --grpc-keepalive-timeout 100h", (1, 86_400)),
             ("--grpc-keepalive-interval 0 --grpc-keepalive-timeout 5s", (7200, 20)),
         ] {
-            let timers = configured(arguments).unwrap().0.timers;
+            let timers = configured(arguments).unwrap().timers;
             let found = (timers.keepalive_interval.as_secs(), timers.keepalive_timeout.as_secs());
             assert_eq!(found, seconds, "{arguments}");
         }

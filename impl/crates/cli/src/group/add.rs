@@ -126,7 +126,7 @@ pub(crate) async fn add(
 ) -> Vec<Outcome> {
     let mut outcomes = Vec::new();
     for &(node, ref endpoint) in members {
-        outcomes.push(match add_on(admin, endpoint, spec).await {
+        outcomes.push(match admin.post::<GroupChanged>(endpoint, "/v1/groups", spec).await {
             Ok(_) if waits(admin, endpoint, spec.id).await => Outcome::done(node, WAITS),
             Ok(_) => Outcome::done(node, "added"),
             Err(error) if is_there(admin, endpoint, spec, &error).await => {
@@ -151,21 +151,6 @@ const WAITS: &str = "added; this node lost data earlier and may have hosted the 
 async fn waits(admin: &Admin, endpoint: &HostPort, id: i64) -> bool {
     let status = admin.get::<GroupStatus>(endpoint, &format!("/v1/groups/{id}")).await;
     status.is_ok_and(|status| status.state == GroupState::Recovering)
-}
-
-/// A node of release 0.1 does not know `is_new`, and needs no such word: it begins every group that
-/// it lacks as a new one.
-async fn add_on(
-    admin: &Admin,
-    endpoint: &HostPort,
-    spec: &GroupSpec,
-) -> Result<GroupChanged, AdminError> {
-    match admin.post(endpoint, "/v1/groups", spec).await {
-        Err(error) if error.lacks_field("is_new") => {
-            admin.post(endpoint, "/v1/groups", &GroupSpec { is_new: false, ..spec.clone() }).await
-        }
-        answer => answer,
-    }
 }
 
 /// A group may have moved to other nodes than a client's endpoints. Its id is not free then.

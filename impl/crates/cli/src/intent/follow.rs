@@ -7,7 +7,7 @@ use crate::{
     members::{JOIN, REPORT, Seen, batch::Batch, is_transient, pause},
 };
 use futures_util::TryFutureExt;
-use roadstead_base::api_types::{ErrorCode, GroupState, MembersChange};
+use roadstead_base::api_types::{GroupState, MembersChange};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{Intent, Operation, Record, Replica, Request, Task, Wait},
@@ -51,19 +51,6 @@ impl Job<'_> {
                         // The members may still be catching up with a leader that is new.
                         Err(Failure::Failed(why))
                             if is_moving && is_transient(why.code) && waited < JOIN => {}
-                        // Earlier releases cannot move a primary.
-                        Err(Failure::Failed(why))
-                            if !seen.is_raft()
-                                && matches!(
-                                    why.code,
-                                    ErrorCode::BadRequest | ErrorCode::NotFound
-                                ) =>
-                        {
-                            if matches!(self.request, Request::DrainLeaders { .. }) {
-                                batch.note(&why.error);
-                            }
-                            return Ok(seen);
-                        }
                         led => {
                             seen.status.leader = Some(led?.leader);
                             return Ok(seen);

@@ -69,8 +69,6 @@ impl<'a> Job<'a> {
         if let Some(pbft) = nodes.all().find(|it| !it.is_raft()) {
             let path = approvals::path(pbft.status.id);
             keyless = ask_each::<Approvals>(&nodes.admin, &nodes.addresses, &path).await.silent;
-            // Releases before 0.3 lack the route.
-            keyless.retain(|node| nodes.statuses[node].data_format.is_some());
         }
         let controller = with_reports(nodes, &keyless, &request);
         let mut observed = controller.observed().clone();
@@ -92,7 +90,7 @@ impl<'a> Job<'a> {
             };
             Failure::unavailable(why.to_string(), hint)
         })?;
-        let groups = roadstead_base::catalog::Applied::of(&records).groups;
+        let groups = roadstead_base::catalog::applied(&records).groups;
         intent.extend(records.into_iter().filter(|it| matches!(it, Record::Group(..))));
         Ok(Self { nodes, request, controller, catalog: None, own_plan: None, intent, groups })
     }

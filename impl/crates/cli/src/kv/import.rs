@@ -1,6 +1,6 @@
 //! Sends a plan's items as a client's `Import` commands, for a `kv restore` that cannot close the
-//! groups: its caller is not an operator, or a node runs release 0.2. Unlike the pieces of a restore,
-//! these commands are checked by the state machine, so any client may send them.
+//! groups, because its caller is not an operator. Unlike the pieces of a restore, these commands are
+//! checked by the state machine, so any client may send them.
 
 use super::Target;
 use crate::{backup::load::Restored, failure::Failure, output::Output};

@@ -1,8 +1,7 @@
 //! Chooses the group for a `kv` command that names none.
 //!
-//! It is the one that the nodes route its keys to, and group 1 where there is none. Release 0.1
-//! knew no routes here and always meant group 1, so that group also serves a read over several
-//! routes, and may hold keys that belong elsewhere today.
+//! It is the one that the nodes route its keys to, and group 1 where there is none. That group also
+//! serves a read over several routes, and may hold keys from before they were routed elsewhere.
 
 use std::time::{Duration, Instant};
 
@@ -146,7 +145,7 @@ impl At<'_> {
             Err(error) => {
                 if error.code() == Some(ErrorCode::NotFound) {
                     self.output.warn(&format!(
-                        "no endpoint reports how keys are routed (release 0.1 cannot); group \
+                        "no endpoint reports how keys are routed (none serves etcd's API); group \
                          {DEFAULT_GROUP} is used, unless you select another with --group"
                     ));
                 }

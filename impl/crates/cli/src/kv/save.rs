@@ -2,8 +2,8 @@
 
 use std::{
     collections::BTreeSet,
-    io::{self, Write},
-    path::{Path, PathBuf},
+    io,
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -27,8 +27,7 @@ use super::{
 };
 use roadstead_backup::{Destination, Export, Manifest, file::Writer};
 use roadstead_base::api_types::RoutedParts;
-use roadstead_client::{Consistency, KvClient};
-use roadstead_kv::{BackupWriter, ExportRequest, Response, restore::is_item};
+use roadstead_kv::{ExportRequest, restore::is_item};
 
 const AFTER_HELP: &str = "\
 The file holds the keys as they are when the command begins, with their history, leases, users \
@@ -74,15 +73,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         warn_of_others(args, kv.group().get(), output).await;
         Ok::<_, Failure>((kv.group().get(), kv.token()))
     })?;
-    let items = match download(args, group, token, &mut file)? {
-        Ok(items) => items,
-        Err(why) => {
-            output.warn(&format!("{why}; saving without history, in the format of release 0.3"));
-            at.ask(async |kv| {
-                save_pages(&kv, (&mut file, &args.file), args.consistency.into()).await
-            })?
-        }
-    };
+    let items = download(args, group, token, &mut file)?;
     file.keep().map_err(failed)?;
     let said = format!("saved group {group}: {items} items\n");
     if is_stream {
@@ -92,14 +83,13 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     output.answer(|| json!({ "group": group, "items": items }), || said.into_bytes())
 }
 
-/// Returns the number of items. The inner error says why no endpoint has offered an export; nothing
-/// was written then.
+/// Returns the number of items.
 fn download(
     args: &Args,
     group: i32,
     token: Option<String>,
     file: &mut Destination,
-) -> Result<Result<usize, String>, Failure> {
+) -> Result<usize, Failure> {
     let (endpoints, bearer) = (&args.target.endpoints, token.map(|it| format!("Bearer {it}")));
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
     let downloader = Downloader {
@@ -114,13 +104,16 @@ fn download(
         let mut note = |error: AdminError| errors.push(error.to_string());
         nodes.find_map(|it| downloader.open(group, &it).map_err(&mut note).ok())
     };
-    let Some(mut export) = next(&mut errors) else { return Ok(Err(errors.join("; "))) };
+    let advice = "check that an endpoint serves the admin API, which an embedded node does only \
+                  with the `http` feature, and run the command again";
+    let mut export =
+        next(&mut errors).ok_or_else(|| Failure::unavailable(errors.join("; "), advice))?;
     let mut writer = Writer::new(file).map_err(failed)?;
     loop {
         let items = Arc::new(AtomicUsize::new(0));
         let Err(error) = writer.group(counted(export, Arc::clone(&items))).map_err(failed)? else {
             writer.finish_with(&Manifest::of_selection()).map_err(failed)?;
-            return Ok(Ok(items.load(Relaxed)));
+            return Ok(items.load(Relaxed));
         };
         errors.push(error);
         export = next(&mut errors)
@@ -157,29 +150,4 @@ async fn warn_of_others(args: &Args, saved: i32, output: Output) {
             ));
         }
     }
-}
-
-/// For nodes of earlier releases, and embedded ones without HTTP. Returns the number of items.
-async fn save_pages(
-    kv: &KvClient,
-    (file, path): (&mut impl Write, &Path),
-    consistency: Consistency,
-) -> Result<usize, Failure> {
-    let failed = |error: io::Error| Failure::of_file(path, &error);
-    let (mut writer, mut request, mut items) =
-        (BackupWriter::default(), ExportRequest::default(), 0);
-    file.write_all(&writer.begin()).map_err(failed)?;
-    loop {
-        let page = kv.export(request, consistency).await?;
-        items += page.items.len();
-        request = ExportRequest { after: page.through.clone(), revision: page.revision };
-        let answer = Response::encode(&Ok(Response::Export(page)));
-        file.write_all(&writer.page(kv.group(), &answer)).map_err(failed)?;
-        file.write_all(&answer).map_err(failed)?;
-        if request.after.is_empty() {
-            break;
-        }
-    }
-    file.write_all(&writer.end()).map_err(failed)?;
-    Ok(items)
 }

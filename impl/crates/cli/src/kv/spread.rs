@@ -1,7 +1,7 @@
 //! Reads a key range that is routed to several groups, and merges the results.
 //!
-//! Group 1 is read over the whole range, which is all that release 0.1 did; every other group over
-//! the parts that are routed to it. The groups share no log, so the read is not atomic.
+//! Group 1 is read over the whole range, since it may hold keys from before the routes; every other
+//! group over the parts that are routed to it. The groups share no log, so the read is not atomic.
 
 use bytes::Bytes;
 
@@ -21,7 +21,7 @@ pub(super) async fn read(
     consistency: Consistency,
 ) -> Result<RangeResponse, Failure> {
     let place = at.place().await?;
-    // Each group counts its own revisions. And nodes of release 0.2 do not list the parts.
+    // Each group counts its own revisions.
     let by_revision = request.revision != 0
         || matches!(request.sort_target, SortTarget::Create | SortTarget::Mod);
     if matches!(place, Place::Several(_))

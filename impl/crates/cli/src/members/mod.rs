@@ -9,7 +9,7 @@ pub(crate) mod node;
 pub(super) mod recover;
 
 use super::{
-    admin::{Admin, AdminError, UPGRADE},
+    admin::{Admin, AdminError},
     copies::{Answers, ask_each, ask_responsive, current},
     endpoints::Writer,
     failure::Failure,
@@ -17,8 +17,8 @@ use super::{
 };
 use roadstead_base::{
     api_types::{
-        Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, Role,
-        StatusAnswer,
+        Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, NodeStatus,
+        Role,
     },
     settings::HostPort,
 };
@@ -45,7 +45,7 @@ pub(super) struct Nodes {
     pub(super) addresses: BTreeMap<u32, HostPort>,
     /// The same with the silent ones.
     pub(super) known: BTreeMap<u32, HostPort>,
-    pub(super) statuses: BTreeMap<u32, StatusAnswer>,
+    pub(super) statuses: BTreeMap<u32, NodeStatus>,
     /// What each of them said of its groups; see [`Self::with_groups`].
     pub(super) groups: BTreeMap<u32, GroupList>,
     /// The nodes that did not answer, ascending.
@@ -97,14 +97,6 @@ impl Seen {
 
     pub(super) fn configuration(&self) -> Result<&Configuration, Failure> {
         self.status.configuration.as_ref().ok_or_else(|| {
-            // Whoever takes part reports it: in Raft since release 0.2, in PBFT since 0.3.
-            if self.status.role != Role::None {
-                return Failure::refused(format!(
-                    "group {}: node {} runs an earlier release, which supports neither \
-                     membership changes nor leadership transfers; {UPGRADE}",
-                    self.status.id, self.node
-                ));
-            }
             let why = self.status.unavailable.as_deref().unwrap_or("the replica is not running");
             Failure::refused(format!("group {}: {why}", self.status.id))
         })
@@ -125,7 +117,7 @@ impl Nodes {
     /// Nodes that do not answer are left out, so that later requests do not wait for them.
     async fn at(admin: Admin, known: BTreeMap<u32, HostPort>, timeout: Duration) -> Self {
         let Answers { said: mut statuses, silent } =
-            ask_responsive::<StatusAnswer>(&admin, &known, "/v1/status").await;
+            ask_responsive::<NodeStatus>(&admin, &known, "/v1/status").await;
         // A new node may have the address of the one that it replaces.
         statuses.retain(|node, status| status.node == *node);
         let (mut addresses, groups) = (known.clone(), BTreeMap::new());
@@ -153,7 +145,7 @@ impl Nodes {
         }
         let (admin, mut known) = (Admin::writer(writer)?, BTreeMap::new());
         for endpoint in writer.endpoints.nodes() {
-            match admin.get::<StatusAnswer>(&endpoint, "/v1/status").await {
+            match admin.get::<NodeStatus>(&endpoint, "/v1/status").await {
                 Err(error @ AdminError::Unreachable { .. }) => {
                     return Err(Failure::unavailable(
                         format!("{error}; nothing was changed"),

@@ -57,15 +57,7 @@ pub(crate) async fn balance(args: &Balance, output: Output) -> Result<(), Failur
         &nodes.silent,
         "no replica or leader is moved to or from an unreachable node",
     );
-    let mut request = Request::Balance { leaders_only: args.leaders_only };
-    // Its release does not serve groups that are elsewhere.
-    if let Some((node, _)) = nodes.statuses.iter().find(|it| it.1.data_format.is_none())
-        && let plan = Job::plan(&nodes, None, request.clone()).await?
-        && plan.intent.groups().values().any(|it| it.target.is_some())
-    {
-        output.warn(&format!("node {node} runs an earlier release, so only leaders move"));
-        request = Request::Balance { leaders_only: true };
-    }
+    let request = Request::Balance { leaders_only: args.leaders_only };
     run(&nodes, request, args.moving, output).await
 }
 

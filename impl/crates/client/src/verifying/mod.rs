@@ -217,7 +217,7 @@ impl Shared {
                 None => return Err(failure),
             }
         }
-        // Release 0.2 says neither.
+        // A member that lies may send anything.
         let more = floors
             .iter()
             .map(|it| postcard::from_bytes::<(u64, bool)>(&it.bytes).unwrap_or_default());

@@ -47,7 +47,7 @@ impl Segment<'_> {
         // The group may have been removed, or never have existed.
         let nodes = Vec::from_iter(survey.heard.iter().map(|(node, _)| Some(*node)).chain([None]));
         for node in nodes {
-            let member = shared.handle.member_report(node, group).await;
+            let member = shared.handle.internal().member_report(node, group).await;
             if !member.is_ok_and(|it| it.is_none_or(|it| it.service != KV_SERVICE)) {
                 return Err(Reason::Unchecked(group));
             }

@@ -63,7 +63,7 @@ fn explain(segment: &Segment<'_>, reason: Reason) -> Option<String> {
         ),
         Reason::Silent(node) => format!(
             "the route of these keys has changed, and node {node} has not confirmed it; start \
-             that node with this release and the same routes, or if it is permanently lost, \
+             that node with the same routes, or if it is permanently lost, \
              remove it from all groups and run `roadstead node forget {node}`"
         ),
         Reason::Hides(group) => format!(
@@ -96,7 +96,7 @@ impl Shared {
         let mut last = None;
         refusals.retain(|_, it| std::mem::replace(&mut last, *it).is_some() || it.is_some());
         let all = (&Bytes::new(), &Bytes::from_static(&[0]));
-        self.handle.route_board().set_alarm(dispute_in(&refusals, &[all]));
+        self.handle.internal().route_board().set_alarm(dispute_in(&refusals, &[all]));
         self.refusals.send_if_modified(|it| std::mem::replace(it, refusals) != *it);
     }
 
@@ -117,7 +117,9 @@ impl Shared {
                 let is_over = left(deadline).is_zero();
                 match dispute_in(&refusals, ranges) {
                     // Right after a start, most are about to be settled.
-                    Some(why) if is_over || !self.handle.is_dialling() => return Err(why),
+                    Some(why) if is_over || !self.handle.internal().is_dialling() => {
+                        return Err(why);
+                    }
                     None if is_over => return Ok(false),
                     _ => {}
                 }

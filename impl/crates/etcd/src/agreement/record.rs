@@ -1,4 +1,4 @@
-//! A node's claims, as JSON for its peers and in its data directory. Earlier releases ignore the file.
+//! A node's claims, as JSON for its peers and in its data directory.
 
 use super::rules::Claim;
 use crate::keyspace::{Keyspace, value_at};

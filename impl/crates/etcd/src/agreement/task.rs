@@ -43,7 +43,7 @@ pub(crate) fn start(etcd: &Etcd, data: &Data, consent: Vec<(GroupId, String)>) {
     let saved = if saved.0.is_empty() { claims.clone() } else { saved };
     // Until a change is stored, peers get a report that does not decode, and ask again.
     let report = if saved == claims { saved.encode() } else { "null".into() };
-    etcd.0.handle.route_board().set_report(report);
+    etcd.0.handle.internal().route_board().set_report(report);
     let reason =
         |it: &Claim| if it.served.is_some() { Reason::Changed } else { Reason::Unconfirmed };
     etcd.0.publish(inactive(&claims, reason));
@@ -76,7 +76,7 @@ impl Task {
             let handle = shared.handle.clone();
             drop(shared);
             let wait = if is_settled { Duration::MAX } else { pause };
-            if timeout(wait, handle.route_board().linked.notified()).await.is_ok() {
+            if timeout(wait, handle.internal().route_board().linked.notified()).await.is_ok() {
                 pause = PAUSES[0];
             }
         }
@@ -168,7 +168,7 @@ impl Task {
             }
             return false;
         }
-        shared.handle.route_board().set_report(claims.encode());
+        shared.handle.internal().route_board().set_report(claims.encode());
         (self.saved, self.has_failed) = (claims, false);
         true
     }

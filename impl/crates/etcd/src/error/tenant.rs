@@ -71,7 +71,9 @@ pub(crate) fn redact(status: Status) -> Status {
         Some(Cause::Absent) | None if code == Code::Unavailable => {
             "this node cannot serve the request now; try again, or use another endpoint"
         }
-        Some(Cause::Absent) | None => "the request cannot be served; ask your operator",
+        Some(Cause::Absent | Cause::Malformed) | None => {
+            "the request cannot be served; ask your operator"
+        }
     };
     tracing::debug!(error = status.message(), "withholding the details of an error from a client");
     let message = format!("roadstead: {message}");

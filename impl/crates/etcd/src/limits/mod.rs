@@ -63,7 +63,7 @@ impl Shared {
         certificate: Option<Fingerprint>,
     ) -> Share {
         let allowance =
-            self.handle.allowance_of(policy, || Memory::new(&self.calls, &self.watches));
+            self.handle.internal().allowance_of(policy, || Memory::new(&self.calls, &self.watches));
         let is_known = certificate.map_or(policy.is_public, |it| policy.certificates.contains(&it));
         let passwords = self.passwords.of_guest(&allowance.guest_logins);
         let of_guest = Arc::new(Accounts { passwords, ..Accounts::clone(&share.accounts) });
@@ -83,7 +83,7 @@ impl Shared {
             uncharged: Throttle::default(),
             accounts: Arc::new(accounts),
             renewals: Arc::new(renewals),
-            conversions: Arc::clone(&self.handle.tenants().conversions),
+            conversions: Arc::clone(&self.handle.internal().tenants().conversions),
             allowance,
         };
         Share { limiter: Some(Arc::new(limiter)), accounts: of_guest, ..share.clone() }

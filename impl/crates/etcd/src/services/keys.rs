@@ -98,7 +98,8 @@ impl Services {
     ) -> Responding {
         let (mut etcd, arrived) = (self.etcd().clone(), Instant::now());
         let mut counted = Counted::begin(&etcd.0.meter, number, arrived);
-        let (accepted, call_bytes) = (etcd.0.handle.begin_call(), memory::call_bytes(&request));
+        let (accepted, call_bytes) =
+            (etcd.0.handle.internal().begin_call(), memory::call_bytes(&request));
         let (Parts { headers, version, .. }, body) = request.into_parts();
         let mut head =
             Head { method, headers, call_bytes, is_grpc: version == Version::HTTP_2, arrived };

@@ -67,13 +67,13 @@ impl Services {
     ) -> Result<Share, Status> {
         let (certificate, client) = certificate.unzip();
         let (node, dialled) = (self.etcd(), dialled.map(|(host, port)| Dialled { host, port }));
-        if !node.0.handle.await_catalog().await {
+        if !node.0.handle.internal().await_catalog().await {
             return Err(error::no_catalog());
         }
         let find = || node.find_tenant(&name, certificate, dialled.clone());
         let (etcd, policy) = match find().await {
             Err(why) if error::is_denial(&why) => {
-                node.0.handle.refresh_catalog().await;
+                node.0.handle.internal().refresh_catalog().await;
                 find().await?
             }
             found => found?,
@@ -95,7 +95,7 @@ impl Tenant {
         let shared = &self.0.etcd().0;
         if shared.check_catalog().is_err() {
             // The tenant may just have been resumed.
-            Box::pin(shared.handle.refresh_catalog()).await;
+            Box::pin(shared.handle.internal().refresh_catalog()).await;
             shared.check_catalog()?;
         }
         Ok(self.0.clone())
@@ -109,7 +109,7 @@ impl Etcd {
         certificate: Option<Fingerprint>,
         dialled: Option<Dialled>,
     ) -> Result<(Self, Policy), Status> {
-        let found = self.0.handle.with_catalog(|catalog| {
+        let found = self.0.handle.internal().with_catalog(|catalog| {
             let (group, tenant) = catalog.intent.resolve_tenant(name.as_str())?;
             Some((group, tenant.policy.clone()))
         });
@@ -186,7 +186,7 @@ impl Tenancy {
             let tenant = catalog.intent.groups().get(&self.group)?.tenant.as_ref()?;
             (tenant.policy.id == self.id).then(|| read(&tenant.policy))
         };
-        self.node.0.handle.with_catalog(policy).flatten()
+        self.node.0.handle.internal().with_catalog(policy).flatten()
     }
 
     /// Changes when terms may go back: with a forced recovery, or a restore of the cluster. It comes
@@ -196,7 +196,7 @@ impl Tenancy {
             let own = catalog.intent.groups().get(&self.group)?.incarnation;
             Some(own.0 ^ catalog.head.lineage.incarnation.0.rotate_left(32))
         };
-        self.node.0.handle.with_catalog(lineage).flatten().unwrap_or_default()
+        self.node.0.handle.internal().with_catalog(lineage).flatten().unwrap_or_default()
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn run(
         loop {
             let Some(held) = feed.upgrade() else { return };
             // The subscription ends before another replica opens, so it is checked afterwards.
-            if let Some(condition) = etcd.0.handle.condition(held.group)
+            if let Some(condition) = etcd.0.handle.internal().condition(held.group)
                 && moved.has_changed().is_ok()
             {
                 lineage = Some(condition.lineage);
@@ -58,7 +58,7 @@ pub(super) async fn run(
     roadstead_rt::time::sleep(PAUSE).await;
     let probe = query(NodeRequest::UsersVersion.encode(), true);
     let refused = etcd.0.ask(asked, feed.group, probe).await.err();
-    let condition = etcd.0.handle.condition(feed.group);
+    let condition = etcd.0.handle.internal().condition(feed.group);
     let stop = Stop { lineage, refused, condition, is_tenant: etcd.0.is_tenant() };
     feed.end(etcd.0.redact(stop.status(feed.group)));
 }

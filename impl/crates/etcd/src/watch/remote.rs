@@ -1,5 +1,5 @@
 //! Keeps a feed up to date from another node's replica: if this node has none, or while its own is
-//! cut off from the leader. The peer streams its changes. One of release 0.3 is polled instead.
+//! cut off from the leader. The peer streams its changes.
 
 use super::{
     super::{Etcd, error},
@@ -13,7 +13,7 @@ use tonic::Status;
 
 /// Time between two checks of the local replica's condition.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// Bounds of the pause between two streams, or two polls.
+/// Bounds of the pause between two streams.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
@@ -22,7 +22,7 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
     let Some(group) = feed.upgrade().map(|it| it.group) else { return };
     let moved = async {
         while etcd.0.member(group).is_none() {
-            if etcd.0.handle.has_left() {
+            if etcd.0.handle.internal().has_left() {
                 return error::of_trouble(group, Trouble::Removed);
             }
             sleep(CHECK_INTERVAL).await;
@@ -50,11 +50,11 @@ pub(super) fn has_moved_here(group: GroupId) -> Status {
 pub(super) async fn while_cut_off(etcd: &Etcd, feed: &Weak<Feed>, checks: &mut Interval) {
     while let Some(group) = feed.upgrade().map(|it| it.group) {
         checks.tick().await;
-        if !etcd.0.handle.is_cut_off(group) {
+        if !etcd.0.handle.internal().is_cut_off(group) {
             continue;
         }
         let reconnected = async {
-            while etcd.0.handle.is_cut_off(group) {
+            while etcd.0.handle.internal().is_cut_off(group) {
                 checks.tick().await;
             }
         };
@@ -75,12 +75,11 @@ async fn follow(etcd: &Etcd, feed: &Weak<Feed>) -> Result<(), Status> {
         match held.read_on(etcd, false).await? {
             newest if newest < before => return Err(error::another_history(group)),
             newest if held.now().1 < newest => continue,
-            newest if newest > before => pause = PAUSE_MIN,
             _ => pause = (pause * 2).min(PAUSE_MAX),
         }
         let (from, prev_kv) = held.next();
         drop(held);
-        if let Some(mut stream) = etcd.0.handle.stream_changes(group, from, prev_kv) {
+        if let Some(mut stream) = etcd.0.handle.internal().stream_changes(group, from, prev_kv) {
             while let Some(page) = stream.next().await
                 && let Some(feed) = feed.upgrade()
                 && let Ok(answered) = etcd.0.answered(&feed.asked, group, page)

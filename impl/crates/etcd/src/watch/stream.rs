@@ -260,7 +260,7 @@ impl Stream {
         // Not the feed's revision, which may be behind: a client has seen its own writes. A member
         // that lags answers without them, and it may begin or cease to lag during the read.
         self.etcd.0.applies(group)?;
-        let is_current = || !self.etcd.0.handle.has_detour(group);
+        let is_current = || !self.etcd.0.handle.internal().has_detour(group);
         let (revision, from) =
             retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
         self.etcd.0.applies(group)?;

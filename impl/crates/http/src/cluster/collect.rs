@@ -21,7 +21,7 @@ use roadstead_spec::{
 use std::{collections::BTreeSet, time::Duration};
 
 /// Why a node's state is unknown.
-const OLD: &str = "the node runs an earlier release, which does not report its status to peers";
+const LEGACY: &str = "the node uses NuRaft's header, so it cannot report its status to peers";
 const LATE: &str = "the node is connected, but did not respond in time";
 const CUT_OFF: &str =
     "the node is reachable from other nodes, but not from the node that you queried";
@@ -64,7 +64,7 @@ impl Responses {
         handle: &Handle,
         groups: impl Fn(Option<NodeId>) -> F,
     ) -> Result<Self, ApiError> {
-        let has_authentication = handle.has_authentication().await;
+        let has_authentication = handle.internal().has_authentication().await;
         let status = handle.status().await.ok_or_else(ApiError::ending)?;
         let own = (status.node, status.listen, true, None);
         let peers = status.peers.into_iter();
@@ -73,8 +73,8 @@ impl Responses {
             let peer = (id != status.node).then_some(NodeId(id));
             let groups = groups(peer);
             let said = async move {
-                let (node, groups) = (handle.node_report(peer).await?, groups.await?);
-                let diagnostics = handle.diagnostics(peer, has_authentication).await;
+                let (node, groups) = (handle.internal().node_report(peer).await?, groups.await?);
+                let diagnostics = handle.internal().diagnostics(peer, has_authentication).await;
                 Ok(Said { at: Instant::now(), node, groups, diagnostics })
             };
             async move {
@@ -82,7 +82,7 @@ impl Responses {
                 let (state, reason) = match &said {
                     Ok(_) => (NodeState::Up, None),
                     Err(_) if !is_connected => (NodeState::Down, reason),
-                    Err(NoReport::NotAsked) => (NodeState::Unknown, Some(OLD.to_owned())),
+                    Err(NoReport::NotAsked) => (NodeState::Unknown, Some(LEGACY.to_owned())),
                     Err(NoReport::Unanswered) => (NodeState::Unknown, Some(LATE.to_owned())),
                 };
                 Heard { id, addr, state, reason, said: said.ok() }
@@ -105,11 +105,11 @@ impl Responses {
 
     /// With this node's copy of the catalog, which needs no quorum.
     pub(super) fn judge(&self, handle: &Handle, only: Option<GroupId>) -> (Survey, Verdict) {
-        let head = handle.with_catalog(|it| it.head).unwrap_or_default();
+        let head = handle.internal().with_catalog(|it| it.head).unwrap_or_default();
         let mut survey = survey(&self.nodes, head, self.progress.clone());
         survey.only = only;
-        let verdict =
-            (handle.with_catalog(|it| health(Some(&it.intent), &survey))).unwrap_or_else(|| {
+        let verdict = (handle.internal().with_catalog(|it| health(Some(&it.intent), &survey)))
+            .unwrap_or_else(|| {
                 health(handle.has_catalog().then(Intent::default).as_ref(), &survey)
             });
         (survey, verdict)

@@ -74,18 +74,22 @@ async fn refresh(admin: Admin, not_before: Option<Instant>) -> Result<Arc<Latest
         return Ok(latest);
     }
     let begun = Instant::now();
-    let mut responses = Responses::collect(handle, |peer| handle.summaries(peer)).await?;
+    let mut responses =
+        Responses::collect(handle, |peer| handle.internal().summaries(peer)).await?;
     let (own, nodes) = (responses.own, responses.nodes.iter());
     let up = nodes.filter(|it| it.state == NodeState::Up);
     let peers = Vec::from_iter(up.map(|it| (it.id != own).then_some(NodeId(it.id))));
-    let transfers = join_all(peers.into_iter().map(|peer| handle.transfers(peer))).await.concat();
+    let transfers =
+        join_all(peers.into_iter().map(|peer| handle.internal().transfers(peer))).await.concat();
     responses.ask_controller(handle).await;
     collect::keep_earlier_answers(&mut responses.nodes, std::mem::take(&mut earlier));
     let (survey, verdict) = responses.judge(handle, None);
     let overview = merge::overview(own, &responses.nodes, &survey, &verdict);
     let mut overview = Overview { transfers, ..overview };
     for row in overview.nodes.iter_mut().filter(|it| it.age_seconds.is_none()) {
-        let zone = handle.with_catalog(|it| it.intent.nodes().get(&NodeId(row.id))?.zone.clone());
+        let zone = handle
+            .internal()
+            .with_catalog(|it| it.intent.nodes().get(&NodeId(row.id))?.zone.clone());
         row.zone = zone.flatten();
     }
     let latest = Arc::new(Latest { begun, ended: Instant::now(), overview, json: OnceLock::new() });
@@ -134,7 +138,8 @@ async fn forget_when_unused(surveys: Weak<Surveys>) {
 }
 
 pub(super) async fn diagnostics(State(Admin { handle, .. }): State<Admin>) -> Answer<Diagnostics> {
-    let found = handle.diagnostics(None, handle.has_authentication().await).await;
+    let found =
+        handle.internal().diagnostics(None, handle.internal().has_authentication().await).await;
     found.map(Json).ok_or_else(ApiError::ending)
 }
 
@@ -144,7 +149,7 @@ pub(super) async fn group(
 ) -> Answer<GroupDetail> {
     let (id, reports) = (group_id(&id)?, std::sync::Mutex::new(Vec::new()));
     let mut responses = Responses::collect(&handle, async |peer| {
-        let member = handle.member_report(peer, id).await?;
+        let member = handle.internal().member_report(peer, id).await?;
         let summaries = member.iter().map(|it| it.summary.clone()).collect();
         if let (Some(member), Ok(mut reports)) = (member, reports.lock()) {
             reports.push((peer, member));
@@ -157,7 +162,8 @@ pub(super) async fn group(
     let Responses { own, nodes, .. } = responses;
     let reports = reports.into_inner().unwrap_or_default().into_iter();
     let reports = reports.map(|(peer, it)| (peer.map_or(own, |peer| peer.0), it)).collect();
-    let record = handle.with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
+    let record =
+        handle.internal().with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
     merge::detail(&nodes, &reports, record, &survey, &verdict).map(Json).ok_or_else(|| {
         let silent = nodes.iter().filter(|it| it.state != NodeState::Up);
         let (code, why) = match Vec::from_iter(silent.map(|it| it.id.to_string())).join(", ") {

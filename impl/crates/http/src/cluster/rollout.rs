@@ -51,7 +51,7 @@ async fn check_caught_up(admin: Admin, status: NodeStatus) -> Option<String> {
         return why.clone();
     }
     let peers = Vec::from_iter(status.peers.iter().map(|it| NodeId(it.id)));
-    let asked = Vec::from_iter(peers.iter().map(|it| handle.summaries(Some(*it))));
+    let asked = Vec::from_iter(peers.iter().map(|it| handle.internal().summaries(Some(*it))));
     let mut survey = Survey::default();
     for (peer, summaries) in peers.into_iter().zip(join_all(asked).await) {
         add_summaries(&mut survey, peer, &summaries.unwrap_or_default());
@@ -60,7 +60,11 @@ async fn check_caught_up(admin: Admin, status: NodeStatus) -> Option<String> {
     // Under load, even a follower that keeps up is behind at the first look.
     for is_first in [true, false] {
         survey.replicas.values_mut().for_each(|all| all.retain(|it| it.node != own));
-        add_summaries(&mut survey, own, &handle.summaries(None).await.unwrap_or_default());
+        add_summaries(
+            &mut survey,
+            own,
+            &handle.internal().summaries(None).await.unwrap_or_default(),
+        );
         behind = catch_up.behind(own, (status.uptime_seconds * 1e3) as u64, &survey);
         if behind.is_empty() || !is_first {
             break;
@@ -89,11 +93,12 @@ async fn check_can_stop(Admin { handle, surveys, .. }: &Admin) -> Option<String>
     if let Some((_, why)) = last.as_ref().filter(|it| it.0 > asked) {
         return why.clone();
     }
-    let own = handle.summaries(None).await.unwrap_or_default().into_iter();
+    let own = handle.internal().summaries(None).await.unwrap_or_default().into_iter();
     let committed = own.filter_map(|it| Some((GroupId::new(it.id)?, Index(it.commit)))).collect();
     sleep(SETTLE).await;
     let begun = Instant::now();
-    let Ok(responses) = Responses::collect(handle, |peer| handle.summaries(peer)).await else {
+    let Ok(responses) = Responses::collect(handle, |peer| handle.internal().summaries(peer)).await
+    else {
         return Some(ENDING.to_owned());
     };
     let (survey, verdict) = responses.judge(handle, None);
@@ -109,8 +114,9 @@ async fn check_can_stop(Admin { handle, surveys, .. }: &Admin) -> Option<String>
 
 /// For a node without replicas: whether it has a peer to forward requests to.
 pub(crate) async fn can_forward(handle: &Handle, status: &NodeStatus) -> Option<String> {
-    let group = *handle.routed_groups().first()?;
-    let peers = status.peers.iter().map(|it| handle.member_report(Some(NodeId(it.id)), group));
+    let group = *handle.internal().routed_groups().first()?;
+    let peers =
+        status.peers.iter().map(|it| handle.internal().member_report(Some(NodeId(it.id)), group));
     let reports = join_all(Vec::from_iter(peers)).await;
     let is_served = reports.iter().flatten().flatten().any(|it| it.summary.leader.is_some());
     (!is_served).then(|| {

@@ -21,15 +21,13 @@ struct Values {
 pub(super) enum Kind {
     Counter,
     Gauge,
-    /// The name stays as it is written.
-    Unknown,
 }
 
 impl Kind {
     fn encode(self, encoder: &mut MetricEncoder<'_>, value: &f64) -> Result<(), fmt::Error> {
         match self {
             Self::Counter => encoder.encode_counter::<NoLabelSet, _, u64>(value, None),
-            Self::Gauge | Self::Unknown => encoder.encode_gauge(value),
+            Self::Gauge => encoder.encode_gauge(value),
         }
     }
 }
@@ -50,7 +48,6 @@ impl EncodeMetric for Values {
         match self.kind {
             Kind::Counter => MetricType::Counter,
             Kind::Gauge => MetricType::Gauge,
-            Kind::Unknown => MetricType::Unknown,
         }
     }
 }
@@ -103,7 +100,7 @@ impl EncodeMetric for Times {
 }
 
 /// Upper bounds of a histogram's buckets, in seconds.
-pub(super) fn bounds() -> impl Iterator<Item = f64> {
+fn bounds() -> impl Iterator<Item = f64> {
     BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY])
 }
 

@@ -162,12 +162,12 @@ impl EtcdMeter {
         self.peers().retain(|id, _| peers.iter().any(|peer| peer.id == *id));
         let pings = peers.iter().map(|peer| async move {
             let begun = Instant::now();
-            let answer = handle.ping(NodeId(peer.id)).await;
+            let answer = handle.internal().ping(NodeId(peer.id)).await;
             let mut peers = self.peers();
             let measured = peers.entry(peer.id).or_default();
             match answer {
                 Ok(()) => measured.round_trips.record(begun.elapsed()),
-                // It is connected, and runs an earlier release.
+                // It is connected, and uses NuRaft's header.
                 Err(NoReport::NotAsked) if peer.header_version.is_some() => {}
                 Err(_) => measured.failures += 1,
             }

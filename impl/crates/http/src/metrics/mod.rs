@@ -40,14 +40,13 @@ pub(super) async fn exposition(
     if let Some(meter) = &meter {
         meter.probe(&handle).await;
     }
-    let summaries = handle.summaries(None).await.map_err(|_| ApiError::ending())?;
-    let report = handle.node_report(None).await.map_err(|_| ApiError::ending())?;
+    let summaries = handle.internal().summaries(None).await.map_err(|_| ApiError::ending())?;
+    let report = handle.internal().node_report(None).await.map_err(|_| ApiError::ending())?;
     let chosen = groups::choose(summaries.iter().collect(), room.min(summaries.len()));
     let ids = chosen.iter().filter_map(|it| GroupId::new(it.id)).collect();
-    let observation = handle.observe_some(ids).await.ok_or_else(ApiError::ending)?;
-    let (alarms, conditions) = (handle.named_alarms().await, handle.conditions());
-    let transfers = handle.transfers(None).await;
-    let tenants = handle.tenant_facts(None).await.map_err(|_| ApiError::ending())?;
+    let observation = handle.internal().observe_some(ids).await.ok_or_else(ApiError::ending)?;
+    let conditions = handle.internal().conditions();
+    let tenants = handle.internal().tenant_facts(None).await.map_err(|_| ApiError::ending())?;
     let default = match conditions.default_group() {
         Some(group) => handle.group(group).await,
         None => None,
@@ -66,18 +65,18 @@ pub(super) async fn exposition(
     let registry = all.sub_registry_with_prefix("roadstead");
     node::node(registry, &observation);
     node::identity(registry, id, &report);
-    node::alarms(registry, &observation, &alarms);
+    node::alarms(registry, &observation.status);
     node::troubles(registry, &conditions);
     node::peers(registry, &observation);
     cluster::register(registry, latest.as_deref());
-    transfers::register(registry, &transfers, room);
+    transfers::register(registry, &observation.status.transfers, room);
     node::storage(registry, &observation.storage);
     groups::totals(registry, id, &summaries, chosen.len());
     groups::statuses(registry, &observation.groups, chosen.len() == summaries.len());
     groups::loads(registry, &chosen);
     tenants::usage(registry, &handle, &tenants, tenant_room);
     tenants::verdict(registry, latest.as_deref(), tenant_room);
-    if let Some(age) = handle.backup_age() {
+    if let Some(age) = handle.internal().backup_age() {
         let help = "Age of the last successful scheduled backup (by any node, if the cluster has \
                     a catalog), or this node's uptime if there is none";
         one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());

@@ -1,12 +1,12 @@
 //! The metrics of a node as a whole: process, requests, alarms, peers and storage.
 
-use super::encode::{Kind, NO_LABELS, bounds, many, one, times};
+use super::encode::{Kind, NO_LABELS, many, one, times};
 use crate::process::Process;
 use prometheus_client::registry::Registry;
-use roadstead_base::api_types::{AlarmKind, NamedAlarm, PeerState};
+use roadstead_base::api_types::{Alarm, NodeStatus, PeerState};
 use roadstead_node::{Conditions, NodeReport, Observation};
 use roadstead_shard::Trouble;
-use roadstead_store::stats::{Histogram, StorageStats};
+use roadstead_store::stats::StorageStats;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Without our prefix: these names are the same for all programs.
@@ -164,23 +164,12 @@ pub(super) fn node(registry: &mut Registry, observation: &Observation) {
     );
 }
 
-pub(super) fn alarms(registry: &mut Registry, observation: &Observation, named: &[NamedAlarm]) {
-    let raised = observation.status.alarms.iter().map(|alarm| alarm.kind.name());
-    let raised: Vec<&str> = raised.chain(named.iter().map(|alarm| alarm.kind.as_str())).collect();
-    let kinds = AlarmKind::ALL.map(AlarmKind::name).into_iter();
-    let named_kinds = [
-        NamedAlarm::CORRUPT,
-        NamedAlarm::FALLING_BEHIND,
-        NamedAlarm::FLUSH_STALLED,
-        NamedAlarm::NOT_APPLYING,
-        NamedAlarm::SET_ASIDE,
-        NamedAlarm::ROUTES,
-    ];
-    let kinds: Vec<&str> = kinds.chain(named_kinds).collect();
-    many(registry, Kind::Gauge, ("alarm", "1 while the alarm is active"), &kinds, |kind| {
-        (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(raised.contains(kind))))
+pub(super) fn alarms(registry: &mut Registry, status: &NodeStatus) {
+    many(registry, Kind::Gauge, ("alarm", "1 while the alarm is active"), Alarm::KINDS, |kind| {
+        let is_active = status.all_alarms().any(|it| it.kind == *kind);
+        (vec![("alarm", (*kind).to_owned())], f64::from(u8::from(is_active)))
     });
-    let corrupt = named.iter().filter(|alarm| alarm.kind == NamedAlarm::CORRUPT);
+    let corrupt = status.all_alarms().filter(|alarm| alarm.kind == Alarm::CORRUPT);
     let about =
         ("group_corrupt", "1 for a member whose data differs from that of the other members");
     many(registry, Kind::Gauge, about, corrupt, |alarm| {
@@ -288,52 +277,4 @@ pub(super) fn storage(registry: &mut Registry, stats: &StorageStats) {
         "Latency of a commit to the write-ahead log, including fsync",
         &[(NO_LABELS, &stats.syncs)],
     );
-    syncs_as_totals(registry, &stats.syncs);
-}
-
-/// The histogram of syncs under the names that release 0.1 gave its parts. They cannot be counters:
-/// a counter's family has no `_total`, and would clash with the histogram's `_sum` and `_bucket`.
-fn syncs_as_totals(registry: &mut Registry, syncs: &Histogram) {
-    let help = "The same as roadstead_storage_sync_seconds_sum";
-    one(registry, Kind::Unknown, "storage_sync_seconds_sum_total", help, syncs.sum().as_secs_f64());
-    let cumulative = syncs.counts().into_iter().scan(0, |below, count| {
-        *below += count;
-        Some(*below)
-    });
-    let buckets: Vec<_> = bounds().zip(cumulative).collect();
-    let about =
-        ("storage_sync_seconds_bucket_total", "The same as roadstead_storage_sync_seconds_bucket");
-    many(registry, Kind::Unknown, about, &buckets, |(bound, count)| {
-        let bound = if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
-        (vec![("le", bound)], *count as f64)
-    });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Registry, StorageStats, storage};
-    use std::time::Duration;
-
-    #[test]
-    fn the_totals_of_syncs_have_the_values_of_the_histogram_and_families_of_their_own() {
-        let stats = StorageStats::default();
-        for millis in [250, 750, 60_000] {
-            stats.synced(Duration::from_millis(millis));
-        }
-        let (mut registry, mut text) = (Registry::default(), String::new());
-        storage(&mut registry, &stats);
-        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-        for line in [
-            "# TYPE storage_sync_seconds_sum_total unknown",
-            "# TYPE storage_sync_seconds_bucket_total unknown",
-            "storage_sync_seconds_sum 61.0",
-            "storage_sync_seconds_sum_total 61.0",
-            r#"storage_sync_seconds_bucket_total{le="0.00005"} 0.0"#,
-            r#"storage_sync_seconds_bucket_total{le="0.5"} 1.0"#,
-            r#"storage_sync_seconds_bucket_total{le="1"} 2.0"#,
-            r#"storage_sync_seconds_bucket_total{le="+Inf"} 3.0"#,
-        ] {
-            assert!(text.lines().any(|it| it == line), "no {line} in\n{text}");
-        }
-    }
 }

@@ -61,7 +61,7 @@ fn labelled<'a>(
 
 /// Deleted tenants are left out, because a successor would have the same labels.
 fn choose(handle: &Handle, facts: &BTreeMap<GroupId, TenantFacts>, room: usize) -> Vec<Local> {
-    let all = handle.with_catalog(|catalog| {
+    let all = handle.internal().with_catalog(|catalog| {
         let live = catalog.intent.tenants().filter(|it| it.1.policy.state != TenantState::Deleted);
         Vec::from_iter(live.filter_map(|(group, tenant)| {
             let (policy, facts) = (&tenant.policy, *facts.get(&group)?);
@@ -120,7 +120,7 @@ pub(super) fn usage(
     );
     clients(
         registry,
-        &Vec::from_iter(chosen.iter().filter_map(|it| handle.tenants().usage_of(it.id))),
+        &Vec::from_iter(chosen.iter().filter_map(|it| handle.internal().tenants().usage_of(it.id))),
     );
 }
 

@@ -129,10 +129,11 @@ impl Group {
         } else {
             Operation::Query { bytes, consistency }
         };
-        let handle = self.host.handle.charging(Some(&self.visitor.memory));
+        let handle = self.host.handle.internal().charging(Some(&self.visitor.memory));
         let handle = handle.with_answer_limit(Some(REQUEST_BYTES_MAX / ANSWERED));
         let target = Target::new(self.id, self.host.request_timeout).without_waiting();
-        let response = roadstead_shard::Response::from(handle.send(target, operation).await);
+        let response =
+            roadstead_shard::Response::from(handle.internal().send(target, operation).await);
         if let roadstead_shard::Response::Rejected(Rejection::AnswerTooLarge { .. }) = response {
             *self.spent() = Err(Unserved::TooLarge);
             return Err(Unserved::TooLarge);

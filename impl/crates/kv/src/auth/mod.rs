@@ -9,6 +9,7 @@
 //! user's password changes, the user is deleted, or the secret is replaced, as each *enable* does.
 //! No clock is read.
 
+mod lenient;
 mod permits;
 mod provenance;
 mod ranges;
@@ -19,10 +20,10 @@ mod users;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::permits::{Auth, PROVENANCE, RECORD, Rules};
-#[doc(hidden)]
+pub(super) use self::lenient::{Rules, prelude};
+pub(super) use self::permits::{Auth, PROVENANCE, RECORD};
 pub use self::provenance::{Decider, Origin, Provenance, UsersVersion};
-pub use self::users::Users;
+pub use self::users::{Users, accounts};
 
 /// The name of the user that is required to enable authentication, and of the role that has all
 /// permissions.
@@ -60,7 +61,6 @@ impl<S> Asker<S> {
 
 impl Asker {
     /// The user that the caller claims to be. A token is not verified.
-    #[doc(hidden)]
     pub fn claimed_user(&self) -> Option<String> {
         match self {
             Self::Token(text) => token::claimed_user(text),
@@ -295,5 +295,4 @@ pub enum AuthError {
 }
 
 /// The answer to a frame `login`: a token, or why there is none.
-#[doc(hidden)]
 pub type LoginAnswer = Result<String, AuthError>;

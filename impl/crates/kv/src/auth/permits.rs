@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     Access, Asker, AuthError, AuthRequest, AuthResponse, Origin, Permission, Provenance, ROOT,
-    UsersVersion,
+    Rules, UsersVersion,
     ranges::{Ranges, Union},
     users::{User, Users},
 };
@@ -21,8 +21,7 @@ use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 
 /// Where users and roles are stored; it sorts before all items.
 pub(in super::super) const RECORD: &[u8] = b"\0auth";
-/// The same for their [`Provenance`]. Release 0.2 takes it for a lease that it cannot read, and so
-/// stops the group instead of applying its log by other rules.
+/// The same for their [`Provenance`].
 pub(in super::super) const PROVENANCE: &[u8] = b"\0lease";
 
 /// The users of a group, and what their roles open.
@@ -32,15 +31,6 @@ pub(in super::super) struct Auth {
     version: UsersVersion,
     opens: BTreeMap<String, Opens>,
     stored_bytes: u64,
-}
-
-/// By which rules a request is checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum Rules {
-    /// Those of release 0.2: every user may compact, and renew and list all leases.
-    Lenient,
-    /// Those of today.
-    Strict,
 }
 
 /// The keys that a role opens.
@@ -87,7 +77,7 @@ impl Auth {
         Self { users, version, opens, stored_bytes: stored.len() as u64 }
     }
 
-    /// For a tenant, whose users are its own, and whose log never had the rules of release 0.2.
+    /// For a tenant, whose users are its own, and whose commands are never [lenient](Rules::Lenient).
     pub(in super::super) fn assume_unrouted(&mut self) {
         let own = Provenance { origin: Origin::Unrouted, has_private_key: false };
         self.version.provenance.get_or_insert(own);
@@ -103,11 +93,6 @@ impl Auth {
 
     pub(in super::super) const fn version(&self) -> UsersVersion {
         self.version
-    }
-
-    /// The rules on which all members agree at this place of the log.
-    pub(in super::super) const fn rules_of_commands(&self) -> Rules {
-        if self.version.provenance.is_some() { Rules::Strict } else { Rules::Lenient }
     }
 
     /// Users and roles, if there ever were some.
@@ -140,9 +125,8 @@ impl Auth {
         }
         match self.who(asker)? {
             Who::Root => Ok(()),
-            Who::User(name, user) => {
-                Permits::new(self, user, rules).request(&name, request, leases)
-            }
+            Who::User(..) if rules.exempts(request) => Ok(()),
+            Who::User(name, user) => Permits::new(self, user).request(&name, request, leases),
         }
     }
 
@@ -252,16 +236,14 @@ struct Permits<'a> {
     user: &'a User,
     readable: Union<'a>,
     writable: Union<'a>,
-    rules: Rules,
 }
 
 impl<'a> Permits<'a> {
-    fn new(auth: &'a Auth, user: &'a User, rules: Rules) -> Self {
+    fn new(auth: &'a Auth, user: &'a User) -> Self {
         let opens: Vec<&Opens> =
             user.roles.iter().filter_map(|role| auth.opens.get(role)).collect();
         Self {
             user,
-            rules,
             readable: Union(opens.iter().map(|opens| &opens.readable).collect()),
             writable: Union(opens.iter().map(|opens| &opens.writable).collect()),
         }
@@ -280,10 +262,12 @@ impl<'a> Permits<'a> {
             Request::DeleteRange(request) => self.delete(request),
             Request::Txn(request) => self.txn(request, leases),
             Request::Lease(request) => self.lease(request, leases),
-            Request::Compact(_) | Request::Sweep => permitted(self.rules == Rules::Lenient),
-            Request::HashKv(_) | Request::Export(_) | Request::Import(_) | Request::Alarm(_) => {
-                Err(AuthError::Denied)
-            }
+            Request::Compact(_)
+            | Request::Sweep
+            | Request::HashKv(_)
+            | Request::Export(_)
+            | Request::Import(_)
+            | Request::Alarm(_) => Err(AuthError::Denied),
             Request::Auth(AuthRequest::GetUser(user)) => permitted(user == name),
             Request::Auth(AuthRequest::GetRole(role)) => permitted(self.user.roles.contains(role)),
             Request::Auth(AuthRequest::MayRead { key, range_end }) => self.read(key, range_end),
@@ -327,18 +311,13 @@ impl<'a> Permits<'a> {
             LeaseRequest::Revoke { id } | LeaseRequest::MayRevoke { id } => {
                 self.revoke(*id, leases)
             }
-            LeaseRequest::Renew { ids } if self.rules == Rules::Strict => {
-                ids.iter().try_for_each(|id| self.revoke(*id, leases))
-            }
+            LeaseRequest::Renew { ids } => ids.iter().try_for_each(|id| self.revoke(*id, leases)),
             LeaseRequest::Get { id, keys: true } => self.read_keys(*id, leases),
-            LeaseRequest::List if self.rules == Rules::Strict => {
+            LeaseRequest::List => {
                 leases.ids().into_iter().try_for_each(|id| self.read_keys(id, leases))
             }
             LeaseRequest::Expire { .. } => Err(AuthError::Denied),
-            LeaseRequest::Grant { .. }
-            | LeaseRequest::Renew { .. }
-            | LeaseRequest::Get { keys: false, .. }
-            | LeaseRequest::List => Ok(()),
+            LeaseRequest::Grant { .. } | LeaseRequest::Get { keys: false, .. } => Ok(()),
         }
     }
 

@@ -42,20 +42,17 @@ impl Users {
 
     /// Whether both are states of the same users, as far as that shows: they share a secret that
     /// nobody else could have put there.
-    #[doc(hidden)]
     pub fn is_related_to(&self, other: &Self) -> bool {
         let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());
         self.has_key_of(other) || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
     }
 
     /// Whether one key signs the tokens of both.
-    #[doc(hidden)]
     pub fn has_key_of(&self, other: &Self) -> bool {
         self.secret == other.secret
     }
 
     /// The next revision, in which another key signs tokens.
-    #[doc(hidden)]
     pub fn with_secret(self, secret: [u8; 32]) -> Self {
         Self { revision: self.revision + 1, secret, ..self }
     }
@@ -79,19 +76,6 @@ impl Users {
             roles: roles.map(|(name, opens)| (name, Role(opens))).collect(),
         };
         imported.encode().map(|_| imported)
-    }
-
-    /// For another system.
-    #[doc(hidden)]
-    pub fn into_accounts(self) -> crate::export::Accounts {
-        let user = |(name, it): (_, User)| (name, it.password, Vec::from_iter(it.roles));
-        let permission = |((key, range_end), access)| Permission { access, key, range_end };
-        let role = |(name, Role(all))| (name, all.into_iter().map(permission).collect());
-        crate::export::Accounts {
-            is_enabled: self.enabled,
-            users: self.users.into_iter().map(user).collect(),
-            roles: self.roles.into_iter().map(role).collect(),
-        }
     }
 
     pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
@@ -272,5 +256,17 @@ impl Users {
     /// While authentication is on somebody must be able to turn it off.
     const fn keeps_root(&self, takes_root: bool) -> Result<(), AuthError> {
         if self.enabled && takes_root { Err(AuthError::InvalidManagement) } else { Ok(()) }
+    }
+}
+
+/// The users and roles, for another system.
+pub fn accounts(users: Users) -> crate::export::Accounts {
+    let user = |(name, it): (_, User)| (name, it.password, Vec::from_iter(it.roles));
+    let permission = |((key, range_end), access)| Permission { access, key, range_end };
+    let role = |(name, Role(all))| (name, all.into_iter().map(permission).collect());
+    crate::export::Accounts {
+        is_enabled: users.enabled,
+        users: users.users.into_iter().map(user).collect(),
+        roles: users.roles.into_iter().map(role).collect(),
     }
 }

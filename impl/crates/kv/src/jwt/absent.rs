@@ -16,13 +16,11 @@ impl Jwt {
         Err(JwtError::NotBuilt)
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn for_tenant(&self, _: TenantId) -> Self {
         match *self {}
     }
 
-    #[doc(hidden)]
     pub fn sign(&self, _: String, _: u64) -> Option<String> {
         match *self {}
     }

@@ -69,27 +69,23 @@ impl Jwt {
     }
 
     /// Whether the algorithm has a shared secret in place of a key pair.
-    #[doc(hidden)]
     pub fn is_symmetric(algorithm: &str) -> bool {
         matches!(algorithm, "HS256" | "HS384" | "HS512")
     }
 
     /// Issues no token, and accepts none.
-    #[doc(hidden)]
     pub fn disabled() -> Self {
         let keys = Keys { algorithm: String::new(), method: None, ttl: Duration::ZERO };
         Self { keys: Arc::new(keys), tenant: None }
     }
 
     /// The same keys, for the tokens of one tenant and no others.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_tenant(&self, tenant: TenantId) -> Self {
         Self { keys: Arc::clone(&self.keys), tenant: Some(tenant) }
     }
 
     /// Like [`Self::new`], but as in etcd either key suffices, and `private` may be a shared secret.
-    #[doc(hidden)]
     pub fn with_keys(
         algorithm: &str,
         public: Option<&[u8]>,

@@ -35,7 +35,7 @@ use roadstead_base::state_machine::{
     StateWrite, StoredSizes, Timed,
 };
 use roadstead_base::{
-    answer_limit::AnswerBatch,
+    answer::AnswerBatch,
     tags::{Tag, Tags},
 };
 
@@ -56,6 +56,8 @@ pub struct Kv {
     auth: Auth,
     alarms: Alarms,
     size: SizeGauge,
+    /// See [`StateMachine::take_omitted`].
+    omitted: Vec<(roadstead_spec::Index, u64)>,
 }
 
 impl Default for Kv {
@@ -66,6 +68,7 @@ impl Default for Kv {
             current: FIRST_REVISION,
             compaction: Compaction::default(),
             tail: Tail::default(),
+            omitted: Vec::new(),
             sweeps: Sweeps::default(),
             leases: Leases::default(),
             auth: Auth::default(),
@@ -156,8 +159,12 @@ impl StateMachine for Kv {
         codec::is_for_nodes
     }
 
-    fn required_features(&self) -> fn(&[u8]) -> u64 {
-        codec::required_features
+    fn has_own_size_limit(&self) -> Predicate {
+        codec::has_own_size_limit
+    }
+
+    fn prelude(&self) -> fn(&[u8], bool) -> Option<Bytes> {
+        crate::auth::prelude
     }
 
     fn describes(&self) -> Describes {
@@ -184,10 +191,14 @@ impl StateMachine for Kv {
                 permitted.and_then(|(it, budget)| self.command(&it, state, command, budget)),
             )?;
             self.step_compaction(command, state)?;
-            answers.push(batch.admit(encode_if_awaited(&answer, command)));
+            answers.push(self.keep(&mut batch, command, encode_if_awaited(&answer, command)));
         }
         self.publish_size(self.index.bytes());
         Ok(())
+    }
+
+    fn take_omitted(&mut self) -> Vec<(roadstead_spec::Index, u64)> {
+        std::mem::take(&mut self.omitted)
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
@@ -222,7 +233,7 @@ impl StateMachine for Kv {
     }
 
     fn has_background_work(&self) -> bool {
-        self.compaction.is_pending()
+        self.compaction.is_pending() || self.auth.needs_upgrade()
     }
 
     fn time_passed(&mut self, elapsed: Duration) -> Vec<Bytes> {
@@ -294,6 +305,12 @@ fn done(answer: impl serde::Serialize) -> Bytes {
 }
 
 impl Kv {
+    /// The answer, or an empty one if the batch has no room for it.
+    fn keep(&mut self, batch: &mut AnswerBatch, command: &Command, answer: Bytes) -> Bytes {
+        let omit = |size: &u64| self.omitted.push((command.id.index, *size));
+        batch.admit(answer).inspect_err(omit).unwrap_or_default()
+    }
+
     /// Takes a stored item into memory; they come in the order of their revisions.
     fn load(&mut self, revision: Revision, item: Item<'_>) {
         let (value_bytes, generation) = match item.change {
@@ -334,7 +351,8 @@ impl Kv {
     /// The expiries and the sweep that are due after this time.
     fn due_commands(&mut self, elapsed: Duration, is_near_quota: bool) -> Vec<Bytes> {
         let mut commands = self.leases.time_passed(elapsed);
-        if self.has_background_work() {
+        commands.extend(self.auth.upgrade());
+        if self.compaction.is_pending() {
             let is_urgent = is_near_quota || self.alarms.is_out_of_space();
             commands.extend(self.sweeps.time_passed(elapsed, is_urgent));
         }

@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use roadstead_base::{
-    answer_limit::AnswerBatch,
+    answer::AnswerBatch,
     state_machine::{
         Command, Describes, Genesis, Predicate, Rewrites, SizeGauge, StateMachine,
         StateMachineError, StateRead, StateWrite, StoredSizes, Timed,
@@ -55,7 +55,10 @@ impl StateMachine for Tenant {
         let (mut batch, was_full) = (AnswerBatch::default(), self.kv.alarms.is_out_of_space());
         for command in commands {
             answers.push(match self.admit(&command.payload) {
-                Ok(request) => batch.admit(self.execute(request, command, state)?),
+                Ok(request) => {
+                    let answer = self.execute(request, command, state)?;
+                    self.kv.keep(&mut batch, command, answer)
+                }
                 Err(refusal) => refusal,
             });
         }
@@ -69,6 +72,10 @@ impl StateMachine for Tenant {
             }
         }
         Ok(())
+    }
+
+    fn take_omitted(&mut self) -> Vec<(roadstead_spec::Index, u64)> {
+        self.kv.take_omitted()
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
@@ -178,9 +185,8 @@ impl StateMachine for Tenant {
         |_| true
     }
 
-    /// A release without envelopes does not have this service either.
-    fn required_features(&self) -> fn(&[u8]) -> u64 {
-        |command| codec::required_features(split(command).1)
+    fn has_own_size_limit(&self) -> Predicate {
+        |command| codec::has_own_size_limit(split(command).1)
     }
 
     fn timed(&self) -> Option<Timed> {

@@ -2,7 +2,9 @@
 //! elsewhere (`tests/etcd/auth.rs`).
 
 use crate::member::Member;
+use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::*;
+use std::time::Duration;
 
 /// Asks as somebody.
 pub(crate) fn ask(member: &mut Member, asker: &Asker, request: &Request) -> Answer {
@@ -128,6 +130,39 @@ fn stricter_rules_leave_old_logs_alone() {
         assert_eq!(refused, Err(KvError::Auth(AuthError::Denied)), "{request:?}");
         ask(&mut member, &ann, &request).unwrap();
     }
+}
+
+#[test]
+fn a_lenient_group_proposes_its_upgrade_and_keeps_its_users() {
+    let mut member = member();
+    let (ann, before) = (login(&mut member, "ann"), users(&mut member));
+    assert!(member.machine.waits_for_time());
+    let upgrade = member.time_passed(Duration::ZERO);
+    member.apply(upgrade);
+    assert_eq!(ask(&mut member, &ann, &Request::Sweep), Err(KvError::Auth(AuthError::Denied)));
+    assert_eq!(users(&mut member), before);
+    assert!(!member.machine.waits_for_time());
+}
+
+#[test]
+fn whatever_may_bring_users_has_a_prelude_that_changes_only_a_new_group() {
+    let prelude = |command: &[u8]| Kv::default().prelude()(command, false);
+    let add = Request::Auth(AuthRequest::AddRole("a".to_owned()));
+    let import = |users| Request::Import(ImportRequest { users, ..Default::default() }).encode();
+    for command in [
+        add.encode(),
+        add.encode_for(&Asker::Node),
+        [&[1, 0x7f], &add.encode()[1..]].concat().into(),
+        import(Some(Box::default())),
+    ] {
+        let (mut new, mut used) = (Member::default(), member());
+        new.apply(prelude(&command));
+        assert!(new.node_query::<UsersVersion>(&NodeRequest::UsersVersion).provenance.is_some());
+        let before = used.store.0.clone();
+        used.apply(prelude(&command));
+        assert_eq!(used.store.0, before);
+    }
+    assert_eq!([put("a").encode(), import(None)].map(|it| prelude(&it)), [None, None]);
 }
 
 #[test]

@@ -132,7 +132,7 @@ fn keys_that_a_command_touches_are_bounded() {
 }
 
 /// Goal: a command that asks for it may touch as many keys as the limit says, in each way, and not
-/// one more. One that does not ask is refused where release 0.2 refuses it.
+/// one more. One that does not ask is refused where stored logs have it refused.
 #[test]
 fn the_limit_on_keys_is_exact() {
     let mut member = Member::default();
@@ -142,7 +142,7 @@ fn the_limit_on_keys_is_exact() {
     put(&mut member, "l", 0);
     // Whether it is refused as it is, and when it is counted exactly.
     let mut refusals = |request: Request| {
-        [request.encode(), request.encode_exact(None)].map(|command| {
+        [request.encode(), request.exact_call(None).bytes].map(|command| {
             let answer: Answer = decode(&member.apply([command])[0]).unwrap();
             answer.map_err(|why| assert_eq!(why, KvError::TooManyKeys)).is_err()
         })

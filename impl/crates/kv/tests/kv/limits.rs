@@ -32,12 +32,17 @@ fn a_request_above_the_defaults_is_applied_only_if_its_node_marked_it() {
     let limits = RequestLimits::default().with_txn_ops(TXN_OPS_MAX as u64 + 1).unwrap();
     let limits = limits.with_request_bytes(COMMAND_BYTES_MAX as u64 + 1).unwrap();
     let put = |bytes| Request::Put(PutRequest::new("a", vec![0; bytes]));
-    let overhead = put(1 << 20).encode().len() - (1 << 20);
+    let overhead = put(1 << 20).exact_call(None).bytes.len() - (1 << 20);
     let puts = [0, 1, 2].map(|excess| put(COMMAND_BYTES_MAX - overhead + excess));
     let reads =
         [0, 1, 2].map(|it| txn(vec![RequestOp::Range(RangeRequest::key("b")); TXN_OPS_MAX + it]));
     for request in &reads {
-        assert_eq!(limits.query(request, None), limits.command(request, None));
+        let is_raised =
+            |encoded: Result<_, _>| encoded.map(|it: bytes::Bytes| RequestLimits::is_raised(&it));
+        assert_eq!(
+            is_raised(limits.query(request, None)),
+            is_raised(limits.command(request, None))
+        );
     }
     for ([usual, raised, beyond], error) in
         [(puts, KvError::TooLarge), (reads, KvError::TooManyOps)]
@@ -47,7 +52,8 @@ fn a_request_above_the_defaults_is_applied_only_if_its_node_marked_it() {
             let command = limits.command(&request, None).unwrap();
             assert_eq!(RequestLimits::is_raised(&command), is_raised);
             decode::<Answer>(&member.apply([command])[0]).unwrap().unwrap();
-            assert_eq!(member.propose(&request).err(), is_raised.then_some(error));
+            let unraised = member.apply([request.exact_call(None).bytes]);
+            assert_eq!(decode::<Answer>(&unraised[0]).unwrap().err(), is_raised.then_some(error));
         }
         assert_eq!(limits.command(&beyond, None).err(), Some(error));
     }

@@ -9,7 +9,6 @@
 
 mod alarms;
 mod auth;
-mod backup;
 mod changes;
 mod compaction;
 mod copy;

@@ -4,13 +4,7 @@ use crate::{auth::put, member::Member};
 use bytes::Bytes;
 use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::*;
-use roadstead_spec::{
-    tenant::{Caller, TenantId},
-    wire::{
-        FEATURE_NUMBERS,
-        body::{FEATURE_EXACT_LIMITS, FEATURE_FORMAT_3, FEATURE_USERS},
-    },
-};
+use roadstead_spec::tenant::{Caller, TenantId};
 use std::{
     future::ready,
     pin::pin,
@@ -37,29 +31,33 @@ fn commands_are_classified_alike_with_and_without_an_envelope() {
     let renewal = lease(LeaseRequest::Renew { ids: vec![1] });
     let publish = NodeRequest::Publish { node: 2, published: Published::default() };
     let urls = NodeRequest::SetPeerUrls { node: 3, urls: vec![] };
-    for (command, makes_room, features, description) in [
-        (put("a").encode(), false, 0, "put a, 0 bytes"),
-        (put(&"a".repeat(49)).encode(), false, 0, "a…"),
-        (put("a").encode_exact(None), false, FEATURE_EXACT_LIMITS, "put a"),
-        (put("a").encode_for(&Asker::Node), false, FEATURE_NUMBERS, "put a"),
-        (Request::DeleteRange(DeleteRangeRequest::key("a")).encode(), true, 0, "delete a"),
-        (Request::DeleteRange(DeleteRangeRequest::prefix("a")).encode(), true, 0, "a to b"),
-        (txn(vec![]).encode(), false, 0, "0 operations"),
-        (txn(vec![delete.clone()]).encode(), true, 0, "txn"),
-        (txn(vec![delete, write]).encode(), false, 0, "2 operations"),
-        (Request::HashKv(HashKvRequest::default()).encode(), false, 0, "read"),
-        (Request::Changes(ChangesRequest::default()).encode(), false, FEATURE_NUMBERS, "read"),
-        (renewal.clone(), false, FEATURE_NUMBERS, "leases"),
-        (lease(LeaseRequest::Revoke { id: 1 }), true, FEATURE_NUMBERS, "leases"),
-        (alarm(AlarmRequest::Activate(Alarm::NoSpace(1))), false, FEATURE_NUMBERS, "alarms"),
-        (alarm(AlarmRequest::Deactivate(Alarm::NoSpace(1))), true, FEATURE_NUMBERS, "alarms"),
-        (NodeRequest::ReturnLeases(vec![]).encode(), true, FEATURE_USERS, "leases"),
-        (publish.encode(), false, FEATURE_USERS, "node 2"),
-        (urls.encode(), false, FEATURE_FORMAT_3, "node 3"),
+    for (command, makes_room, description) in [
+        (put("a").encode(), false, "put a, 0 bytes"),
+        (put(&"a".repeat(49)).encode(), false, "a…"),
+        (put("a").exact_call(None).bytes, false, "put a"),
+        (put("a").encode_for(&Asker::Node), false, "put a"),
+        (Request::DeleteRange(DeleteRangeRequest::key("a")).encode(), true, "delete a"),
+        (Request::DeleteRange(DeleteRangeRequest::prefix("a")).encode(), true, "a to b"),
+        (txn(vec![]).encode(), false, "0 operations"),
+        (txn(vec![delete.clone()]).encode(), true, "txn"),
+        (txn(vec![delete, write]).encode(), false, "2 operations"),
+        (Request::HashKv(HashKvRequest::default()).encode(), false, "read"),
+        (Request::Changes(ChangesRequest::default()).encode(), false, "read"),
+        (renewal.clone(), false, "leases"),
+        (lease(LeaseRequest::Revoke { id: 1 }), true, "leases"),
+        (alarm(AlarmRequest::Activate(Alarm::NoSpace(1))), false, "alarms"),
+        (alarm(AlarmRequest::Deactivate(Alarm::NoSpace(1))), true, "alarms"),
+        (NodeRequest::ReturnLeases(vec![]).encode(), true, "leases"),
+        (publish.encode(), false, "node 2"),
+        (urls.encode(), false, "node 3"),
     ] {
         let check = |machine: &dyn StateMachine, bytes: &[u8]| {
             assert_eq!(machine.makes_room()(bytes), makes_room, "{description}");
-            assert_eq!(machine.required_features()(bytes), features, "{description}");
+            assert_eq!(
+                machine.has_own_size_limit()(bytes),
+                command == urls.encode(),
+                "{description}"
+            );
             assert_eq!(machine.is_renewal()(bytes), command == renewal, "{description}");
             assert!(machine.describes()(bytes).unwrap().contains(description), "{description}");
         };

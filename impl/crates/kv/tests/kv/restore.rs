@@ -176,7 +176,7 @@ fn an_undo_brings_back_the_sealed_users() {
         let users = users(&mut member);
         assert_eq!((users.revision(), version(&member).enabled), (9, key.is_some()));
         assert!(users.has_key_of(&root("", 1, Some(expected_key))));
-        assert_eq!(users.into_accounts().users[0].1.as_deref(), Some("old"));
+        assert_eq!(accounts(*users).users[0].1.as_deref(), Some("old"));
     }
 }
 

@@ -5,9 +5,8 @@ use crate::script::{parse, show, table};
 use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::{
     Answer, COMMAND_BYTES_MAX, Kv, KvError, PutRequest, Request, RequestLimits, RequestOp,
-    TXN_DEPTH_MAX, TxnRequest, decode, required_features,
+    TXN_DEPTH_MAX, TxnRequest, decode,
 };
-use roadstead_spec::wire::body::FEATURE_FORMAT_3;
 
 table! {
     txn_branches: r"
@@ -324,10 +323,10 @@ fn a_command_carries_the_limits_that_admitted_it() {
         (put(1), put(COMMAND_BYTES_MAX), put(2 << 20), KvError::TooLarge),
         (txn(128), txn(200), txn(201), KvError::TooManyOps),
     ] {
-        assert_eq!(raised.command(&usual, None), Ok(usual.encode()), "as every release knows it");
+        assert_eq!(raised.command(&usual, None), Ok(usual.exact_call(None).bytes));
         assert_eq!(raised.command(&too_large, None).err().as_ref(), Some(&error));
         let command = raised.command(&large, None).unwrap();
-        assert_eq!(required_features(&command), FEATURE_FORMAT_3);
+        assert!(Kv::default().has_own_size_limit()(&command));
         assert!(Kv::default().is_for_nodes()(&command));
         assert!(decode::<Answer>(&member.apply([command])[0]).unwrap().is_ok());
         assert_eq!(member.propose(&large), Err(error));

@@ -98,7 +98,7 @@ fn imported_accounts_are_listed_and_exported() {
         let query = Request::Auth(request).encode_for(&Asker::Node);
         assert_eq!(member.query_bytes(&query), Ok(Response::Auth(expected)));
     }
-    let exported = imported.into_accounts();
+    let exported = roadstead_kv::accounts(*imported);
     assert_eq!((exported.is_enabled, exported.users, exported.roles), (true, accounts, roles));
 }
 

@@ -62,8 +62,6 @@ pub(crate) struct Connection {
     unanswered: Cell<usize>,
     answered: Notify,
     pub(crate) traffic: Cell<Traffic>,
-    /// Whether the peer at the other end reads batches.
-    pub(crate) takes_batches: Cell<bool>,
     /// The last watermark that was sent.
     pub(crate) reported: Cell<Option<Watermark>>,
     /// Frames that wait for a watermark to become durable.
@@ -85,7 +83,6 @@ impl Connection {
             unanswered: Cell::new(0),
             answered: Notify::new(),
             traffic: Cell::new(Traffic::default()),
-            takes_batches: Cell::new(false),
             reported: Cell::new(None),
             held: RefCell::default(),
         }

@@ -11,7 +11,6 @@ use std::{
 
 /// What an address asks of those who connect to it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Terms {
     /// How each kind of connection must be protected.
     pub demands: Demands,
@@ -32,7 +31,6 @@ pub struct Terms {
 /// Where a socket listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum BindAddress {
     /// An IP address and a port.
     Tcp(SocketAddr),
@@ -64,7 +62,6 @@ impl fmt::Display for BindAddress {
 
 /// An address beside the port's own.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Listener {
     /// Where it listens.
     pub address: BindAddress,
@@ -76,7 +73,6 @@ pub struct Listener {
 
 /// How a port differs from that of a usual node.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Listeners {
     /// For the node's own certificate, with which it also dials.
     pub policy: Policy,
@@ -92,7 +88,6 @@ pub struct Listeners {
 
 /// [`Listeners`] whose certificates are read.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct Entrances {
     pub(super) terms: Option<Terms>,
     pub(super) own: Option<BindAddress>,

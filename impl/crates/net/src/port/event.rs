@@ -177,6 +177,6 @@ pub struct PeerIdentity {
     pub store_is_new: bool,
     /// Identifies the peer's current run. It must be persisted like `store`.
     pub start: Start,
-    /// The optional features that the peer supports, as a bit set.
+    /// The feature bits of the peer's handshake, which name its release.
     pub features: u64,
 }

@@ -23,7 +23,7 @@ use roadstead_rt::{
 use roadstead_spec::{
     NodeId,
     wire::{
-        FEATURE_LANES, Lane, Starts,
+        Lane, Starts,
         body::Address,
         negotiation::{Greeting, Known, Local},
     },
@@ -162,8 +162,7 @@ impl Inner {
 
     /// Keeps a link of each lane to a peer.
     pub(crate) fn dial(self: &Rc<Self>, peer: &Rc<Peer>) {
-        let has_lanes = self.local.get().features & FEATURE_LANES != 0;
-        for lane in Lane::ALL.into_iter().filter(|lane| *lane == Lane::Control || has_lanes) {
+        for lane in Lane::ALL {
             self.spawn(dialer::dial(Rc::clone(self), Rc::clone(peer), lane));
         }
     }

@@ -279,9 +279,8 @@ impl Task {
             }
             (Remote::Node { peer, identity, version, lane }, origin) => {
                 if let Origin::Dialled(peer) = &origin {
-                    self.await_roll_call(peer, lane, identity.map_or(0, |it| it.features)).await?;
+                    self.await_roll_call(peer, lane).await?;
                 }
-                self.connection.takes_batches.set(self.session.takes_batches());
                 let (peer, via, slot) = self.attach(peer, lane, origin, version)?;
                 peer.on_up(lane, via, identity);
                 let event = PortEvent::PeerUp {
@@ -306,15 +305,10 @@ impl Task {
         }
     }
 
-    async fn await_roll_call(
-        &mut self,
-        peer: &Peer,
-        lane: Lane,
-        features: u64,
-    ) -> Result<(), CloseReason> {
+    async fn await_roll_call(&mut self, peer: &Peer, lane: Lane) -> Result<(), CloseReason> {
         let inner = Rc::clone(&self.inner);
         if let Some(detector) = inner.detector_of(peer, lane) {
-            self.keep_alive_during(detector.connect(&inner, peer.node, features)).await;
+            self.keep_alive_during(detector.connect(&inner, peer.node)).await;
         }
         if peer.removed.get() { Err(CloseReason::Removed) } else { Ok(()) }
     }
@@ -342,7 +336,7 @@ impl Task {
                 if let Some((_, older)) = older {
                     older.close(CloseReason::Replaced);
                 }
-                // The peer was upgraded. Our link leads to the process before, and version 0 has no
+                // The peer has changed its `header`. Our link leads to the process before, and version 0 has no
                 // keepalives by which its end would be noticed.
                 let was_legacy = LinkState::Connected { version: Version::Legacy };
                 if version == Version::Extended

@@ -45,11 +45,9 @@ mod uploads;
 pub use address::Address;
 pub use backoff::Backoff;
 pub use connection::Traffic;
-#[doc(hidden)]
 pub use entrances::{BindAddress, Entrances, Listener, Listeners, Terms};
 pub use error::{BindError, NotSent};
 pub use event::{Outlets, PeerIdentity, PortEvent, Via};
-#[doc(hidden)]
 pub use evidence::of_refusal;
 pub use link::{TLS_ALERT, tune};
 pub use listener::TLS_REQUIRED_HEADER;
@@ -77,7 +75,8 @@ use rand::{SeedableRng, rngs::StdRng};
 use roadstead_rt::{tcp::TcpListener, time::timeout};
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{Lane, Starts, StoreId, Version, negotiation::Local, unbatch},
+    version::Release,
+    wire::{Lane, Starts, StoreId, Version, negotiation::Local},
 };
 use slots::Class;
 use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
@@ -131,7 +130,6 @@ impl Port {
     }
 
     /// The same, with further addresses.
-    #[doc(hidden)]
     pub fn bind_all(
         options: PortOptions,
         entrances: Entrances,
@@ -172,6 +170,11 @@ impl Port {
         }
     }
 
+    /// From now on, handshakes refuse peers of a release before this cluster version.
+    pub fn set_version(&self, version: Release) {
+        self.inner.local.set(Local { version, ..self.inner.local.get() });
+    }
+
     /// Where the port listens.
     pub fn local_addr(&self) -> SocketAddr {
         self.inner.local_addr
@@ -181,8 +184,7 @@ impl Port {
     /// not sent are lost, as a network may lose them.
     ///
     /// The frames have this node as `src` and the peer as `dst`. A link that speaks version 0 takes
-    /// none. A peer of a release without lanes gets all of them on its one connection. Batches
-    /// belong on the control lane, and are taken apart if its current connection does not read them.
+    /// none. Batches belong on the control lane.
     pub fn send_peer(&self, peer: NodeId, lane: Lane, frames: Bytes) -> Result<(), NotSent> {
         let peers = self.inner.peers.borrow();
         let peer = peers.get(&peer).ok_or(NotSent::Unknown)?;
@@ -191,12 +193,7 @@ impl Port {
             return Err(NotSent::Down);
         }
         let link = links.dialled.borrow();
-        let link = link.as_ref().ok_or(NotSent::Down)?;
-        if lane == Lane::Bulk || link.takes_batches.get() {
-            return link.send(frames);
-        }
-        // If they are malformed, the peer refuses them and reports why.
-        link.send(unbatch(&frames).map_or(frames, Bytes::from))
+        link.as_ref().ok_or(NotSent::Down)?.send(frames)
     }
 
     /// Sends whole version 0 requests to a peer on this very connection, which we dialled

@@ -11,7 +11,7 @@ use roadstead_base::close::CloseReason;
 use roadstead_spec::{
     NodeId,
     wire::{
-        FEATURE_LANES, Lane, Start, StoreId, Version,
+        Lane, Start, StoreId, Version,
         negotiation::{Known, Refusal, RefusalCode},
     },
 };
@@ -125,7 +125,7 @@ impl Peer {
     fn takes_bulk(&self) -> bool {
         // The legacy header has no hello, so the identity is that of an earlier connection.
         self.control.state.get() != (LinkState::Connected { version: Version::Legacy })
-            && self.identity.get().is_some_and(|identity| identity.features & FEATURE_LANES != 0)
+            && self.identity.get().is_some()
     }
 
     /// Waits until this lane is to be dialled: the one for bulk data only while the other one

@@ -30,8 +30,8 @@ impl Detector {
     }
 
     /// A peer has accepted this node. Returns when the connection may be used.
-    pub(crate) async fn connect(&self, inner: &Inner, peer: NodeId, features: u64) {
-        self.watermarks.lock().connect(peer, features);
+    pub(crate) async fn connect(&self, inner: &Inner, peer: NodeId) {
+        self.watermarks.lock().connect(peer);
         self.roll_call.send_modify(|call| {
             let peers = inner.peers.borrow();
             if call.connect(peer, peers.keys().copied()) {

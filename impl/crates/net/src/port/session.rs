@@ -17,9 +17,8 @@ use roadstead_spec::{
     GroupId, NodeId,
     watermark::{Pair, Watermark},
     wire::{
-        ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, FEATURE_PIECES, FrameSpan, Header, Lane,
-        LegacyRequest, Limits, MessageType, Version, WireError, announced_frame, batched,
-        bytes_wanted, encode_alive,
+        ExtendedHeader, FEATURE_PIECES, FrameSpan, Header, Lane, LegacyRequest, Limits,
+        MessageType, Version, WireError, announced_frame, batched, bytes_wanted, encode_alive,
         negotiation::{
             Acceptor, Dialer, Greeting, Identity, Known, Link, Local, Recollection, Refusal, Target,
         },
@@ -96,8 +95,6 @@ pub struct Session {
     silence: Option<Silence>,
     /// With a client that takes large answers so.
     takes_pieces: bool,
-    /// Both hellos of this connection had [`FEATURE_BATCHES`].
-    takes_batches: bool,
     /// Reused from read to read.
     spans: Vec<FrameSpan>,
 }
@@ -201,7 +198,6 @@ impl Session {
             unwanted: 0,
             silence: None,
             takes_pieces: false,
-            takes_batches: false,
             spans: Vec::new(),
         }
     }
@@ -250,11 +246,6 @@ impl Session {
     /// Whether the other end is a client that takes large answers in pieces.
     pub const fn takes_pieces(&self) -> bool {
         self.takes_pieces
-    }
-
-    /// Whether batches may travel on this connection.
-    pub const fn takes_batches(&self) -> bool {
-        self.takes_batches
     }
 
     /// When to call [`Self::on_timer`] unless bytes come first.
@@ -386,8 +377,7 @@ impl Session {
                     version: Version::Extended,
                     lane,
                 });
-                self.takes_batches = identity.features & self.local.features & FEATURE_BATCHES != 0;
-                self.silence = self.silence_with(now, identity.features, false);
+                self.silence = Some(Silence::new(now, self.limits.silence, false));
                 Rule::FromNode(identity.node)
             }
             Ok(Link::Client { features, .. }) => {
@@ -406,7 +396,7 @@ impl Session {
         let lane = Lane::of_features(self.local.features);
         let (rule, identity, version) = match outcome {
             Err(refusal) => return turn.close = Some(refusal.clone().into()),
-            Ok(link) if lane == Lane::Bulk && !takes_lanes(link) => {
+            Ok(Link::Legacy) if lane == Lane::Bulk => {
                 return turn.close = Some(
                     Refusal::Contradiction(
                         "the peer no longer offers a separate connection for bulk data",
@@ -415,8 +405,7 @@ impl Session {
                 );
             }
             Ok(Link::Node(identity)) => {
-                self.takes_batches = identity.features & self.local.features & FEATURE_BATCHES != 0;
-                self.silence = self.silence_with(now, identity.features, true);
+                self.silence = Some(Silence::new(now, self.limits.silence, true));
                 (Rule::ToNode(peer), Some(identity.into()), Version::Extended)
             }
             Ok(Link::Legacy) => (Rule::ToLegacy(peer), None, Version::Legacy),
@@ -426,12 +415,6 @@ impl Session {
         };
         turn.opened = Some(Remote::Node { peer, identity, version, lane });
         self.phase = Phase::Open(rule);
-    }
-
-    /// The keepalive timers, if both ends send keepalives.
-    fn silence_with(&self, now: Duration, features: u64, dialled: bool) -> Option<Silence> {
-        (features & self.local.features & FEATURE_LANES != 0)
-            .then(|| Silence::new(now, self.limits.silence, dialled))
     }
 
     /// Cuts all whole frames off in one piece; the bodies are views into it. Frames before a broken
@@ -521,9 +504,7 @@ impl Session {
         turn: &mut Turn,
     ) -> Result<Rule, CloseReason> {
         match (rule, header) {
-            (Rule::FromNode(peer), Header::Extended(header))
-                if self.takes_batches || header.message_type != MessageType::Batch =>
-            {
+            (Rule::FromNode(peer), Header::Extended(header)) => {
                 expect_source(peer.0.into(), number(header.src))?;
                 self.expect_here(number(header.dst))?;
             }
@@ -683,10 +664,6 @@ fn push_messages(
         _ => spans.push(frame),
     }
     Ok(())
-}
-
-fn takes_lanes(link: &Link) -> bool {
-    matches!(link, Link::Node(identity) if identity.features & FEATURE_LANES != 0)
 }
 
 const fn is_alive(header: &Header) -> bool {

@@ -108,7 +108,6 @@ impl ConnectionSlot {
     }
 
     /// What the address asks that the connection came to.
-    #[doc(hidden)]
     pub const fn terms(&self) -> Terms {
         self.terms
     }

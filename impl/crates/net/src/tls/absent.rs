@@ -21,12 +21,10 @@ impl NodeTls {
         Err(TlsError::NotBuilt)
     }
 
-    #[doc(hidden)]
     pub const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 
-    #[doc(hidden)]
     pub const fn expiry(&self) -> Expiry {
         match self.0 {}
     }
@@ -67,12 +65,10 @@ impl ClientTls {
         Err(TlsError::NotBuilt)
     }
 
-    #[doc(hidden)]
     pub const fn of_node(_: &TlsOptions, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 
-    #[doc(hidden)]
     pub const fn user(&self) -> Option<&str> {
         match self.0 {}
     }

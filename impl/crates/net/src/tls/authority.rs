@@ -170,7 +170,6 @@ pub fn tenant(name: &TenantName, user: &str, days: i32) -> Result<Signed, Error>
 }
 
 /// A self-signed server certificate for these names and IP addresses.
-#[doc(hidden)]
 pub fn self_signed(hosts: &[String], days: i32) -> Result<Signed, Error> {
     let (key, mut params) = (new_key()?, params("Roadstead self-signed", hosts, days)?);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -178,7 +177,6 @@ pub fn self_signed(hosts: &[String], days: i32) -> Result<Signed, Error> {
 }
 
 /// Whether `cert` and `key` belong together, name all `hosts`, and are valid for `days` more days.
-#[doc(hidden)]
 pub fn is_usable(cert: &Path, key: &Path, hosts: &[String], days: u32) -> bool {
     let policy = Policy { role: Role::Server { names_users: false }, ..Policy::default() };
     Credentials::load(&TlsOptions::new(cert, key, ""), NodeId(1), &policy).is_ok_and(|it| {
@@ -188,7 +186,6 @@ pub fn is_usable(cert: &Path, key: &Path, hosts: &[String], days: u32) -> bool {
 }
 
 /// Whether a certificate can be valid for this name or IP address.
-#[doc(hidden)]
 pub fn is_host(host: &str) -> bool {
     ServerName::try_from(host).is_ok()
 }

@@ -99,7 +99,6 @@ impl Named {
 
 impl super::TlsOptions {
     /// The node that `cert` names in any domain, if that is exactly one.
-    #[doc(hidden)]
     pub fn certified_node(&self) -> Result<Option<NodeId>, TlsError> {
         let named = Named::by(&read_chain("cert", &self.cert)?[0]);
         let named = named.map_err(|why| malformed("cert", &self.cert, why))?;

@@ -48,7 +48,6 @@ impl ClientTls {
     }
 
     /// For the requests that a node sends to its peers before it starts.
-    #[doc(hidden)]
     pub fn of_node(options: &TlsOptions, policy: &Policy) -> Result<Self, TlsError> {
         let TlsOptions { cert, key, ca, .. } =
             policy.dialling(options).unwrap_or_else(|| options.clone());
@@ -88,7 +87,6 @@ impl ClientTls {
     }
 
     /// The user that the client's own certificate names.
-    #[doc(hidden)]
     pub fn user(&self) -> Option<&str> {
         self.user.as_deref()
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 /// Ends of validity, since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Expiry {
     /// The first one in the node's chain.
     pub own: Duration,

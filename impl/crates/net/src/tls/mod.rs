@@ -1,12 +1,4 @@
-//! TLS on a node's port: the requirements for each kind of connection, mutual TLS (mTLS), and
-//! certificate reloading.
-//!
-//! A node's certificate names the node ([`TlsOptions::node_name`]), a client's certificate its user
-//! ([`ClientName`]). docs/operate/tls.md says how to turn it on and what it protects;
-//! docs/design/port.md says why it is built this way.
-//!
-//! Without the cargo feature `tls`, the types exist, but loading certificates fails with
-//! [`TlsError::NotBuilt`].
+//! TLS on a node's port and in its clients. docs/design/port.md says why it is built this way.
 
 mod error;
 mod expiry;
@@ -52,16 +44,13 @@ pub use absent::{ClientTls, NodeTls};
 #[cfg(feature = "tls")]
 pub use client::ClientTls;
 pub use error::TlsError;
-#[doc(hidden)]
 pub use expiry::Expiry;
 #[cfg(feature = "tls")]
 pub use node::NodeTls;
 pub use options::{DOMAIN, Demands, Protection, TlsOptions};
-#[doc(hidden)]
 pub use options::{Policy, Role, node_of};
 #[cfg(feature = "tls")]
 pub use pinned::InvalidTenantCertificate;
 pub use proof::{ClientName, Proof};
 pub use tenant::TenantCertificate;
-#[doc(hidden)]
 pub use tenant::{Selectors, Tenancy};

@@ -98,7 +98,7 @@ impl NodeTls {
         Self::open_as(options, node, &Policy::default())
     }
 
-    #[doc(hidden)]
+    /// Loads the certificates of a node whose listeners have rules of their own.
     pub fn open_as(options: &TlsOptions, node: NodeId, policy: &Policy) -> Result<Self, TlsError> {
         let dialling = policy.dialling(options).map(|it| Reloaded::open(&it, node, policy));
         let handshakes_max = options.handshakes_max.clamp(1, Semaphore::MAX_PERMITS / 2);
@@ -115,7 +115,6 @@ impl NodeTls {
     }
 
     /// Of the certificates that new connections get.
-    #[doc(hidden)]
     pub fn expiry(&self) -> Expiry {
         let accepting = self.0.accepting.current.get().expiry;
         let dialling = self.0.dialling.as_ref().map(|it| it.current.get().expiry);

@@ -74,7 +74,6 @@ pub struct TlsOptions {
 
 /// What the certificate of an address stands for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Role {
     /// Certificates name nodes, by [`TlsOptions::node_name`].
     #[default]
@@ -92,7 +91,6 @@ pub enum Role {
 
 /// The settings that [`TlsOptions`] has no field for. Most come from etcd's flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Policy {
     /// See there.
     pub role: Role,
@@ -158,7 +156,6 @@ pub(crate) fn node_name(node: NodeId, domain: &str) -> String {
 }
 
 /// The node that a name stands for. Wildcards stand for none.
-#[doc(hidden)]
 pub fn node_of(name: &str, domain: &str) -> Option<NodeId> {
     let name = name.to_ascii_lowercase();
     let (host, rest) = name.split_once('.')?;

@@ -22,7 +22,6 @@ pub struct TenantCertificate {
 
 /// The parts of a handshake that can select a tenant. Unlike a [`super::Proof`], they grant nothing.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct Selectors {
     /// It was in date, and the client holds its key.
     pub certificate: Option<TenantCertificate>,
@@ -32,7 +31,6 @@ pub struct Selectors {
 
 /// Whether a cluster has tenants, as far as this node knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Tenancy {
     /// It has no catalog, so tenant certificates fail the handshake.
     Impossible,

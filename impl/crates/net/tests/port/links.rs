@@ -11,8 +11,8 @@ use roadstead_net::port::{
 use roadstead_spec::NodeId;
 use roadstead_spec::wire::negotiation::Policy;
 use roadstead_spec::wire::{
-    ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, Frames, Header, Lane, LegacyRequest,
-    MessageType, Start, StoreId, Version, WireError,
+    ExtendedHeader, Frames, Header, Lane, LegacyRequest, MessageType, Start, StoreId, Version,
+    WireError,
 };
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -237,12 +237,10 @@ fn a_restarted_peer_is_dialled_again() {
     });
 }
 
-/// The peer is upgraded, downgraded and upgraded again. Without the feature it refuses a batch.
 #[test]
-fn each_connection_decides_whether_it_carries_batches() {
+fn a_batch_travels_as_one_frame_and_arrives_as_its_messages() {
     run(async {
-        let (mut one, mut two) = pair();
-        one.local.features |= FEATURE_BATCHES;
+        let (one, two) = pair();
         let mut one = Node::start(one);
         let (separate, mut batch) =
             ([1, 2, 3].map(|it| append(1, 2, it, b"abc")), Frames::batching());
@@ -254,25 +252,19 @@ fn each_connection_decides_whether_it_carries_batches() {
             header.encode(&mut batch, body).unwrap();
         }
         let batch = Bytes::from(batch.finish());
-        for (features, bytes) in
-            [(0, separate.concat().len()), (FEATURE_BATCHES, batch.len())].repeat(2)
-        {
-            (two.local.features, two.local.boot) = (features, two.local.boot + 1);
-            let mut second = Node::start(two.clone());
-            one.up().await;
-            let sent = || one.port.status().peers[0].traffic.bytes_out;
-            let before = sent();
-            one.port.send_peer(NodeId(2), Lane::Control, batch.clone()).unwrap();
-            assert_eq!(sent() - before, bytes as u64);
-            let mut frames = Vec::new();
-            while frames.len() < separate.len() {
-                frames.extend(second.peer_frames().await.2);
-            }
-            for (frame, sent) in frames.iter().zip(&separate) {
-                let (header, body) = ExtendedHeader::decode(sent).unwrap();
-                assert_eq!((frame.header, &frame.body[..]), (Header::Extended(header), body));
-            }
-            second.port.shutdown(Duration::from_secs(10)).await;
+        let mut second = Node::start(two);
+        one.up().await;
+        let sent = || one.port.status().peers[0].traffic.bytes_out;
+        let before = sent();
+        one.port.send_peer(NodeId(2), Lane::Control, batch.clone()).unwrap();
+        assert_eq!(sent() - before, batch.len() as u64);
+        let mut frames = Vec::new();
+        while frames.len() < separate.len() {
+            frames.extend(second.peer_frames().await.2);
+        }
+        for (frame, sent) in frames.iter().zip(&separate) {
+            let (header, body) = ExtendedHeader::decode(sent).unwrap();
+            assert_eq!((frame.header, &frame.body[..]), (Header::Extended(header), body));
         }
     });
 }
@@ -362,7 +354,6 @@ fn bulk_data_that_nobody_takes_holds_up_nothing_else() {
     run(async {
         let (mut one, mut two) = pair();
         for options in [&mut one, &mut two] {
-            options.local.features = FEATURE_LANES;
             options.timers.silence = Duration::from_secs(2);
         }
         let mut one = Node::start(one);

@@ -5,11 +5,8 @@ use roadstead_base::watermarks::SharedWatermarks;
 use roadstead_net::port::{PortEvent, PortTimers};
 use roadstead_spec::{
     NodeId,
-    watermark::{FEATURE_WATERMARKS, Pair, Watermark},
-    wire::{
-        Header, MessageType,
-        negotiation::{Greeting, Local},
-    },
+    watermark::{Pair, Watermark},
+    wire::{Header, MessageType, negotiation::Greeting},
 };
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -78,9 +75,8 @@ fn frames_wait_until_the_watermark_covers_what_was_synced_before_the_connection(
         node.port.detect_rollbacks(watermarks.clone());
         watermarks.lock().advance(Watermark { boot: 7, batch: 5 });
         watermarks.lock().saved(None);
-        let second = Local { features: local(2).features | FEATURE_WATERMARKS, ..local(2) };
         let mut hand =
-            Hand::accept(&listener, Greeting::new(second, Some(Pair::default()), None)).await;
+            Hand::accept(&listener, Greeting::new(local(2), Some(Pair::default()), None)).await;
         node.up().await;
         for index in [1, 2] {
             let frames = frame(MessageType::AppendEntries, 1, 2, index, b"");

@@ -11,8 +11,7 @@ use roadstead_spec::wire::negotiation::{
     Caller, Dialer, FEATURES, Known, Link, Local, Policy, Refusal, Target,
 };
 use roadstead_spec::wire::{
-    ExtendedHeader, FEATURE_BATCHES, FEATURE_LANES, Lane, Limits, MessageType, Start, StoreId,
-    Version, WireError,
+    ExtendedHeader, Lane, Limits, MessageType, Start, StoreId, Version, WireError,
 };
 use std::time::Duration;
 
@@ -146,10 +145,9 @@ fn two_sessions_introduce_themselves() {
 /// first. A node that does not read goes on speaking.
 #[test]
 fn silence_ends_a_connection_between_nodes() {
-    let features = |node| Local { features: FEATURE_LANES, ..local(node) };
     let second = Duration::from_secs_f64;
     for lane in Lane::ALL {
-        let ours = Local { features: lane.offered_by(FEATURE_LANES), ..local(2) };
+        let ours = Local { features: lane.offered_by(FEATURES), ..local(2) };
         let (mut dialer, first) = Session::dial(
             second(0.0),
             ours,
@@ -158,7 +156,7 @@ fn silence_ends_a_connection_between_nodes() {
             Known::Peer { store: None, start: None },
             77,
         );
-        let mut acceptor = Session::accept(second(0.0), features(1), LIMITS);
+        let mut acceptor = Session::accept(second(0.0), local(1), LIMITS);
         let answer = acceptor.on_bytes(second(0.0), &mut BytesMut::from(&first.write[..]), known);
         assert!(
             matches!(answer.opened, Some(Remote::Node { lane: opened, .. }) if opened == lane),
@@ -291,12 +289,9 @@ fn a_batch_is_delivered_whole_or_ends_the_connection() {
         ..ExtendedHeader::decode(&plain).unwrap().0
     };
     let two = [[MessageType::AppendEntries.number()].as_slice(), &[0; 25]].concat().repeat(2);
-    for (features, body, delivered) in
-        [(FEATURE_BATCHES, &two[..], 3), (FEATURE_BATCHES, &two[..51], 1), (0, &two[..], 1)]
-    {
-        let own = Local { features: FEATURE_BATCHES, ..local(1) };
-        let mut session = Session::accept(Duration::ZERO, own, LIMITS);
-        let offer = offer(Local { features, ..local(2) }.into());
+    for (body, delivered) in [(&two[..], 3), (&two[..51], 1)] {
+        let mut session = Session::accept(Duration::ZERO, local(1), LIMITS);
+        let offer = offer(local(2).into());
         session.on_bytes(Duration::ZERO, &mut BytesMut::from(&offer[..]), known);
         let mut bytes = plain.clone();
         let body = |out: &mut Vec<u8>| {

@@ -6,6 +6,7 @@ use roadstead_net::port::{
     ConnId, Frame, HttpConnection, PeerOptions, Port, PortEvent, PortLimits, PortOptions,
     PortTimers, Via,
 };
+use roadstead_spec::version::Release;
 use roadstead_spec::wire::body::{ClientRequest, Consistency, Operation};
 use roadstead_spec::wire::negotiation::{
     Acceptor, Caller, Dialer, FEATURES, Greeting, Known, Link, Local, Policy, Refusal, Target,
@@ -47,6 +48,7 @@ pub(crate) fn local(node: u32) -> Local {
         boot: 7,
         starts: Default::default(),
         features: FEATURES,
+        version: Release::PREVIOUS,
         policy: Policy::Auto,
     }
 }

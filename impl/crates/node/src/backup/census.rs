@@ -11,14 +11,14 @@ pub(super) type Hosts = BTreeMap<i32, Vec<Option<NodeId>>>;
 
 /// With a catalog the backup covers the cluster, and otherwise this node. `None` if it has stopped.
 pub(super) async fn take(node: &Handle) -> Option<(Hosts, Manifest)> {
-    let (catalog, own) = (node.catalog_copy().await, node.groups().await);
+    let (catalog, own) = (node.internal().catalog_copy().await, node.groups().await);
     let (status, mut manifest) = (node.status().await?, Manifest::default());
     let mut replicas = Vec::from_iter(own.iter().map(|it| {
         (it.id, it.generation, u64::from_str_radix(&it.incarnation, 16).unwrap_or_default(), None)
     }));
     manifest.surveyed.insert(status.node);
     let peers = status.peers.iter().map(|it| NodeId(it.id));
-    let reports = join_all(peers.clone().map(|it| node.summaries(Some(it)))).await;
+    let reports = join_all(peers.clone().map(|it| node.internal().summaries(Some(it)))).await;
     for (peer, report) in peers.zip(reports) {
         let Ok(groups) = report else {
             manifest.silent.insert(peer.0);

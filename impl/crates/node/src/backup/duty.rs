@@ -54,7 +54,7 @@ impl Peers {
     pub(super) async fn survey(node: &Handle) -> Self {
         let ask =
             async |peer| Some((peer, Call::Duty.send::<Option<Report>>(node, peer).await.ok()??));
-        let reports = join_all(node.connected_peers().await.into_iter().map(&ask)).await;
+        let reports = join_all(node.internal().connected_peers().await.into_iter().map(&ask)).await;
         Self(reports.into_iter().flatten().collect())
     }
 

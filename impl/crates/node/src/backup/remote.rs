@@ -3,7 +3,9 @@
 //! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
 
 use super::{Requester, Saving, lock, retention::Position, stream::STALL_MAX};
-use crate::{Handle, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question};
+use crate::{
+    Handle, Internal, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question,
+};
 use bytes::{Buf, Bytes};
 use futures_util::future::join_all;
 use roadstead_backup::{
@@ -23,9 +25,6 @@ use roadstead_spec::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, io, time::Duration};
 use tokio::sync::mpsc;
-
-/// The backup format that peers exchange.
-const FORMAT: u32 = 2;
 
 /// Each response is a `Result` with an error message. Variants are only ever added at the end.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -88,7 +87,7 @@ async fn open(
         position: saving.position,
         is_used: saving.is_used,
     };
-    let chunks = saving.stream(FORMAT).map_err(|error| error.to_string())?;
+    let chunks = saving.stream().map_err(|error| error.to_string())?;
     let mut transfers = lock(&node.backups.transfers);
     transfers.retain(|_, (read, _)| read.elapsed() < STALL_MAX);
     transfers.insert(opened.transfer, (Instant::now(), chunks));
@@ -115,15 +114,16 @@ impl Call {
         let hop = Some(Hop::new(peer, RelayKind::Survey));
         let mut retry = Retry::within(Duration::from_secs(seconds));
         let error = loop {
-            match node.request_as_node(hop, Relay::USERS, query.clone(), retry.left()).await {
+            match node
+                .internal()
+                .request_as_node(hop, Relay::USERS, query.clone(), retry.left())
+                .await
+            {
                 Response::Answered { answer, .. } => match postcard::from_bytes(&answer) {
                     Ok(response) => return response,
                     Err(_) => break "the node sent a malformed response",
                 },
                 Response::Rejected(Rejection::Busy(_)) if retry.pause().await => {}
-                Response::Rejected(Rejection::Malformed(_)) => {
-                    break "the node runs an earlier release";
-                }
                 _ => break "the node does not respond",
             }
         };
@@ -132,34 +132,6 @@ impl Call {
 }
 
 impl Handle {
-    /// Like [`Self::save`], but for a client. It fetches a group without a local replica from a peer.
-    #[doc(hidden)]
-    pub async fn save_anywhere(
-        &self,
-        group: GroupId,
-        consistency: Consistency,
-    ) -> Result<Saving, Fault> {
-        if self.group(group).await.is_some() {
-            return Ok(self.save_twice(group, consistency).await?.0);
-        }
-        let peers = self.connected_peers().await;
-        let reports = join_all(peers.iter().map(|it| self.member_report(Some(*it), group))).await;
-        let hosts = peers.into_iter().zip(reports).filter_map(|(peer, report)| {
-            let summary = report.ok()??.summary;
-            Some((summary.generation, summary.applied, peer))
-        });
-        let mut hosts = Vec::from_iter(hosts);
-        hosts.sort_unstable_by(|a, b| b.cmp(a));
-        let mut error = format!("group {group}: no connected node hosts it");
-        for &(.., peer) in hosts.iter().filter(|it| it.0 == hosts[0].0) {
-            match self.save_from(peer, group, consistency, Requester::Client).await {
-                Ok(saving) => return Ok(saving),
-                Err(why) => error = format!("node {peer}: {why}"),
-            }
-        }
-        Err(Fault::Transient(error))
-    }
-
     pub(super) async fn save_from(
         &self,
         peer: NodeId,
@@ -188,6 +160,35 @@ impl Handle {
             received.map_or_else(|error| Ok(Err(error)), |it| it.scan(visit))
         });
         Ok(Saving { export: export.with_provenance(provenance), is_used, position })
+    }
+}
+
+impl Internal<'_> {
+    /// Like [`Self::save`], but for a client. It fetches a group without a local replica from a peer.
+    pub async fn save_anywhere(
+        self,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<Saving, Fault> {
+        if self.0.group(group).await.is_some() {
+            return Ok(self.save_twice(group, consistency).await?.0);
+        }
+        let peers = self.connected_peers().await;
+        let reports = join_all(peers.iter().map(|it| self.member_report(Some(*it), group))).await;
+        let hosts = peers.into_iter().zip(reports).filter_map(|(peer, report)| {
+            let summary = report.ok()??.summary;
+            Some((summary.generation, summary.applied, peer))
+        });
+        let mut hosts = Vec::from_iter(hosts);
+        hosts.sort_unstable_by(|a, b| b.cmp(a));
+        let mut error = format!("group {group}: no connected node hosts it");
+        for &(.., peer) in hosts.iter().filter(|it| it.0 == hosts[0].0) {
+            match self.0.save_from(peer, group, consistency, Requester::Client).await {
+                Ok(saving) => return Ok(saving),
+                Err(why) => error = format!("node {peer}: {why}"),
+            }
+        }
+        Err(Fault::Transient(error))
     }
 }
 

@@ -3,7 +3,7 @@
 //! A new replica is empty and has no users, so it would accept any client's write. Its node therefore
 //! records a reservation durably before it creates the replica.
 
-use crate::{Data, GroupError, GroupOptions, Handle};
+use crate::{Data, GroupError, GroupOptions, Handle, Internal};
 use roadstead_base::{engine::Engine, env::fs, restore::Progress};
 use roadstead_rt::{time::sleep, worker};
 use roadstead_spec::{GroupId, Incarnation};
@@ -96,15 +96,6 @@ impl Reservations {
 }
 
 impl Handle {
-    /// Like [`Self::add_group`], but the replica rejects clients until it has been restored.
-    #[doc(hidden)]
-    pub async fn add_closed_group(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
-        let (handle, (reply, added)) = (self.clone(), oneshot::channel());
-        // A caller that disconnects must not release the lock while the group is being created.
-        roadstead_rt::spawn(async move { drop(reply.send(handle.reserve_and_add(options).await)) });
-        added.await.unwrap_or(Err(GroupError::ShuttingDown))
-    }
-
     async fn reserve_and_add(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
         let (reservations, group) = (&self.gates.reservations, options.group);
         let mut saved = reservations.saved.lock().await;
@@ -126,6 +117,7 @@ impl Handle {
             return true;
         };
         let is_over = self
+            .internal()
             .restore_status(group)
             .await
             .is_some_and(|it| it.has_begun || it.progress == Progress::InUse);
@@ -161,5 +153,15 @@ impl Handle {
                 () = sleep(POLL_INTERVAL), if !groups.is_empty() => {}
             }
         }
+    }
+}
+
+impl Internal<'_> {
+    /// Like [`Handle::add_group`], but the replica rejects clients until it has been restored.
+    pub async fn add_closed_group(self, options: GroupOptions) -> Result<Incarnation, GroupError> {
+        let (handle, (reply, added)) = (self.0.clone(), oneshot::channel());
+        // A caller that disconnects must not release the lock while the group is being created.
+        roadstead_rt::spawn(async move { drop(reply.send(handle.reserve_and_add(options).await)) });
+        added.await.unwrap_or(Err(GroupError::ShuttingDown))
     }
 }

@@ -1,6 +1,7 @@
 //! Proposes the orders of a restore, which only a node may do.
 
 use crate::{
+    Internal,
     handle::{Command, Handle},
     open::first_incarnation,
     readers::ReadHandler,
@@ -57,7 +58,7 @@ impl Restoring {
     }
 
     async fn update_gates(&self, status: Status) {
-        self.handle.known_users().send_modify(|it| it.restores += 1);
+        self.handle.internal().known_users().send_modify(|it| it.restores += 1);
         // Otherwise this member might still reject clients when the command has ended.
         let mut retry = Retry::within(CATCH_UP_TIME);
         while status.has_begun
@@ -81,11 +82,8 @@ impl Restoring {
         let named = |why: &dyn std::fmt::Display| format!("group {}: {why}", self.group);
         match self.handle.request(self.group, operation, STEP_TIME).await {
             Response::Committed { answer, .. } | Response::Answered { answer, .. } => {
-                decode(&answer).ok_or_else(|| {
-                    Fault::Unsupported(named(
-                        &"the group's leader runs an earlier release; upgrade that node",
-                    ))
-                })
+                decode(&answer)
+                    .ok_or_else(|| Fault::Final(named(&"malformed response to a restore")))
             }
             Response::Rejected(why @ (Rejection::Malformed(_) | Rejection::PeerIsLegacy(_))) => {
                 Err(Fault::Unsupported(named(&why)))
@@ -106,15 +104,7 @@ impl Target for Restoring {
 
     async fn begin(&self, begin: &Begin) -> Result<Progress, Fault> {
         self.check(begin).await?;
-        match self.propose(&Order::Begin(begin.clone())).await {
-            // A member runs release 0.3.
-            Err(Fault::Unsupported(_)) => {
-                let progress = self.write(Message::Begin(begin.clone()).encode()).await?;
-                self.update_gates(progress.into()).await;
-                Ok(progress)
-            }
-            status => Ok(status?.progress),
-        }
+        Ok(self.propose(&Order::Begin(begin.clone())).await?.progress)
     }
 
     async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
@@ -152,10 +142,9 @@ fn linearizable(query: &Message) -> Operation {
     Operation::Query { bytes: query.encode(), consistency: Consistency::Linearizable }
 }
 
-impl Handle {
+impl Internal<'_> {
     /// The status of the local replica, if it responds.
-    #[doc(hidden)]
-    pub async fn restore_status(&self, group: GroupId) -> Option<Status> {
+    pub async fn restore_status(self, group: GroupId) -> Option<Status> {
         let bytes = Message::Status { id: Hash::default() }.encode();
         let target = router::Target {
             as_node: true,

@@ -9,7 +9,7 @@ use roadstead_base::env::fs;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, io, num::NonZero, path::Path};
 
-/// In the data directory. Releases that do not know the file ignore it.
+/// In the data directory.
 const FILE: &str = "scheduled-backups";
 
 /// Where a replica was in its history when it was saved.

@@ -2,12 +2,13 @@
 
 use super::{Requester, retention::Position};
 use crate::{
+    Internal,
     handle::{Command, Handle},
     open,
     options::NodeOptions,
     readers::ReadHandler,
 };
-use roadstead_applier::{StateEpoch, database};
+use roadstead_applier::StateEpoch;
 use roadstead_backup::{
     Export, Fault,
     file::{Header, Provenance, Record, Writer},
@@ -61,23 +62,6 @@ pub struct Saving {
 }
 
 impl Handle {
-    /// Takes a view of this node's member of a group. A linearizable one has all that the group has
-    /// acknowledged before.
-    #[doc(hidden)]
-    pub async fn save(&self, group: GroupId, consistency: Consistency) -> Result<Saving, Fault> {
-        self.save_for(Requester::Operator, group, consistency).await.map(|(saving, _)| saving)
-    }
-
-    /// The same for a client, with a second export of that view unless the group has its own database.
-    #[doc(hidden)]
-    pub async fn save_twice(
-        &self,
-        group: GroupId,
-        consistency: Consistency,
-    ) -> Result<(Saving, Option<Export>), Fault> {
-        self.save_for(Requester::Client, group, consistency).await
-    }
-
     pub(super) async fn save_for(
         &self,
         requester: Requester,
@@ -96,7 +80,7 @@ impl Handle {
         let is_stale = consistency == Consistency::Stale;
         let response = if is_stale {
             // A client's query could wait at the gate for users, and so for another group's quorum.
-            self.request_as_node(None, group, query, CATCH_UP_TIME).await
+            self.internal().request_as_node(None, group, query, CATCH_UP_TIME).await
         } else {
             self.request(group, query, CATCH_UP_TIME).await
         };
@@ -123,6 +107,23 @@ impl Handle {
             }
             sleep(LOOK_AGAIN).await;
         }
+    }
+}
+
+impl Internal<'_> {
+    /// Takes a view of this node's member of a group. A linearizable one has all that the group has
+    /// acknowledged before.
+    pub async fn save(self, group: GroupId, consistency: Consistency) -> Result<Saving, Fault> {
+        self.0.save_for(Requester::Operator, group, consistency).await.map(|(saving, _)| saving)
+    }
+
+    /// The same for a client, with a second export of that view unless the group has its own database.
+    pub async fn save_twice(
+        self,
+        group: GroupId,
+        consistency: Consistency,
+    ) -> Result<(Saving, Option<Export>), Fault> {
+        self.0.save_for(Requester::Client, group, consistency).await
     }
 }
 
@@ -197,7 +198,7 @@ impl ReadHandler<'_> {
     pub(crate) fn view(
         &self,
         group: GroupId,
-        image: Option<Box<database::Export>>,
+        image: Option<Box<roadstead_applier::Export>>,
         reply: oneshot::Sender<Result<View, Fault>>,
     ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));

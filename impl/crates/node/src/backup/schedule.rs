@@ -7,6 +7,7 @@ use super::{
     retention::{Backup, Position, Retention},
 };
 use crate::{
+    Internal,
     handle::Handle,
     options::{Data, NodeOptions, StartError},
 };
@@ -85,13 +86,6 @@ fn directory(plan: &BackupSchedule) -> Location {
 }
 
 impl Handle {
-    /// The age of the schedule's last good backup; without one, the time since the start. `None`
-    /// without a schedule.
-    #[doc(hidden)]
-    pub fn backup_age(&self) -> Option<Duration> {
-        lock(&self.backups.last).map(|(at, age)| age + at.elapsed())
-    }
-
     fn set_backup_age(&self, age: Duration) {
         *lock(&self.backups.last) = Some((Instant::now(), age));
     }
@@ -103,6 +97,14 @@ impl Handle {
     fn note_own_backup(&self, age: Duration) {
         self.set_backup_age(age);
         self.update_duty(|it| it.saved = Some((Instant::now(), age)));
+    }
+}
+
+impl Internal<'_> {
+    /// The age of the schedule's last good backup; without one, the time since the start. `None`
+    /// without a schedule.
+    pub fn backup_age(self) -> Option<Duration> {
+        lock(&self.0.backups.last).map(|(at, age)| age + at.elapsed())
     }
 }
 
@@ -133,7 +135,7 @@ impl Schedule {
         while timeout(pause, node.commands.closed()).await.is_err() {
             if node.has_catalog() {
                 let peers = Peers::survey(node).await;
-                if let Some((theirs, own)) = peers.age().zip(node.backup_age()) {
+                if let Some((theirs, own)) = peers.age().zip(node.internal().backup_age()) {
                     node.set_backup_age(theirs.min(own));
                 }
                 if let Some(delay) = peers.delay(id, interval) {
@@ -144,7 +146,7 @@ impl Schedule {
             let begun = Instant::now();
             node.update_duty(|it| it.saving_since = Some(begun));
             // A node that has yet to fetch the catalog saves only its own groups.
-            let is_partial = node.has_catalog() && node.with_catalog(|_| ()).is_none();
+            let is_partial = node.has_catalog() && node.internal().with_catalog(|_| ()).is_none();
             let saved = self.save(node, unix_time()).await;
             let has_failed = is_partial || (saved.is_err() && !self.is_fit);
             node.update_duty(|it| (it.saving_since, it.has_failed) = (None, has_failed));
@@ -277,7 +279,9 @@ async fn save_group(
     let (consistency, mut errors) = (Consistency::Linearizable, Vec::new());
     for host in hosts {
         let saving = match *host {
-            None => node.save(group, consistency).await.map_err(|error| error.to_string()),
+            None => {
+                node.internal().save(group, consistency).await.map_err(|error| error.to_string())
+            }
             Some(peer) => {
                 node.save_from(peer, group, consistency, super::Requester::Operator).await
             }

@@ -21,11 +21,11 @@ impl Saving {
     ///
     /// # Errors
     /// If no thread can be started.
-    pub fn stream(self, format: u32) -> io::Result<mpsc::Receiver<Bytes>> {
+    pub fn stream(self) -> io::Result<mpsc::Receiver<Bytes>> {
         let (to, chunks) = Chunks::channel();
         let write = move || {
             crate::lower_priority();
-            let mut writer = Writer::with_format(to, format)?;
+            let mut writer = Writer::new(to)?;
             self.write_to(&mut writer)?;
             writer.finish_with(&Manifest::of_selection()).map(drop)
         };

@@ -47,21 +47,23 @@ fn a_peer_exports_the_same_data_as_the_host() {
     run(async {
         let [host, peer] = host_and_peer("text").await;
         member(&host, 1).barrier().await.unwrap();
-        assert!(!host.save(id(1), Consistency::Stale).await.unwrap().is_used);
+        assert!(!host.internal().save(id(1), Consistency::Stale).await.unwrap().is_used);
         member(&host, 1).write("a".repeat(150_000)).await.answer().unwrap();
         for (consistency, is_stale) in
             [(Consistency::Linearizable, false), (Consistency::Stale, true)]
         {
-            let remote = peer.save_anywhere(id(1), consistency).await.unwrap();
+            let remote = peer.internal().save_anywhere(id(1), consistency).await.unwrap();
             assert_eq!(
                 (remote.is_used, remote.export.provenance.as_ref().unwrap().is_stale),
                 (true, is_stale)
             );
-            let local = items(host.save_twice(id(1), consistency).await.unwrap().1.unwrap()).await;
+            let local =
+                items(host.internal().save_twice(id(1), consistency).await.unwrap().1.unwrap())
+                    .await;
             assert!(local.concat().len() >= 150_000 && items(remote.export).await == local);
         }
         assert_says(
-            peer.save_anywhere(id(2), Consistency::Stale).await.unwrap_err(),
+            peer.internal().save_anywhere(id(2), Consistency::Stale).await.unwrap_err(),
             "no connected node",
         );
     });
@@ -124,7 +126,7 @@ fn an_order_that_begins_a_restore_waits_for_the_local_replica() {
                 (reads.get(), reserved.borrow().contains_key(&id(1))),
                 (local.len(), stays_reserved)
             );
-            assert_eq!(handle.known_users().borrow().restores, 1);
+            assert_eq!(handle.internal().known_users().borrow().restores, 1);
         }
     });
 }
@@ -139,8 +141,11 @@ fn a_reservation_is_durable_and_ends_without_its_generation() {
         assert_eq!(saved(), Reserved::from([(id(1), 2)]));
         let node = start(on_disk(dir.path(), &[raft(1, "text", &[1])])).await;
         until(async || saved().is_empty()).await;
-        node.add_closed_group(raft(2, "text", &[1])).await.unwrap();
-        assert_says(node.save(id(2), Consistency::Stale).await.unwrap_err(), "being restored");
+        node.internal().add_closed_group(raft(2, "text", &[1])).await.unwrap();
+        assert_says(
+            node.internal().save(id(2), Consistency::Stale).await.unwrap_err(),
+            "being restored",
+        );
         assert_says(member(&node, 2).write("a").await.answer().unwrap_err(), "restore");
         assert_eq!(saved(), Reserved::from([(id(2), 1)]));
         node.shutdown(Duration::ZERO).await;

@@ -45,12 +45,6 @@ async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, No
                     .into_iter()
                     .for_each(|(group, it)| observed.set_replica(group, node, it));
             }
-            Err(Reply::TooOld) if needs_all => {
-                let error =
-                    format!("node {node} runs a release that does not support the cluster catalog");
-                let hint = "nothing was changed; upgrade all nodes first";
-                return Err(failure(ErrorCode::BadRequest, error, Some(hint)));
-            }
             Err(_) if needs_all => {
                 let error = format!("node {node} does not respond, so its groups are unknown");
                 let hint = if observed.presence(node) == Presence::Down {
@@ -60,9 +54,7 @@ async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, No
                          `Handle::set_address` with `None`)"
                     )
                 } else {
-                    "check that the node runs this release, and is not configured with `header = \
-                     \"legacy\"`"
-                        .to_owned()
+                    "check that the node is not configured with `header = \"legacy\"`".to_owned()
                 };
                 let hint = format!("nothing was changed; {hint}");
                 return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
@@ -99,7 +91,7 @@ pub(super) async fn found(
             ))),
         };
     }
-    let mut intent = handle.with_catalog(|it| it.intent.clone()).unwrap_or_default();
+    let mut intent = handle.internal().with_catalog(|it| it.intent.clone()).unwrap_or_default();
     intent.extend(decide(&intent, &observed, &Request::Adopt).map_err(unavailable)?);
     if rebuilds {
         intent.extend(intent.restored());
@@ -134,7 +126,7 @@ pub(super) async fn found(
         GroupOptions::raft(group, CATALOG, &founders).incarnation(handle.cluster.cluster);
     let (records, lineage) =
         (Vec::from_iter(intent.records()), next_lineage(known, group, incarnation));
-    let mut applied = Applied::of(&records);
+    let mut applied = roadstead_base::catalog::applied(&records);
     applied.head = fill(handle, lineage, &records).await?;
     Ok(applied)
 }

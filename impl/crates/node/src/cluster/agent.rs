@@ -7,7 +7,7 @@ use super::{
     lock,
     message::{Call, Controller, Message, Reply, send_directly, unavailable},
 };
-use crate::{GroupOptions, Handle, handle::Command};
+use crate::{GroupError, GroupOptions, Handle, handle::Command};
 use futures_util::future::{BoxFuture, join_all};
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::timeout;
@@ -16,6 +16,7 @@ use roadstead_spec::{
     NodeId,
     cluster::{Action, CATALOG},
 };
+use roadstead_store::RegistryError;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -117,9 +118,22 @@ async fn act(
     }
     let failures = join_all(actions.into_iter().map(|action| async move {
         let done = handle.ask(|it| Command::Cluster(ClusterCommand::Act(action.clone(), it))).await;
-        Some((action, done?.err()?.to_string()))
+        let why = explain(&action, &done?.err()?);
+        Some((action, why))
     }));
     Ok(Reply::Acted(failures.await.into_iter().flatten().collect()))
+}
+
+/// Why an action has failed, for the operator.
+fn explain(Action { node, group, .. }: &Action, error: &GroupError) -> String {
+    match error {
+        // Only a node that reports no replica is asked to create one.
+        GroupError::Registry { reason: RegistryError::Exists(_), .. } => format!(
+            "node {node} has left group {group} but still stores its old replica; `roadstead group \
+             remove {group} --only-on {node} --yes` deletes the replica"
+        ),
+        _ => error.to_string(),
+    }
 }
 
 async fn call(handle: &Handle, call: Call) -> Option<Reply> {

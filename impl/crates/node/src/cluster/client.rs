@@ -6,7 +6,7 @@ use super::{
     lock,
     message::{Call, Message, Reply, failure, send, send_directly, unavailable},
 };
-use crate::{GroupOptions, Handle, gates::Gossip, handle::Command, router::Retry};
+use crate::{GroupOptions, Handle, Internal, gates::Gossip, handle::Command, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Catalog, Progress},
@@ -17,6 +17,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, Operator, Request},
     tenant::TENANT,
+    version::Release,
 };
 use std::{ops::RangeInclusive, time::Duration};
 use tokio::sync::watch;
@@ -35,24 +36,17 @@ impl Handle {
     pub fn has_catalog(&self) -> bool {
         self.cluster.options.exists
             || !self.cluster.options.founders.is_empty()
-            || self.with_catalog(|_| ()).is_some()
+            || self.internal().with_catalog(|_| ()).is_some()
     }
 
     /// Whether this node's copy of the catalog says that the node is being removed, or was.
     pub(crate) fn is_leaving(&self) -> bool {
-        self.with_catalog(|it| it.intent.is_leaving(self.cluster.node)) == Some(true)
+        self.internal().with_catalog(|it| it.intent.is_leaving(self.cluster.node)) == Some(true)
     }
 
-    /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
-    #[doc(hidden)]
-    pub fn with_catalog<T>(&self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
-        self.cluster.copy.current.borrow().as_ref().map(read)
-    }
-
-    /// Follows that copy.
-    #[doc(hidden)]
-    pub fn watch_catalog(&self) -> watch::Receiver<Option<Catalog>> {
-        self.cluster.copy.current.subscribe()
+    /// The cluster version in this node's copy of the catalog, and else the oldest that it supports.
+    pub(crate) fn catalog_version(&self) -> Release {
+        self.internal().with_catalog(|it| it.intent.version()).unwrap_or(Release::PREVIOUS)
     }
 
     /// Records a requested change in the catalog, and attributes it to `caller` in the audit log.
@@ -109,7 +103,7 @@ impl Handle {
     /// quorum from the newest copy on any node.
     ///
     /// # Errors
-    /// Fails if a node is down or runs too old a release, or if there is no lost catalog to
+    /// Fails if a node is down, or if there is no lost catalog to
     /// rebuild.
     pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
         let none = GroupId::DEFAULT..=GroupId::DEFAULT;
@@ -133,18 +127,11 @@ impl Handle {
         self.change_cluster(caller, Request::Adopt).await.map(|_| founded)
     }
 
-    /// Adds a change that bypassed the catalog to its audit log, if it has a quorum. Does not wait.
-    #[doc(hidden)]
-    pub fn audit(&self, caller: &str, change: &str) {
-        let (handle, caller, change) = (self.clone(), shortened(caller), shortened(change));
-        let call = Call::Change { caller, change, request: None };
-        roadstead_rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
-    }
-
     /// Keeps the catalog from undoing what an operator does to a peer directly.
     pub(crate) async fn record_address(&self, node: NodeId, address: Option<String>) {
         let is_listed = |it: &Catalog| it.intent.nodes().contains_key(&node);
-        let is_leaving = self.with_catalog(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
+        let is_leaving =
+            self.internal().with_catalog(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
         let request = match (is_leaving.flatten(), address) {
             (Some(true), Some(address)) => Request::AddNode { node, address },
             (Some(false), None) => Request::RemoveNode { node, successor: None },
@@ -239,7 +226,7 @@ impl Handle {
             let leader = lock(&self.cluster.leader).unwrap_or(self.cluster.node);
             match send(self, leader, Message::Call(call.clone()), limit).await {
                 Reply::Silence if is_change => code = ErrorCode::OutcomeUnknown,
-                Reply::NoController | Reply::Silence | Reply::NotConnected | Reply::TooOld => {}
+                Reply::NoController | Reply::Silence | Reply::NotConnected => {}
                 reply => return Ok(reply),
             }
             if !retry.pause().await {
@@ -251,6 +238,25 @@ impl Handle {
                 return Err(failure(code, error, Some(hint)));
             }
         }
+    }
+}
+
+impl Internal<'_> {
+    /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
+    pub fn with_catalog<T>(self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
+        self.0.cluster.copy.current.borrow().as_ref().map(read)
+    }
+
+    /// Follows that copy.
+    pub fn watch_catalog(self) -> watch::Receiver<Option<Catalog>> {
+        self.0.cluster.copy.current.subscribe()
+    }
+
+    /// Adds a change that bypassed the catalog to its audit log, if it has a quorum. Does not wait.
+    pub fn audit(self, caller: &str, change: &str) {
+        let (handle, caller, change) = (self.0.clone(), shortened(caller), shortened(change));
+        let call = Call::Change { caller, change, request: None };
+        roadstead_rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
     }
 }
 

@@ -11,11 +11,7 @@ use super::{
 };
 use crate::Handle;
 use futures_util::future::join_all;
-use roadstead_base::{
-    api_types::ErrorBody,
-    catalog::{Applied, Head, Progress},
-    env::clock::unix_time,
-};
+use roadstead_base::{api_types::ErrorBody, catalog::Head, env::clock::unix_time};
 use roadstead_rt::{
     task::AbortHandle,
     time::{Instant, sleep, timeout},
@@ -24,11 +20,11 @@ use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
         Action, CATALOG, Controller, Group, Intent, NodeState, Production, Record, Request, decide,
-        expire_tenants,
+        expire_tenants, raise_version,
     },
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
     time::Duration,
 };
@@ -42,11 +38,13 @@ const RESTART_MAX: Duration = Duration::from_secs(3);
 const ACT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a reply waits for the nodes' copies, so that the change is in effect on all of them.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a call waits for the report of a node that has just connected.
+const REPORT_TIMEOUT_MS: u64 = 750;
 const FORGET_INTERVAL_MS: u64 = 1_000;
 
 #[derive(Debug)]
 pub(super) enum Event {
-    Polled(NodeId, Result<Box<Inventory>, poller::Failure>),
+    Polled(NodeId, Option<Box<Inventory>>),
     Failed(Vec<(Action, String)>),
     Confirmed(Box<Confirmation>),
     Call(Call, oneshot::Sender<Reply>),
@@ -83,7 +81,6 @@ struct Driver<'a> {
     pollers: BTreeMap<NodeId, AbortHandle>,
     /// Nodes whose first poll has not ended. Until it has, they would look like nodes that are down.
     awaited: BTreeSet<NodeId>,
-    outdated: BTreeSet<NodeId>,
     forget_ms: u64,
     policies: Policies,
     clocks: tenants::Clocks,
@@ -103,7 +100,6 @@ impl<'a> Driver<'a> {
             events: events.clone(),
             pollers: BTreeMap::new(),
             awaited: BTreeSet::new(),
-            outdated: BTreeSet::new(),
             forget_ms: 0,
             policies: Policies::default(),
             clocks: tenants::Clocks::default(),
@@ -119,15 +115,32 @@ impl<'a> Driver<'a> {
             "this node runs the controller, which places and repairs the cluster's replicas"
         );
         *lock(&shared.controller) = Some(events);
-        let mut batch = Vec::new();
+        let (mut batch, mut calls) = (Vec::new(), VecDeque::new());
         loop {
             driver.step().await?;
             let tick = if driver.controller.has_queued_moves() { TICK_WHILE_MOVING } else { TICK };
             let _ = timeout(tick, inbox.recv_many(&mut batch, EVENTS_MAX)).await;
             for event in batch.drain(..) {
-                driver.take(event).await?;
+                match event {
+                    Event::Call(..) => calls.push_back((driver.now() + REPORT_TIMEOUT_MS, event)),
+                    _ => driver.take(event).await?,
+                }
+            }
+            // The caller may have just started a node, and a decision would take that one for down.
+            while let Some((due, _)) = calls.front()
+                && (!driver.expects_report() || *due <= driver.now() || calls.len() > EVENTS_MAX)
+                && let Some((_, call)) = calls.pop_front()
+            {
+                driver.take(call).await?;
             }
         }
+    }
+
+    /// Whether a node is connected that its poller has not heard from yet.
+    fn expects_report(&self) -> bool {
+        let reports = self.controller.observed().nodes();
+        let mut silent = self.pollers.keys().filter(|it| !reports.contains_key(it));
+        silent.any(|it| self.handle.is_connected_to(*it))
     }
 
     fn now(&self) -> u64 {
@@ -161,11 +174,7 @@ impl<'a> Driver<'a> {
         match event {
             Event::Polled(node, inventory) => {
                 self.awaited.remove(&node);
-                match inventory {
-                    Err(poller::Failure::Outdated) => self.outdated.insert(node),
-                    _ => self.outdated.remove(&node),
-                };
-                let Ok(mut inventory) = inventory else {
+                let Some(mut inventory) = inventory else {
                     self.controller.set_node(node, None);
                     self.clocks.set(node, None);
                     return Ok(());
@@ -191,7 +200,8 @@ impl<'a> Driver<'a> {
             }
             Event::Call(Call::Progress { first, last }, reply) => {
                 self.step().await?;
-                let mut progress = Progress::of(&self.controller, self.now(), first..=last);
+                let mut progress =
+                    roadstead_base::catalog::progress(&self.controller, self.now(), first..=last);
                 (progress.controller, progress.head) = (self.handle.cluster.node, self.head());
                 let _ = reply.send(Reply::Progress(progress));
             }
@@ -223,7 +233,7 @@ impl<'a> Driver<'a> {
     ) -> Result<(), ErrorBody> {
         // First, since a large request takes several entries, and may be cut short.
         records.insert(0, self.intent.next_audit(unix_time().as_secs(), caller, change));
-        let mut applied = Applied::of(&records);
+        let mut applied = roadstead_base::catalog::applied(&records);
         self.commit(records).await?;
         applied.head = self.head();
         self.spread(vec![(reply, Reply::Applied(applied))]);
@@ -248,6 +258,11 @@ impl<'a> Driver<'a> {
     async fn commit(&mut self, records: Vec<Record>) -> Result<(), ErrorBody> {
         let head = store::write(self.handle, self.head(), self.head().lineage, &records).await?;
         for record in &records {
+            if let Record::Settings(settings) = record
+                && let Some(version) = settings.version.filter(|it| *it > self.intent.version())
+            {
+                tracing::info!(%version, "all nodes allow a higher cluster version, so it has risen");
+            }
             if let Record::Node(node, now) = record
                 && let Some(before) = self.intent.nodes().get(node)
                 && (before.state, before.is_dead) != (now.state, now.is_dead)
@@ -286,6 +301,7 @@ impl<'a> Driver<'a> {
             if plan.records.is_empty() {
                 plan.records =
                     expire_tenants::<Production>(&self.intent, observed, self.clocks.earliest());
+                plan.records.extend(raise_version(&self.intent, observed));
             }
             if plan.records.is_empty() {
                 return Ok(());

@@ -56,7 +56,7 @@ fn later_records(handle: &Handle, restored: &Intent) -> Vec<Record> {
         (it.state == GroupState::Deleted || has_later_policy)
             && old.is_none_or(|old| old.generation <= it.generation)
     };
-    let records = handle.with_catalog(|copy| {
+    let records = handle.internal().with_catalog(|copy| {
         let later = copy.intent.groups().iter().filter(is_later);
         later.map(|(id, it)| Record::Group(*id, it.clone())).collect()
     });

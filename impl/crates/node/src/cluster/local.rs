@@ -62,18 +62,22 @@ impl EventLoop {
         let handle = self.router.handle().clone();
         match command {
             ClusterCommand::Inventory(since, reply) => {
+                // A poll follows each change of the catalog.
+                self.port.set_version(handle.catalog_version());
                 let _ = reply.send(Box::new(self.status_view().inventory(&handle, since)));
             }
             ClusterCommand::Act(action, reply) => {
-                let record =
-                    handle.with_catalog(|it| it.intent.groups().get(&action.group).cloned());
+                let record = handle
+                    .internal()
+                    .with_catalog(|it| it.intent.groups().get(&action.group).cloned());
                 self.act(action, record.flatten(), reply);
             }
             ClusterCommand::Found(options, reply) => self.found(options, reply),
             ClusterCommand::Check(options, reply) => _ = reply.send(self.check(&options)),
             ClusterCommand::AddPeers { returned } => self.add_peers(&handle, &returned),
             ClusterCommand::Forget(node) => {
-                let state = handle.with_catalog(|it| Some(it.intent.nodes().get(&node)?.state));
+                let state =
+                    handle.internal().with_catalog(|it| Some(it.intent.nodes().get(&node)?.state));
                 if state.flatten() == Some(NodeState::Removed)
                     && self.options.peers.contains_key(&node)
                     && self.shard.statuses().iter().all(|it| !it.everybody().contains(&node.0))
@@ -148,7 +152,9 @@ impl EventLoop {
 
     /// Never changes an address, and leaves those of PBFT members to their signed changes.
     fn add_peers(&mut self, handle: &Handle, returned: &[NodeId]) {
-        for (id, node) in handle.with_catalog(|it| it.intent.nodes().clone()).unwrap_or_default() {
+        for (id, node) in
+            handle.internal().with_catalog(|it| it.intent.nodes().clone()).unwrap_or_default()
+        {
             if node.state != NodeState::Active
                 || node.address.is_empty()
                 || id == self.options.node
@@ -182,15 +188,18 @@ impl StatusView<'_> {
         let (shared, options, priorities) =
             (&handle.cluster, self.options, self.shard.priorities());
         let mut configured = lock(&shared.configured);
-        handle.with_catalog(|it| configured.retain(|id| !it.intent.groups().contains_key(id)));
+        handle
+            .internal()
+            .with_catalog(|it| configured.retain(|id| !it.intent.groups().contains_key(id)));
         let peers = self.port_status().peers.into_iter();
         let connected = peers.filter(|it| matches!(it.state, LinkState::Connected { .. }));
 
         let mut node = NodeReport::default();
         node.zone.clone_from(&self.surveyed.zone);
         node.peers.clone_from(&options.peers);
+        node.max_version = Some(options.max_cluster_version);
         node.connected = connected.map(|it| it.node).collect();
-        node.has_bad_disk = !self.data_dir.alarms().is_empty() || self.shard.has_slow_disk();
+        node.has_bad_disk = self.data_dir.short_since.is_some() || self.shard.has_slow_disk();
         node.is_full = self.registry.groups().len() >= options.limits.max_groups;
         node.awaits_census = self.registry.boots().has_lost_data() && !self.registry.has_census();
         node.signers = options.keys.iter().flat_map(|it| it.nodes.keys().copied()).collect();

@@ -105,8 +105,6 @@ pub(super) enum Reply {
     Gossip(Gossip),
     NoController,
     Failed(ErrorBody),
-    /// The peer's release does not know these messages.
-    TooOld,
     /// The message was not sent.
     NotConnected,
     /// No reply has come.
@@ -166,7 +164,7 @@ pub(super) async fn send(
         let timeout = retry.left();
         let forward = Message::Forward { to, message: Box::new(message.clone()), timeout };
         match send_directly(handle, relay, forward, timeout).await {
-            Reply::NotConnected | Reply::TooOld => {}
+            Reply::NotConnected => {}
             reply => return reply,
         }
     }
@@ -189,13 +187,13 @@ pub(super) async fn send_directly(
     let (hop, mut retry) = (Hop::new(to, RelayKind::Survey), Retry::within(timeout));
     loop {
         return match handle
+            .internal()
             .request_as_node(Some(hop), Relay::USERS, query.clone(), retry.left())
             .await
         {
             Response::Answered { answer, .. } => {
                 serde_json::from_slice(&answer).unwrap_or(Reply::Silence)
             }
-            Response::Rejected(Rejection::Malformed(_)) => Reply::TooOld,
             Response::Rejected(Rejection::Busy(_)) if retry.pause().await => continue,
             Response::Rejected(Rejection::NoSuchGroup) => Reply::NotConnected,
             _ => Reply::Silence,

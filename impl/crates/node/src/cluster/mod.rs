@@ -68,7 +68,8 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn open(node: &NodeOptions, options: CatalogOptions) -> Self {
+    pub(crate) fn open(node: &NodeOptions) -> Self {
+        let options = node.catalog.clone();
         let configured = node.groups.iter().filter(|_| !options.founders.is_empty());
         let reserved = node.groups.iter().map(|it| it.group).filter(|it| *it >= FIRST_TENANT_GROUP);
         Self {

@@ -9,11 +9,7 @@ use crate::{
     router::{Scope, Target},
 };
 use bytes::Bytes;
-use roadstead_base::{
-    api_types::ErrorCode,
-    response::Response,
-    tenants::{TenantInfo, TenantResponse},
-};
+use roadstead_base::{api_types::ErrorCode, response::Response, tenants::TenantResponse};
 use roadstead_kv::{KvError, NodeRequest};
 use roadstead_shard::Operation;
 use roadstead_spec::{
@@ -74,7 +70,8 @@ impl Waiter {
             Some(Reply::Failed(failure(code, error, None)))
         } else if tenant.is_effective() || !self.recorded.is_listed() {
             let mut response = TenantResponse::default();
-            (response.tenant, response.changed) = (TenantInfo::of(id, group), self.changed);
+            (response.tenant, response.changed) =
+                (roadstead_base::tenants::describe(id, group), self.changed);
             Some(Reply::Tenant(Box::new(response)))
         } else if now - self.since_ms >= WAIT_MS {
             let error = format!("tenant {name}: the change is recorded, but not in effect yet");
@@ -179,7 +176,7 @@ async fn exchange(
         },
     };
     let target = Target { scope: Scope::Relay, as_node: true, ..Target::new(group, TIMEOUT) };
-    let answer = Response::from(handle.send(target, operation).await).answer();
+    let answer = Response::from(handle.internal().send(target, operation).await).answer();
     match roadstead_kv::decode::<Result<Policy, KvError>>(&answer.map_err(|it| it.to_string())?) {
         Ok(policy) => policy.map_err(|it| it.to_string()),
         Err(_) => Err("failed to decode the policy returned by the tenant's group".to_owned()),

@@ -19,14 +19,6 @@ const PAUSE_AFTER_SILENCE: Duration = Duration::from_millis(250);
 /// Twice the most groups that a node can have. A peer that lies could go on forever.
 const REPLICAS_MAX: usize = 2_000_000;
 
-/// Why a poll has returned no inventory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
-    Silent,
-    /// The node runs a release without a catalog.
-    Outdated,
-}
-
 /// All that has changed on a node since a cursor. Fails if the node has restarted since.
 pub(super) async fn fetch(
     handle: &Handle,
@@ -60,19 +52,16 @@ pub(super) async fn run(
     controller: watch::Receiver<Controller>,
     events: mpsc::Sender<Event>,
 ) {
-    let (mut since, mut last_failure) = (Cursor::default(), None);
+    let (mut since, mut was_silent) = (Cursor::default(), false);
     while controller.has_changed().is_ok() {
         let from = *controller.borrow();
-        let inventory = fetch(&handle, node, Some(from), since).await.map_err(|it| match it {
-            Reply::TooOld => Failure::Outdated,
-            _ => Failure::Silent,
-        });
-        let failure = inventory.as_ref().err().copied();
+        let inventory = fetch(&handle, node, Some(from), since).await.ok();
+        let is_silent = inventory.is_none();
         since = inventory.as_ref().map(|it| it.cursor).unwrap_or_default();
-        if failure.is_none() || failure != last_failure {
+        if !(is_silent && was_silent) {
             let _ = events.send(Event::Polled(node, inventory)).await;
         }
-        last_failure = failure;
-        sleep(if failure.is_some() { PAUSE_AFTER_SILENCE } else { PAUSE }).await;
+        was_silent = is_silent;
+        sleep(if is_silent { PAUSE_AFTER_SILENCE } else { PAUSE }).await;
     }
 }

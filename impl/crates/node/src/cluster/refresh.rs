@@ -3,6 +3,7 @@
 
 use super::{agent, lock};
 use crate::Handle;
+use crate::Internal;
 use roadstead_base::catalog::Head;
 use roadstead_rt::time::{sleep, timeout};
 use std::time::Duration;
@@ -22,28 +23,26 @@ pub(super) struct Refresh {
     is_running: bool,
 }
 
-impl Handle {
+impl Internal<'_> {
     /// Returns whether this node has a copy of the catalog, or gets one soon. After it has lost its
     /// disk, a node does not even know that there is a catalog until the controller calls.
-    #[doc(hidden)]
-    pub async fn await_catalog(&self) -> bool {
-        timeout(FIRST_COPY_TIMEOUT, first_copy(self)).await.is_ok()
+    pub async fn await_catalog(self) -> bool {
+        timeout(FIRST_COPY_TIMEOUT, first_copy(self.0)).await.is_ok()
     }
 
     /// Fetches the changes that the catalog had committed before this call. Returns false if that
     /// has not succeeded within a second.
-    #[doc(hidden)]
-    pub async fn refresh_catalog(&self) -> bool {
-        if !self.has_catalog() {
+    pub async fn refresh_catalog(self) -> bool {
+        if !self.0.has_catalog() {
             return false;
         }
         let (mut outcome, is_running) = {
-            let mut refresh = lock(&self.cluster.refresh);
+            let mut refresh = lock(&self.0.cluster.refresh);
             let outcome = refresh.next.get_or_insert_default().subscribe();
             (outcome, std::mem::replace(&mut refresh.is_running, true))
         };
         if !is_running {
-            roadstead_rt::spawn(run(self.clone()));
+            roadstead_rt::spawn(run(self.0.clone()));
         }
         timeout(TIMEOUT, async { outcome.wait_for(|it| *it).await.is_ok() }).await.unwrap_or(false)
     }
@@ -63,7 +62,7 @@ async fn run(handle: Handle) {
 
 /// Only a controller can tell a node without a copy where the catalog is.
 async fn first_copy(handle: &Handle) {
-    let mut copy = handle.watch_catalog();
+    let mut copy = handle.internal().watch_catalog();
     let _ = copy.wait_for(|it| it.as_ref().is_some_and(|it| it.head != Head::default())).await;
 }
 

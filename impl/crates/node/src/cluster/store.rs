@@ -127,7 +127,7 @@ async fn call<T: DeserializeOwned>(
     operation: Operation,
 ) -> Result<T, ErrorBody> {
     let target = Target { scope: Scope::Relay, as_node: true, ..Target::new(group, TIMEOUT) };
-    let answer = Response::from(handle.send(target, operation).await).answer();
+    let answer = Response::from(handle.internal().send(target, operation).await).answer();
     let answer = answer.map_err(|why| unavailable(format!("cluster catalog: {why}")))?;
     decode(&answer).ok_or_else(|| unavailable(format!("group {group} is not a catalog")))
 }

@@ -5,7 +5,7 @@ use super::{
     lock,
     message::{Call, Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
 };
-use crate::{GroupOptions, Handle, router::Retry};
+use crate::{GroupOptions, Handle, Internal, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::Head,
@@ -19,21 +19,6 @@ use roadstead_spec::{
 };
 
 impl Handle {
-    /// Whether the cluster has tenants, or may have some that this node has not heard of because it
-    /// has no copy of the catalog.
-    #[doc(hidden)]
-    pub fn has_tenants(&self) -> bool {
-        let known = self.with_catalog(|it| it.intent.has_tenants() || it.head == Head::default());
-        known.unwrap_or(self.cluster.options.exists)
-    }
-
-    /// Keeps new tenants from getting these group ids, while this node is up.
-    #[doc(hidden)]
-    pub fn reserve_groups(&self, groups: impl IntoIterator<Item = GroupId>) {
-        let groups = groups.into_iter().filter(|it| *it >= FIRST_TENANT_GROUP);
-        lock(&self.cluster.reserved).extend(groups);
-    }
-
     /// Creates, changes or deletes a tenant, and attributes that to `caller` in the audit log.
     /// Returns once the tenant's group enforces the change. The exception is a purge, which does
     /// not wait if the group has no leader.
@@ -76,12 +61,15 @@ impl Handle {
     async fn call_about_tenant(&self, call: &mut TenantCall) -> Result<TenantResponse, ErrorBody> {
         let mut retry = None;
         loop {
-            let is_current = self.refresh_catalog().await;
-            call.seen =
-                self.with_catalog(|it| TenantVersion::of(&it.intent, &call.request)).flatten();
+            let is_current = self.internal().refresh_catalog().await;
+            call.seen = self
+                .internal()
+                .with_catalog(|it| TenantVersion::of(&it.intent, &call.request))
+                .flatten();
             // A retry must not hit a later tenant of the same name.
-            let is_clear =
-                self.with_catalog(|it| !call.request.is_ambiguous(&it.intent)) == Some(true);
+            let is_clear = self.internal().with_catalog(|it| {
+                !roadstead_spec::cluster::is_ambiguous(&call.request, &it.intent)
+            }) == Some(true);
             if is_current && is_clear && !matches!(call.request.change, TenantChange::Create(_)) {
                 call.request.id = call.request.id.or(call.seen.map(|it| it.id));
             }
@@ -99,12 +87,26 @@ impl Handle {
             }
         }
     }
+}
+
+impl Internal<'_> {
+    /// Whether the cluster has tenants, or may have some that this node has not heard of because it
+    /// has no copy of the catalog.
+    pub fn has_tenants(self) -> bool {
+        let known = self.with_catalog(|it| it.intent.has_tenants() || it.head == Head::default());
+        known.unwrap_or(self.0.cluster.options.exists)
+    }
+
+    /// Keeps new tenants from getting these group ids, while this node is up.
+    pub fn reserve_groups(self, groups: impl IntoIterator<Item = GroupId>) {
+        let groups = groups.into_iter().filter(|it| *it >= FIRST_TENANT_GROUP);
+        lock(&self.0.cluster.reserved).extend(groups);
+    }
 
     /// Whether an operator may add this group directly on this node. Only a restore, which adds it
     /// closed, may add a tenant's group.
-    #[doc(hidden)]
     pub async fn check_added_group(
-        &self,
+        self,
         options: &GroupOptions,
         is_closed: bool,
     ) -> Result<(), ErrorBody> {
@@ -129,9 +131,8 @@ impl Handle {
 
     /// Whether an operator may delete this node's replica directly. That of a tenant must have been
     /// purged, have failed, or no longer be part of its group.
-    #[doc(hidden)]
-    pub async fn check_removed_group(&self, id: GroupId) -> Result<(), ErrorBody> {
-        let replica = self.group(id).await.as_ref().map(Replica::from);
+    pub async fn check_removed_group(self, id: GroupId) -> Result<(), ErrorBody> {
+        let replica = self.0.group(id).await.as_ref().map(Replica::from);
         let Some(replica) =
             replica.filter(|it| it.service == TENANT && it.state != ReplicaState::Failed)
         else {
@@ -142,7 +143,7 @@ impl Handle {
             let record = catalog.intent.groups().get(&id);
             record.is_some_and(|it| {
                 replica.generation <= it.generation
-                    && (replica.incarnation != it.incarnation || !it.involves(self.cluster.node))
+                    && (replica.incarnation != it.incarnation || !it.involves(self.0.cluster.node))
             })
         });
         match is_spare {

@@ -65,7 +65,7 @@ fn a_deposed_controller_neither_records_nor_deletes() {
         let refusal = store::write(&node, head, head.lineage, &removal).await.unwrap_err();
         assert_says(refusal.error, "another controller");
 
-        let incarnation = node.with_catalog(|it| it.intent.groups()[&id(1)].incarnation);
+        let incarnation = node.internal().with_catalog(|it| it.intent.groups()[&id(1)].incarnation);
         let action = serde_json::json!({"node": 1, "group": 1, "incarnation": incarnation, "operation": "delete"});
         let (from, actions) =
             (Controller { node: NodeId(1), head }, vec![serde_json::from_value(action).unwrap()]);
@@ -89,7 +89,7 @@ fn the_copy_outlasts_the_catalog_and_a_restart() {
     });
     run(async {
         let node = start(on_disk(dir.path(), &[])).await;
-        assert_eq!(node.with_catalog(|it| it.intent.operators().len()), Some(1));
+        assert_eq!(node.internal().with_catalog(|it| it.intent.operators().len()), Some(1));
     });
 }
 
@@ -105,7 +105,10 @@ fn a_late_duplicate_does_not_undo_a_suspension() {
             caller: String::new(),
             change: String::new(),
             request: request(TenantChange::Resume),
-            seen: node.with_catalog(|it| TenantVersion::of(&it.intent, &create)).flatten(),
+            seen: node
+                .internal()
+                .with_catalog(|it| TenantVersion::of(&it.intent, &create))
+                .flatten(),
             new_id: TenantId::new(1),
         };
         let resume = Message::Call(Call::Tenant(Box::new(resume)));

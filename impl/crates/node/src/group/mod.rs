@@ -26,7 +26,6 @@ pub struct Group {
 
 impl Group {
     /// A group of this node, whether it is here or not.
-    #[doc(hidden)]
     pub fn of(handle: Handle, id: GroupId, timeout: Duration) -> Self {
         Self { id, handle, timeout, sessions: Arc::default() }
     }
@@ -67,9 +66,8 @@ impl Group {
 
     /// Repeats what was refused because nobody leads, which has had no effect, until the time is
     /// over.
-    #[doc(hidden)]
     pub async fn request(&self, operation: Operation) -> Response {
-        self.handle.send(Target::new(self.id, self.timeout), operation).await.into()
+        self.handle.internal().send(Target::new(self.id, self.timeout), operation).await.into()
     }
 
     /// Returns the replica's status, or `None` if this node has no replica.

@@ -71,7 +71,7 @@ impl Replay {
                 _ => continue,
             };
             self.applied = applied;
-            return Ok(responses.pop().map(|it| it.1).unwrap_or_default());
+            return Ok(responses.pop().and_then(|it| it.1.ok()).unwrap_or_default());
         }
         failed("the group's state machine did not respond".to_owned())
     }

@@ -16,7 +16,7 @@ use roadstead_applier::StateEpoch;
 use roadstead_backup::Plan;
 use roadstead_base::{
     memory::Databases,
-    restore::{Message, Progress},
+    restore::{Message, Order, Progress},
 };
 use roadstead_config::Protocol;
 use roadstead_shard::pbft;
@@ -126,7 +126,8 @@ impl Builder<'_> {
                 btree_map::Entry::Occupied(it) => it.into_mut(),
                 btree_map::Entry::Vacant(it) => {
                     let replay = it.insert(self.create(placed)?);
-                    self.apply(replay, Message::Begin(plan.begin(part).clone()).encode())?;
+                    let order = Order::Begin(plan.begin(part).clone());
+                    self.apply(replay, Message::Order { order, founding: None }.encode())?;
                     replay
                 }
             };

@@ -3,17 +3,14 @@ use crate::tests::{id, logged, options, raft, run, stepped};
 use roadstead_base::engine::{Batch, Durability, Space};
 
 #[test]
-fn the_port_gets_the_configured_limits_and_all_features() {
+fn the_port_gets_the_configured_limits_and_announces_the_release() {
     let mut options = options(&[]);
     let limits = &mut options.limits;
     (limits.max_entry_bytes, limits.peer_queue_bytes) = (1_001, 1_002);
     (limits.max_connections, limits.connection_requests) = (1_003, 1_004);
     let PortOptions { local, limits, seed, .. } =
         port_options(&options, &Registry::default(), 1, 7);
-    assert_eq!(
-        local.features,
-        1 << 31 | 1 << 30 | 1 << 28 | 1 << 27 | 1 << 25 | 1 << 20 | 0b1111_1111_1111_1001
-    );
+    assert_eq!(Release::announced(local.features), Some((Release::CURRENT, Release::CURRENT)));
     assert_eq!(
         (limits.client_frames.frame_bytes_max, limits.client_frames.entry_bytes_max),
         (1_001, 1_001)

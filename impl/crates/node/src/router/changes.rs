@@ -4,8 +4,8 @@
 //! to a credit, of which the receiver keeps [`WINDOW`] outstanding. A slow receiver thus stops the
 //! cursor, and nothing is queued. Any failure ends the stream, and the receiver opens another.
 
-use super::directory::ROUTING;
-use crate::{Handle, reply::InFlight};
+use super::directory::Link;
+use crate::{Handle, Internal, reply::InFlight};
 use bytes::Bytes;
 use roadstead_base::{
     outcome::Outcome,
@@ -44,15 +44,14 @@ pub struct ChangeStream {
     credits: VecDeque<InFlight>,
 }
 
-impl Handle {
-    /// Streams changes from the peer that served the group last; `None` if its release cannot.
-    #[doc(hidden)]
-    pub fn stream_changes(&self, group: GroupId, from: i64, prev_kv: bool) -> Option<ChangeStream> {
-        let mut state = self.directory.lock();
-        let peer = state.hosts.get(&group).filter(|it| state.link(it.peer) == ROUTING)?.peer;
+impl Internal<'_> {
+    /// Streams changes from the peer that served the group last; `None` unless it is connected.
+    pub fn stream_changes(self, group: GroupId, from: i64, prev_kv: bool) -> Option<ChangeStream> {
+        let mut state = self.0.directory.lock();
+        let peer = state.hosts.get(&group).filter(|it| state.link(it.peer) == Link::Up)?.peer;
         state.streams += 1;
         Some(ChangeStream {
-            handle: self.clone(),
+            handle: self.0.clone(),
             peer,
             group,
             id: state.streams,
@@ -94,7 +93,7 @@ impl Senders {
     pub(super) fn credit(&mut self, handle: &Handle, call: PeerCall) -> Result<(), PeerCall> {
         let Purpose::Changes { stream, sequence } = call.purpose else { return Err(call) };
         let key = (call.peer, call.group);
-        if sequence == 0 && handle.condition(call.group).is_some() {
+        if sequence == 0 && handle.internal().condition(call.group).is_some() {
             let (credits, receiver) = mpsc::channel(WINDOW);
             self.0.retain(|_, sender| !sender.credits.is_closed());
             self.0.insert(key, Sender { expected: (stream, 0), credits });
@@ -145,7 +144,8 @@ struct Cursor {
 impl Cursor {
     async fn open(handle: &Handle, group: GroupId, arguments: &[u8]) -> Option<Self> {
         let (from, prev_kv) = postcard::from_bytes(arguments).ok()?;
-        let (applied, lineage) = (handle.follow(group).await?, handle.condition(group)?.lineage);
+        let (applied, lineage) =
+            (handle.follow(group).await?, handle.internal().condition(group)?.lineage);
         Some(Self { group, lineage, applied, from, prev_kv, users: None, is_behind: true })
     }
 
@@ -168,7 +168,7 @@ impl Cursor {
         let from = self.from;
         let request = ChangesRequest::following(from, self.prev_kv);
         let query = stale(NodeRequest::Changes(request).encode());
-        let response = handle.request_as_node(None, self.group, query, TIMEOUT).await;
+        let response = handle.internal().request_as_node(None, self.group, query, TIMEOUT).await;
         let Response::Answered { answer, .. } = &response else { return None };
         let decoded: Result<(u64, ChangesResponse<&[u8]>), KvError> =
             roadstead_kv::decode(answer).ok()?;
@@ -181,12 +181,12 @@ impl Cursor {
     }
 
     fn is_current(&self, handle: &Handle) -> bool {
-        let Some(condition) = handle.condition(self.group) else { return false };
+        let Some(condition) = handle.internal().condition(self.group) else { return false };
         self.applied.has_changed().is_ok()
             && condition.lineage == self.lineage
             && condition.trouble.is_none()
             && condition.leader.is_some()
-            && !handle.is_cut_off(self.group)
+            && !handle.internal().is_cut_off(self.group)
     }
 }
 

@@ -6,10 +6,11 @@
 
 use super::{
     Retry, Target,
-    directory::{Host, Link, Path, ROUTING},
+    directory::{Host, Link, Path},
     is_about_the_replica, linearizable, neutral_query,
 };
 use crate::Handle;
+use crate::Internal;
 use roadstead_base::outcome::Outcome;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Operation, Trouble};
@@ -24,27 +25,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Handle {
-    /// Whether the local replica lacks only a connection to a leader. This is never so for a PBFT
-    /// replica, which must not believe a single other member.
-    #[doc(hidden)]
-    pub fn is_cut_off(&self, group: GroupId) -> bool {
-        let Some(condition) = self.condition(group) else { return false };
-        let state = self.directory.lock();
-        let is_reached = |leader| {
-            state.node == Some(leader)
-                || matches!(state.link(leader), Link::Up { .. } | Link::Legacy)
-        };
-        condition.forwards
-            && condition.trouble.is_none_or(Trouble::is_lag)
-            && !condition.leader.is_some_and(is_reached)
-    }
-
-    /// Whether other members serve the group in place of the local replica.
-    #[doc(hidden)]
-    pub fn has_detour(&self, group: GroupId) -> bool {
-        self.detour_host(group).is_some()
-    }
-
     fn detour_host(&self, group: GroupId) -> Option<Host> {
         self.directory.lock().hosts.get(&group).copied().filter(|it| it.path == Path::Detour)
     }
@@ -57,7 +37,7 @@ impl Handle {
         retry: &Retry,
     ) -> Option<Outcome> {
         if target.is_about_itself(operation)
-            || !self.is_cut_off(target.group)
+            || !self.internal().is_cut_off(target.group)
             || retry.left().is_zero()
         {
             return None;
@@ -77,20 +57,20 @@ impl Handle {
         if state.next_probe.get(&group).is_none_or(|due| *due <= now) {
             state.next_probe.insert(group, now + PROBE_INTERVAL);
             drop(state);
-            roadstead_rt::spawn(self.charging(None).probe(group));
+            roadstead_rt::spawn(self.internal().charging(None).probe(group));
         }
     }
 
     async fn probe(self, group: GroupId) {
         let Some(status) = self.group(group).await else { return };
         for peer in status.everybody().into_iter().map(NodeId) {
-            if self.directory.lock().link(peer) != ROUTING {
+            if self.directory.lock().link(peer) != Link::Up {
                 continue;
             }
             let query = neutral_query(Consistency::Linearizable);
             let (host, retry) = (Host { peer, path: Path::Detour }, Retry::within(PROBE_TIMEOUT));
             let outcome = self.ask_host(host, RelayKind::Own, group, query, &retry).await;
-            if !self.is_cut_off(group) {
+            if !self.internal().is_cut_off(group) {
                 return;
             }
             if outcome.is_done() {
@@ -98,5 +78,25 @@ impl Handle {
                 return;
             }
         }
+    }
+}
+
+impl Internal<'_> {
+    /// Whether the local replica lacks only a connection to a leader. This is never so for a PBFT
+    /// replica, which must not believe a single other member.
+    pub fn is_cut_off(self, group: GroupId) -> bool {
+        let Some(condition) = self.condition(group) else { return false };
+        let state = self.0.directory.lock();
+        let is_reached = |leader| {
+            state.node == Some(leader) || matches!(state.link(leader), Link::Up | Link::Legacy)
+        };
+        condition.forwards
+            && condition.trouble.is_none_or(Trouble::is_lag)
+            && !condition.leader.is_some_and(is_reached)
+    }
+
+    /// Whether other members serve the group in place of the local replica.
+    pub fn has_detour(self, group: GroupId) -> bool {
+        self.0.detour_host(group).is_some()
     }
 }

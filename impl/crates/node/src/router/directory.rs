@@ -1,6 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
 use crate::Handle;
+use crate::Internal;
 use roadstead_base::{env::random, tags::TagIndex};
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
@@ -25,12 +26,8 @@ pub(super) enum Link {
     OnlyOutgoing,
     /// It carries group 0, and no relayed requests.
     Legacy,
-    Up {
-        has_routing: bool,
-    },
+    Up,
 }
-
-pub(super) const ROUTING: Link = Link::Up { has_routing: true };
 
 /// A peer that serves a group for this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,14 +99,14 @@ impl State {
         self.links.values().any(|link| match link {
             Link::OnlyIncoming | Link::OnlyOutgoing => true,
             Link::Down => self.is_dialling(),
-            Link::Legacy | Link::Up { .. } => false,
+            Link::Legacy | Link::Up => false,
         })
     }
 
     /// The connected peers, in the order in which to try them for a group.
     pub(super) fn candidates(&self, group: GroupId) -> Vec<Host> {
         let cached = self.hosts.get(&group).copied();
-        let up = self.links.iter().filter(|(_, link)| matches!(link, Link::Up { .. }));
+        let up = self.links.iter().filter(|(_, link)| matches!(link, Link::Up));
         let host =
             |peer| cached.filter(|it| it.peer == peer).unwrap_or(Host { peer, path: Path::Direct });
         let mut hosts = Vec::from_iter(up.map(|(peer, _)| host(*peer)));
@@ -133,26 +130,27 @@ impl State {
 impl Handle {
     /// Whether a request can reach the peer, and its response come back.
     pub(crate) fn is_connected_to(&self, peer: NodeId) -> bool {
-        matches!(self.directory.lock().link(peer), Link::Up { .. })
+        matches!(self.directory.lock().link(peer), Link::Up)
     }
 
     /// The peers through which to reach a node; none if it can be reached directly. The first one
     /// is random, so that a slow peer does not hold up every attempt.
     pub(crate) fn relays_to(&self, to: NodeId) -> Vec<NodeId> {
         let state = self.directory.lock();
-        if state.links.get(&to).is_none_or(|it| matches!(it, Link::Up { .. } | Link::Legacy)) {
+        if state.links.get(&to).is_none_or(|it| matches!(it, Link::Up | Link::Legacy)) {
             return Vec::new();
         }
         let mut relays =
-            Vec::from_iter(state.links.iter().filter(|it| *it.1 == ROUTING).map(|it| *it.0));
+            Vec::from_iter(state.links.iter().filter(|it| *it.1 == Link::Up).map(|it| *it.0));
         let first = random::seed() as usize % relays.len().max(1);
         relays.rotate_left(first);
         relays
     }
+}
 
+impl Internal<'_> {
     /// Whether the node has started so recently that it may not have reached its peers.
-    #[doc(hidden)]
-    pub fn is_dialling(&self) -> bool {
-        self.directory.lock().is_dialling()
+    pub fn is_dialling(self) -> bool {
+        self.0.directory.lock().is_dialling()
     }
 }

@@ -4,18 +4,17 @@ use super::{
     Retry,
     directory::{Host, Path},
 };
-use crate::Handle;
+use crate::Internal;
 use roadstead_base::outcome::Outcome;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, NodeId, wire::body::RelayKind};
 use std::time::Duration;
 
-impl Handle {
+impl Internal<'_> {
     /// Sends this node's own query to the group's leader, once. Returns `None` if this node leads
     /// or has no connection to a leader, and for PBFT, whose primary is not trusted.
-    #[doc(hidden)]
     pub async fn query_remote_leader(
-        &self,
+        self,
         group: GroupId,
         query: Operation,
         timeout: Duration,
@@ -28,10 +27,10 @@ impl Handle {
             let summary = report.await.ok()??.summary;
             NodeId(summary.leader.filter(|_| !summary.is_pbft)?)
         };
-        if !self.is_connected_to(peer) {
+        if !self.0.is_connected_to(peer) {
             return None;
         }
         let host = Host { peer, path: Path::Direct };
-        Some(self.ask_host(host, RelayKind::Own, group, query, &retry).await)
+        Some(self.0.ask_host(host, RelayKind::Own, group, query, &retry).await)
     }
 }

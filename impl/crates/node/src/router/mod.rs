@@ -23,6 +23,7 @@ pub use retry::Retry;
 pub(crate) use server::Server;
 
 use crate::Handle;
+use crate::Internal;
 use roadstead_base::{
     flow::Account,
     outcome::{Outcome, Reason},
@@ -102,45 +103,6 @@ impl Target {
 }
 
 impl Handle {
-    /// Routes a request; see the [module](self).
-    #[doc(hidden)]
-    pub async fn send(&self, target: Target, operation: Operation) -> Outcome {
-        let (account, bytes_max) = (self.allowance.account.as_ref(), self.allowance.bytes_max);
-        self.send_charged(target, operation, account, bytes_max).await
-    }
-
-    /// [`Self::send`] as if after [`Self::charging`] and [`Self::with_answer_limit`]. It saves a
-    /// clone of the handle if the local replica serves the request.
-    #[doc(hidden)]
-    pub async fn send_charged(
-        &self,
-        target: Target,
-        operation: Operation,
-        account: Option<&Account>,
-        bytes_max: Option<usize>,
-    ) -> Outcome {
-        let (mut retry, mut left) = (Retry::within(target.timeout), target.timeout);
-        let charged = || self.charging(account).with_answer_limit(bytes_max);
-        // A future is as large as its largest branch, so the rare ones are boxed.
-        loop {
-            let local = if target.as_node {
-                let relay =
-                    async { charged().relay(None, target.group, operation.clone(), left).await };
-                Box::pin(relay).await.outcome().await
-            } else {
-                self.submit_charged(target.group, operation.clone(), left, account, bytes_max).await
-            };
-            if local.is_done() {
-                return local;
-            }
-            let reroute = async { charged().reroute(&target, &operation, local, &mut retry).await };
-            match Box::pin(reroute).await {
-                Some(outcome) => return outcome,
-                None => left = retry.left(),
-            }
-        }
-    }
-
     /// The rest of an attempt that the local replica has not served. `None`: begin the next one.
     async fn reroute(
         &self,
@@ -155,7 +117,8 @@ impl Handle {
             Scope::Replica => (local, false),
             // A node that has left all groups is about to stop, so its clients should move on.
             Scope::Proxy
-                if (is_absent && !self.has_left()) || local.reason() == Some(Reason::Opening) =>
+                if (is_absent && !self.internal().has_left())
+                    || local.reason() == Some(Reason::Opening) =>
             {
                 self.search(RelayKind::Proxy, group, &linearizable(operation), retry).await
             }
@@ -183,7 +146,48 @@ impl Handle {
         let is_unready = matches!(local.reason(), Some(Reason::AwaitsUsers | Reason::CatchingUp))
             || local.rejection() == Some(&Rejection::NotLeader { leader: None });
         local.reason() == Some(Reason::Opening)
-            || (is_unready && self.condition(group).is_some_and(is_new))
+            || (is_unready && self.internal().condition(group).is_some_and(is_new))
+    }
+}
+
+impl Internal<'_> {
+    /// Routes a request; see the [module](self).
+    pub async fn send(self, target: Target, operation: Operation) -> Outcome {
+        let (account, bytes_max) = (self.0.allowance.account.as_ref(), self.0.allowance.bytes_max);
+        self.send_charged(target, operation, account, bytes_max).await
+    }
+
+    /// [`Self::send`] as if after [`Self::charging`] and [`Handle::with_answer_limit`]. It saves a
+    /// clone of the handle if the local replica serves the request.
+    pub async fn send_charged(
+        self,
+        target: Target,
+        operation: Operation,
+        account: Option<&Account>,
+        bytes_max: Option<usize>,
+    ) -> Outcome {
+        let (mut retry, mut left) = (Retry::within(target.timeout), target.timeout);
+        let charged = || self.charging(account).with_answer_limit(bytes_max);
+        // A future is as large as its largest branch, so the rare ones are boxed.
+        loop {
+            let local = if target.as_node {
+                let relay =
+                    async { charged().relay(None, target.group, operation.clone(), left).await };
+                Box::pin(relay).await.outcome().await
+            } else {
+                self.0
+                    .submit_charged(target.group, operation.clone(), left, account, bytes_max)
+                    .await
+            };
+            if local.is_done() {
+                return local;
+            }
+            let reroute = async { charged().reroute(&target, &operation, local, &mut retry).await };
+            match Box::pin(reroute).await {
+                Some(outcome) => return outcome,
+                None => left = retry.left(),
+            }
+        }
     }
 }
 

@@ -2,30 +2,18 @@
 
 use super::{
     Retry,
-    directory::{Host, Link, Path, ROUTING},
+    directory::{Host, Link, Path},
     is_about_the_replica,
 };
-use crate::{Handle, MemberReport, survey::NoReport};
+use crate::{Handle, Internal, MemberReport, survey::NoReport};
 use roadstead_base::{
     outcome::{Outcome, Reason},
     response::{Rejection, Response},
-    restore,
 };
 use roadstead_rt::Wait;
 use roadstead_shard::Operation;
-use roadstead_spec::{
-    GroupId,
-    wire::body::{FEATURE_FORMAT_3, RelayKind},
-};
+use roadstead_spec::{GroupId, wire::body::RelayKind};
 use std::collections::VecDeque;
-
-/// What a host must support. It checks the features of earlier formats itself. Of the services whose
-/// writes are routed, only `kv` has later commands, and no other one shares their first byte.
-fn required_features(operation: &Operation) -> u64 {
-    let Operation::Write(command) = operation else { return 0 };
-    (restore::required_features(command) | roadstead_kv::required_features(command))
-        & FEATURE_FORMAT_3
-}
 
 impl Handle {
     /// Tries one peer after another while they reject the request. Also returns whether the outcome
@@ -47,20 +35,16 @@ impl Handle {
                 return (Rejection::DeadlineExceeded.into(), false);
             }
             let outcome = self.ask_host(host, kind, group, operation.clone(), retry).await;
-            let has_routing = links.get(&host.peer) == Some(&ROUTING);
             match outcome.rejection() {
                 Some(&Rejection::NotLeader { leader: Some(leader) }) => {
                     if let Some(at) = queue.iter().position(|it| it.peer == leader) {
                         queue.swap(0, at);
-                    } else if has_routing
-                        && host.path == Path::Direct
-                        && !matches!(links.get(&leader), Some(Link::Up { .. }))
+                    } else if host.path == Path::Direct
+                        && !matches!(links.get(&leader), Some(Link::Up))
                     {
                         queue.push_front(Host { path: Path::Forwarded, ..host });
                     }
                 }
-                // Without a reason code, this may also mean that the replica is not ready.
-                Some(Rejection::Busy(_)) if !has_routing => {}
                 // Any PBFT member with space can take the write.
                 Some(&Rejection::NoSpace { node }) if node == host.peer => {}
                 _ if is_about_the_replica(&outcome) => {}
@@ -94,7 +78,7 @@ impl Handle {
         retry: &Retry,
     ) -> Outcome {
         let is_renewal = roadstead_kv::tenant::is_renewal(operation.payload());
-        let hop = host.hop(kind).requiring(required_features(&operation)).renewing(is_renewal);
+        let hop = host.hop(kind).renewing(is_renewal);
         let wait = Wait::begin(|| self.directory.lock().avoid(group, host));
         let outcome = self.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
         wait.end();
@@ -111,13 +95,14 @@ impl Handle {
         }
         outcome
     }
+}
 
+impl Internal<'_> {
     /// The report of the first peer that has a replica of the group.
-    #[doc(hidden)]
-    pub async fn remote_member(&self, group: GroupId) -> Option<MemberReport> {
-        let hosts = self.directory.lock().candidates(group);
+    pub async fn remote_member(self, group: GroupId) -> Option<MemberReport> {
+        let hosts = self.0.directory.lock().candidates(group);
         for host in hosts {
-            let avoid = || self.directory.lock().avoid(group, host);
+            let avoid = || self.0.directory.lock().avoid(group, host);
             let wait = Wait::begin(avoid);
             let report = self.member_report(Some(host.peer), group).await;
             wait.end();

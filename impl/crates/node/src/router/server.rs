@@ -12,10 +12,7 @@ use roadstead_rt::time::Instant;
 use roadstead_shard::{Condition, Input, OpenGroup, PeerCall, Trouble};
 use roadstead_spec::{
     GroupId, NodeId,
-    wire::{
-        Version,
-        body::{FEATURE_ROUTING, Purpose},
-    },
+    wire::{Version, body::Purpose},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -73,9 +70,7 @@ impl Server {
     ) {
         let link = |peer: &PeerStatus| match (is_up(peer.node), peer.accepted) {
             _ if peer.state == (LinkState::Connected { version: Version::Legacy }) => Link::Legacy,
-            (true, true) => Link::Up {
-                has_routing: peer.identity.is_some_and(|it| it.features & FEATURE_ROUTING != 0),
-            },
+            (true, true) => Link::Up,
             (true, false) => Link::OnlyOutgoing,
             (false, true) => Link::OnlyIncoming,
             (false, false) => Link::Down,
@@ -103,7 +98,7 @@ impl Server {
         self.handle.directory.lock().started = Some(Instant::now());
         self.routed = groups.iter().copied().collect();
         for group in groups {
-            self.condition_changed(*group, self.handle.condition(*group));
+            self.condition_changed(*group, self.handle.internal().condition(*group));
         }
     }
 

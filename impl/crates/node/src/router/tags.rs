@@ -2,6 +2,7 @@
 
 use super::directory::Link;
 use crate::Handle;
+use crate::Internal;
 use bytes::Bytes;
 use roadstead_base::{
     response::{Rejection, Response},
@@ -18,38 +19,6 @@ use std::{collections::BTreeSet, time::Duration};
 const TAGS_MAX: usize = 4096;
 
 impl Handle {
-    /// Includes every reachable routed group that holds one of these tags; `None` if any may.
-    ///
-    /// A stale lookup believes the local replicas. Otherwise all peers are asked, since a command is
-    /// in the index of the node that applied it first before it is acknowledged.
-    #[doc(hidden)]
-    pub async fn groups_with(
-        &self,
-        tags: &[Tag],
-        is_stale: bool,
-        timeout: Duration,
-    ) -> Option<BTreeSet<GroupId>> {
-        let has_few_elsewhere = {
-            let state = self.directory.lock();
-            state.absent.len() <= state.links.len()
-        };
-        let remote = if is_stale && has_few_elsewhere {
-            None
-        } else {
-            self.remote_groups_with(tags, timeout).await
-        };
-        let mut groups =
-            remote.or_else(|| is_stale.then(|| self.directory.lock().absent.clone()))?;
-        groups.extend(self.local_groups_with(tags));
-        Some(groups)
-    }
-
-    /// Whether the local replica is known to hold no lease and no alarm.
-    #[doc(hidden)]
-    pub fn is_untagged(&self, group: GroupId) -> bool {
-        self.directory.tags.count(group) == Some(0)
-    }
-
     fn local_groups_with(&self, tags: &[Tag]) -> BTreeSet<GroupId> {
         let mut groups = self.directory.lock().unindexed.clone();
         groups.extend(self.directory.tags.groups(tags));
@@ -91,5 +60,37 @@ impl Handle {
         let ids = Vec::from_iter(self.local_groups_with(&tags).into_iter().map(GroupId::get));
         let answer = postcard::to_allocvec(&ids).unwrap_or_default().into();
         Response::Answered { applied: Index(0), term: Term(0), answer }
+    }
+}
+
+impl Internal<'_> {
+    /// Includes every reachable routed group that holds one of these tags; `None` if any may.
+    ///
+    /// A stale lookup believes the local replicas. Otherwise all peers are asked, since a command is
+    /// in the index of the node that applied it first before it is acknowledged.
+    pub async fn groups_with(
+        self,
+        tags: &[Tag],
+        is_stale: bool,
+        timeout: Duration,
+    ) -> Option<BTreeSet<GroupId>> {
+        let has_few_elsewhere = {
+            let state = self.0.directory.lock();
+            state.absent.len() <= state.links.len()
+        };
+        let remote = if is_stale && has_few_elsewhere {
+            None
+        } else {
+            self.0.remote_groups_with(tags, timeout).await
+        };
+        let mut groups =
+            remote.or_else(|| is_stale.then(|| self.0.directory.lock().absent.clone()))?;
+        groups.extend(self.0.local_groups_with(tags));
+        Some(groups)
+    }
+
+    /// Whether the local replica is known to hold no lease and no alarm.
+    pub fn is_untagged(self, group: GroupId) -> bool {
+        self.0.directory.tags.count(group) == Some(0)
     }
 }

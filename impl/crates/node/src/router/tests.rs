@@ -5,7 +5,7 @@ mod requests;
 
 use super::{
     changes::WINDOW,
-    directory::{Host, Link, Path, ROUTING},
+    directory::{Host, Link, Path},
     *,
 };
 use crate::{
@@ -45,7 +45,7 @@ fn hop(peer: u32) -> Hop {
 
 async fn write(node: &Handle, timeout: Duration) -> Outcome {
     let target = Target { scope: Scope::Proxy, ..Target::new(id(1), timeout) };
-    node.send(target, Operation::Write("".into())).await
+    node.internal().send(target, Operation::Write("".into())).await
 }
 
 #[test]
@@ -53,12 +53,11 @@ fn a_write_goes_to_another_replica_only_if_that_is_safe_and_useful() {
     run(async {
         let busy = || Outcome::from(Rejection::Busy("full"));
         for (link, first, is_retried) in [
-            (ROUTING, Reason::Opening.into(), true),
-            (ROUTING, Reason::Disputed.into(), true),
-            (ROUTING, Reason::Restoring.into(), false),
-            (ROUTING, Response::Unknown { why: "lost".into() }.into(), false),
-            (ROUTING, busy(), false),
-            (Link::Up { has_routing: false }, busy(), true),
+            (Link::Up, Reason::Opening.into(), true),
+            (Link::Up, Reason::Disputed.into(), true),
+            (Link::Up, Reason::Restoring.into(), false),
+            (Link::Up, Response::Unknown { why: "lost".into() }.into(), false),
+            (Link::Up, busy(), false),
         ] {
             let (node, sent) = node(link, vec![first.clone()]);
             assert_eq!(write(&node, DEADLINE).await, if is_retried { done() } else { first });
@@ -73,7 +72,7 @@ fn a_write_passes_over_a_replica_with_a_full_disk() {
         let full = || Outcome::from(Rejection::NoSpace { node: NodeId(2) });
         let follower = Outcome::from(Rejection::NotLeader { leader: Some(NodeId(2)) });
         for (second, expected) in [(done(), done()), (follower, full())] {
-            let (node, sent) = node(ROUTING, vec![full(), second]);
+            let (node, sent) = node(Link::Up, vec![full(), second]);
             assert_eq!(write(&node, DEADLINE).await, expected);
             assert_eq!(sent.borrow().len(), 2);
         }
@@ -85,7 +84,7 @@ fn a_follower_forwards_only_to_a_leader_that_is_out_of_reach() {
     run(async {
         for (leader, next) in [(3, hop(3)), (4, hop(2).with(Purpose::Forward))] {
             let hint = Rejection::NotLeader { leader: Some(NodeId(leader)) };
-            let (node, sent) = node(ROUTING, vec![hint.into()]);
+            let (node, sent) = node(Link::Up, vec![hint.into()]);
             for _ in 0..2 {
                 assert_eq!(write(&node, DEADLINE).await, done());
             }
@@ -97,7 +96,7 @@ fn a_follower_forwards_only_to_a_leader_that_is_out_of_reach() {
 #[test]
 fn nothing_is_sent_after_the_deadline_or_to_a_peer_that_cannot_respond() {
     run(async {
-        for (link, millis) in [(ROUTING, 0), (Link::OnlyOutgoing, 20)] {
+        for (link, millis) in [(Link::Up, 0), (Link::OnlyOutgoing, 20)] {
             let (node, sent) = node(link, Vec::new());
             let outcome = write(&node, Duration::from_millis(millis)).await;
             assert_eq!((outcome, sent.borrow().len()), (Rejection::DeadlineExceeded.into(), 0));
@@ -108,9 +107,9 @@ fn nothing_is_sent_after_the_deadline_or_to_a_peer_that_cannot_respond() {
 #[test]
 fn a_stream_grants_one_credit_for_each_page_that_is_taken() {
     run(async {
-        let (node, sent) = node(ROUTING, Vec::new());
+        let (node, sent) = node(Link::Up, Vec::new());
         node.directory.lock().hosts.insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
-        let mut stream = node.stream_changes(id(1), 1, false).unwrap();
+        let mut stream = node.internal().stream_changes(id(1), 1, false).unwrap();
         for taken in 0..3 {
             let _ = stream.next().await.unwrap();
             // Commands are handled in order.

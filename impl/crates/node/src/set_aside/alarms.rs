@@ -6,7 +6,7 @@ use crate::{
     handle::{Command, Handle},
     options::Data,
 };
-use roadstead_base::{api_types::NamedAlarm, env::fs};
+use roadstead_base::{api_types::Alarm, env::fs};
 use roadstead_rt::time::Instant;
 use roadstead_spec::{GroupId, NodeId};
 use roadstead_store::format::sync_folder;
@@ -43,13 +43,13 @@ impl Alarms {
 
     pub(super) fn raise(&self, group: GroupId, file: Option<PathBuf>) {
         let reason = explain(group, file.as_deref());
-        tracing::error!(%group, "alarm {}: {reason}", NamedAlarm::SET_ASIDE);
+        tracing::error!(%group, "alarm {}: {reason}", Alarm::SET_ASIDE);
         self.lock().insert((group, file), Instant::now());
     }
 
-    pub(crate) fn list(&self, node: NodeId) -> Vec<NamedAlarm> {
+    pub(crate) fn list(&self, node: NodeId) -> Vec<Alarm> {
         Vec::from_iter(self.lock().iter().map(|((group, file), since)| {
-            let mut alarm = NamedAlarm::new(NamedAlarm::SET_ASIDE, node.0);
+            let mut alarm = Alarm::new(Alarm::SET_ASIDE, node.0);
             (alarm.group, alarm.seconds) = (Some(group.get()), since.elapsed().as_secs_f64());
             let reason = explain(*group, file.as_deref());
             alarm.reason = format!(
@@ -66,7 +66,7 @@ impl Alarms {
         for key @ (group, file) in raised.keys() {
             file.as_deref().map_or(Ok(()), archive)?;
             self.lock().remove(key);
-            tracing::info!(%group, "alarm {} is cleared", NamedAlarm::SET_ASIDE);
+            tracing::info!(%group, "alarm {} is cleared", Alarm::SET_ASIDE);
             groups.push(*group);
         }
         groups.dedup();
@@ -115,7 +115,7 @@ impl SetAsideHandler<'_> {
 }
 
 impl Handle {
-    /// Clears this node's [`NamedAlarm::SET_ASIDE`] alarms, and returns the affected groups. The
+    /// Clears this node's [`Alarm::SET_ASIDE`] alarms, and returns the affected groups. The
     /// files with the diverged replicas' data are moved to `set-aside/cleared/` in the data
     /// directory.
     ///

@@ -46,13 +46,13 @@ fn the_file_holds_the_data_of_the_group() {
         let raised = || Alarms::load(&options().data).unwrap();
         node.data_dir.set_aside = raised();
         assert_eq!(
-            Vec::from_iter(node.status_view().named_alarms().iter().filter_map(|it| it.group)),
+            Vec::from_iter(node.status_view().alarms().iter().filter_map(|it| it.group)),
             [5, 6]
         );
         fs::remove_file(dir.path().join("set-aside/group-5.1.state")).unwrap();
         let node = scripted(move |command| node.command(command));
         assert_eq!(node.clear_alarms().await.unwrap(), [id(5), id(6)]);
-        assert!(node.named_alarms().await.is_empty() && raised().list(options().node).is_empty());
+        assert!(node.alarms().await.is_empty() && raised().list(options().node).is_empty());
         assert_says(read("cleared/group-6.2.backup").escape_ascii(), "precious");
     });
 }

@@ -1,7 +1,7 @@
 //! Collects a node's [`Diagnostics`], without waking any group.
 
 use super::{NodeReport, Question, Surveyed};
-use crate::{Handle, open::millis, status::StatusView};
+use crate::{Handle, Internal, open::millis, status::StatusView};
 use roadstead_base::{env::clock::unix_time, health::Diagnostics};
 use roadstead_kv::{self as kv, Asker, AuthRequest};
 use roadstead_net::tls::Protection;
@@ -19,65 +19,11 @@ const KV: &str = "kv";
 const DISK_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Handle {
-    /// Whether authentication is enabled, according to this node's own data. A query of the default
-    /// group would count as load, and wait for a stalled state machine.
-    #[doc(hidden)]
-    pub async fn has_authentication(&self) -> bool {
-        if self.has_catalog() {
-            return self.is_auth_enabled();
-        }
-        let Some(&group) = self.routed_groups().first() else { return false };
-        let query = kv::Request::Auth(AuthRequest::Status).encode_for(&Asker::Node);
-        let Ok(Ok(bytes)) = timeout(DISK_TIMEOUT, self.stored_users(group, query)).await else {
-            return false;
-        };
-        matches!(kv::decode::<kv::Answer>(&bytes), Ok(Ok(kv::Response::Auth(it))) if it.enabled)
-    }
-
-    /// Those of a peer, or of this node. Releases before 0.4 have none.
-    #[doc(hidden)]
-    pub async fn diagnostics(
-        &self,
-        peer: Option<NodeId>,
-        has_authentication: bool,
-    ) -> Option<Diagnostics> {
-        let lists_kv_groups = has_authentication && !self.has_catalog();
-        let mut found = self.bare_diagnostics(peer, lists_kv_groups).await?;
-        let routed = self.routed_groups();
-        if peer.is_none() {
-            let head = self.with_catalog(|catalog| {
-                let groups = catalog.intent.groups().iter().take_while(|_| has_authentication);
-                let public = groups.filter(|(_, it)| it.is_listed() && it.is_public);
-                found.open.extend(public.filter(|it| it.1.service == KV).map(|it| *it.0));
-                catalog.head
-            });
-            found.head = self.has_catalog().then(|| head.unwrap_or_default());
-            let conditions = self.conditions();
-            found.faults.extend(conditions.troubles().map(|(id, it)| (id, it.fault())));
-            found.routed.clone_from(&routed);
-        }
-        found.open.retain(|id| !routed.contains(id));
-        if found.admits_anonymous && self.has_tenants() {
-            found.anonymous = self.groups_without_login();
-        }
-        found.tenants = self.tenant_facts(peer).await.unwrap_or_default();
-        Some(found)
-    }
-
-    /// The groups that this node serves to clients with neither a certificate nor a login. Those of
-    /// tenants are not among them.
-    #[doc(hidden)]
-    pub async fn open_groups(&self) -> Vec<GroupId> {
-        let own = self.bare_diagnostics(None, false).await;
-        own.filter(|it| it.admits_anonymous)
-            .map(|_| self.groups_without_login())
-            .unwrap_or_default()
-    }
-
     /// The cluster's users cover only `kv` groups that are routed, or not public.
     fn groups_without_login(&self) -> Vec<GroupId> {
-        let (has_users, routed) = (self.is_auth_enabled(), self.routed_groups());
-        let open = self.with_catalog(|catalog| {
+        let (has_users, routed) =
+            (self.internal().is_auth_enabled(), self.internal().routed_groups());
+        let open = self.internal().with_catalog(|catalog| {
             let open = catalog.intent.groups().iter().filter(|(id, it)| {
                 let is_covered = it.service == KV && (!it.is_public || routed.contains(id));
                 it.is_listed() && it.service != TENANT && !(has_users && is_covered)
@@ -99,9 +45,64 @@ impl Handle {
     }
 }
 
+impl Internal<'_> {
+    /// Whether authentication is enabled, according to this node's own data. A query of the default
+    /// group would count as load, and wait for a stalled state machine.
+    pub async fn has_authentication(self) -> bool {
+        if self.0.has_catalog() {
+            return self.is_auth_enabled();
+        }
+        let Some(&group) = self.routed_groups().first() else { return false };
+        let query = kv::Request::Auth(AuthRequest::Status).encode_for(&Asker::Node);
+        let Ok(Ok(bytes)) = timeout(DISK_TIMEOUT, self.stored_users(group, query)).await else {
+            return false;
+        };
+        matches!(kv::decode::<kv::Answer>(&bytes), Ok(Ok(kv::Response::Auth(it))) if it.enabled)
+    }
+
+    /// Those of a peer, or of this node.
+    pub async fn diagnostics(
+        self,
+        peer: Option<NodeId>,
+        has_authentication: bool,
+    ) -> Option<Diagnostics> {
+        let lists_kv_groups = has_authentication && !self.0.has_catalog();
+        let mut found = self.0.bare_diagnostics(peer, lists_kv_groups).await?;
+        let routed = self.routed_groups();
+        if peer.is_none() {
+            let head = self.with_catalog(|catalog| {
+                let groups = catalog.intent.groups().iter().take_while(|_| has_authentication);
+                let public = groups.filter(|(_, it)| it.is_listed() && it.is_public);
+                found.open.extend(public.filter(|it| it.1.service == KV).map(|it| *it.0));
+                catalog.head
+            });
+            found.head = self.0.has_catalog().then(|| head.unwrap_or_default());
+            let conditions = self.conditions();
+            for (id, trouble) in conditions.troubles() {
+                found.faults.entry(id).or_insert_with(|| trouble.into());
+            }
+            found.routed.clone_from(&routed);
+        }
+        found.open.retain(|id| !routed.contains(id));
+        if found.admits_anonymous && self.has_tenants() {
+            found.anonymous = self.0.groups_without_login();
+        }
+        found.tenants = self.tenant_facts(peer).await.unwrap_or_default();
+        Some(found)
+    }
+
+    /// The groups that this node serves to clients with neither a certificate nor a login. Those of
+    /// tenants are not among them.
+    pub async fn open_groups(self) -> Vec<GroupId> {
+        let own = self.0.bare_diagnostics(None, false).await;
+        own.filter(|it| it.admits_anonymous)
+            .map(|_| self.0.groups_without_login())
+            .unwrap_or_default()
+    }
+}
+
 impl NodeReport {
     /// Its disk and certificates, as of now.
-    #[doc(hidden)]
     pub fn resources(&self) -> Resources {
         let (mut it, now) = (Resources::default(), unix_time().as_secs() as i64);
         (it.free_bytes, it.reserve_bytes) = (self.disk_free_bytes, self.reserve_bytes);
@@ -135,9 +136,19 @@ impl StatusView<'_> {
             if record.service == CATALOG {
                 found.catalogs.extend(self.shard.status(record.group));
                 let trouble = self.shard.summary(record.group).and_then(|it| it.trouble);
-                found.faults.extend(trouble.map(|it| (record.group, it.fault())));
+                found.faults.extend(trouble.map(|it| (record.group, it.into())));
             } else if lists_kv_groups && record.service == KV {
                 found.open.push(record.group);
+            }
+            // The reason in a closed replica's status is the closure. A lag has an alarm of its own.
+            if let Some(closure) = self.shard.closure(record.group)
+                && self
+                    .shard
+                    .summary(record.group)
+                    .and_then(|it| it.trouble)
+                    .is_some_and(|it| it.is_lag())
+            {
+                found.faults.insert(record.group, closure.into());
             }
         }
         found.changes.extend(self.surveyed.changing.iter().filter_map(|(&group, since)| {
@@ -146,7 +157,8 @@ impl StatusView<'_> {
             let joining = voters.filter(|it| !status.members.contains(it)).map(NodeId);
             Some((group, (now.0.saturating_sub(since.0), joining.collect())))
         }));
-        (found.peers, found.named_alarms) = (self.status().peers, self.named_alarms());
+        let status = self.status();
+        (found.peers, found.named_alarms) = (status.peers, status.named_alarms);
         let tls = self.options.tls.as_ref();
         found.admits_anonymous = tls.is_none_or(|it| it.demands.clients != Protection::Certificate);
         found.resources = self.report().resources();

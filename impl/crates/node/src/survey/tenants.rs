@@ -1,7 +1,7 @@
 //! Reports what tenants use on a node, without waking any group.
 
 use super::{NoReport, PAGES_MAX, Question};
-use crate::{Handle, status::StatusView, tenants::Usage};
+use crate::{Internal, status::StatusView, tenants::Usage};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::health::{TenantFacts, TenantLoad},
@@ -14,17 +14,16 @@ const PAGE_TENANTS: usize = 500;
 /// Some tenants, and the group at which the next page starts.
 type Page = (BTreeMap<GroupId, TenantFacts>, Option<GroupId>);
 
-impl Handle {
+impl Internal<'_> {
     /// The tenants that have a replica or clients on a peer, or on this node.
-    #[doc(hidden)]
     pub async fn tenant_facts(
-        &self,
+        self,
         peer: Option<NodeId>,
     ) -> Result<BTreeMap<GroupId, TenantFacts>, NoReport> {
         let (mut all, mut next) = (BTreeMap::new(), self.has_tenants().then_some(0));
         for _ in 0..PAGES_MAX {
             let Some(from) = next else { return Ok(all) };
-            let json: String = self.survey(peer, Question::Tenants { from }).await?;
+            let json: String = self.0.survey(peer, Question::Tenants { from }).await?;
             let (page, rest): Page = serde_json::from_str(&json).or(Err(NoReport::Unanswered))?;
             all.extend(page);
             next = rest.map(GroupId::get).filter(|it| *it > from);
@@ -35,7 +34,7 @@ impl Handle {
 
 impl StatusView<'_> {
     pub(super) fn tenants_page(&self, from: GroupId) -> Page {
-        let listed = self.handle.with_catalog(|catalog| {
+        let listed = self.handle.internal().with_catalog(|catalog| {
             let groups = catalog.intent.groups().range(from..).filter(|it| it.1.is_listed());
             let tenants = groups.filter_map(|(id, it)| Some((*id, it.tenant.as_ref()?.policy.id)));
             Vec::from_iter(tenants.take(PAGE_TENANTS + 1))
@@ -44,7 +43,7 @@ impl StatusView<'_> {
         let page = listed.iter().take(PAGE_TENANTS).filter_map(|&(group, tenant)| {
             let mut facts = TenantFacts::default();
             facts.data = self.shard.tenant_data(group);
-            facts.load = self.handle.tenants().usage_of(tenant).as_ref().map(load);
+            facts.load = self.handle.internal().tenants().usage_of(tenant).as_ref().map(load);
             (facts != TenantFacts::default()).then_some((group, facts))
         });
         (page.collect(), listed.get(PAGE_TENANTS).map(|it| it.0))

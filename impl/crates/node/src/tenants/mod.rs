@@ -12,7 +12,7 @@ pub use allowance::{Allowance, LoginQueue, Memory, Slot};
 pub use throttle::Throttle;
 pub use usage::{Limit, Usage};
 
-use crate::Handle;
+use crate::Internal;
 use roadstead_base::env::Instant;
 use roadstead_spec::tenant::{Policy, TenantId};
 use std::{
@@ -72,17 +72,15 @@ impl Entries {
     }
 }
 
-impl Handle {
+impl<'a> Internal<'a> {
     /// What tenants use on this node.
-    #[doc(hidden)]
-    pub fn tenants(&self) -> &Tenants {
-        &self.tenants
+    pub fn tenants(self) -> &'a Tenants {
+        &self.0.tenants
     }
 
     /// A tenant's allowance. If it has none, `memory` opens its accounts.
-    #[doc(hidden)]
-    pub fn allowance_of(&self, policy: &Policy, memory: impl FnOnce() -> Memory) -> Arc<Allowance> {
-        let (mut entries, now) = (lock(&self.tenants.entries), Instant::now());
+    pub fn allowance_of(self, policy: &Policy, memory: impl FnOnce() -> Memory) -> Arc<Allowance> {
+        let (mut entries, now) = (lock(&self.0.tenants.entries), Instant::now());
         if entries.swept.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
             entries.sweep(now);
         }
@@ -98,18 +96,19 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Handle;
     use roadstead_base::flow::AtomicQuota;
 
     #[test]
     fn a_purged_tenant_is_forgotten_with_its_last_connection() {
         let (handle, quota) = (Handle::new(tokio::sync::mpsc::channel(1).0), AtomicQuota::new(0));
         let policy = Policy::new("acme".parse().unwrap(), TenantId::new(1));
-        let [first, second] =
-            [(); 2].map(|()| handle.allowance_of(&policy, || Memory::new(&quota, &quota)));
+        let [first, second] = [(); 2]
+            .map(|()| handle.internal().allowance_of(&policy, || Memory::new(&quota, &quota)));
         assert!(Arc::ptr_eq(&first, &second));
         drop(first);
-        assert_eq!(handle.tenants().usage().len(), 1);
+        assert_eq!(handle.internal().tenants().usage().len(), 1);
         drop(second);
-        assert!(handle.tenants().usage().is_empty());
+        assert!(handle.internal().tenants().usage().is_empty());
     }
 }

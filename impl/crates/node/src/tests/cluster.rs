@@ -85,12 +85,16 @@ fn peers_survey_each_other() {
     run(async {
         let nodes = cluster(2, raft(1, "text", &[2]), HeaderPolicy::Auto).await;
         let (node, peer) = (&nodes[0], NodeId(2));
-        until(async || node.ping(peer).await.is_ok() && node.can_relay().await).await;
-        until(async || node.node_report(Some(peer)).await.is_ok_and(|it| it.connected == [1]))
-            .await;
-        assert_eq!(node.peers_met().await, [(peer, true)].into());
+        until(async || {
+            node.internal().ping(peer).await.is_ok() && node.internal().can_relay().await
+        })
+        .await;
+        until(async || {
+            node.internal().node_report(Some(peer)).await.is_ok_and(|it| it.connected == [1])
+        })
+        .await;
         assert_eq!(node.highest_node().await, Some(peer));
-        let remembered = node.remembered().await.unwrap();
+        let remembered = node.internal().remembered().await.unwrap();
         assert_eq!(remembered.taken, [peer].into());
         assert_eq!(remembered.own_address, Some(node.status().await.unwrap().listen));
         assert!(node.set_address(peer, None).await);
@@ -135,11 +139,11 @@ fn a_group_without_a_quorum_is_recovered_under_a_new_incarnation() {
         let nodes = cluster(2, raft(1, "text", &[1, 2]), HeaderPolicy::Auto).await;
         let (node, group) = (&nodes[0], member(&nodes[0], 1));
         group.write_once("a").await.answer().unwrap();
-        let before = node.condition(id(1)).unwrap().lineage;
+        let before = node.internal().condition(id(1)).unwrap().lineage;
         nodes[1].shutdown(Duration::ZERO).await;
         until(async || node.recover(id(1)).await.is_ok()).await;
         assert_eq!(group.write("b").await.answer().unwrap(), "ab");
-        assert_ne!(node.condition(id(1)).unwrap().lineage, before);
+        assert_ne!(node.internal().condition(id(1)).unwrap().lineage, before);
     });
 }
 
@@ -147,7 +151,7 @@ fn a_group_without_a_quorum_is_recovered_under_a_new_incarnation() {
 fn a_peer_sends_the_reason_of_a_rejection_and_checks_the_incarnation() {
     run(async {
         let nodes = cluster(2, raft(1, "text", &[2]), HeaderPolicy::Auto).await;
-        nodes[1].route(vec![id(2), id(1)]);
+        nodes[1].internal().route(vec![id(2), id(1)]);
         let hop = Hop::new(NodeId(2), RelayKind::Proxy).with(Purpose::Forward);
         let write = async || {
             nodes[0]

@@ -13,20 +13,20 @@ fn peers_agree_on_the_latest_users_and_on_deletions() {
             [(host, 2, true, 2), (peer, 3, true, 3), (host, 3, false, 3), (peer, 1, false, 3)]
         {
             assert_eq!(
-                node.known_users().send_if_modified(|it| it.advance(version(revision))),
+                node.internal().known_users().send_if_modified(|it| it.advance(version(revision))),
                 is_new
             );
-            until(async || peer.exchange_users().await == [true]).await;
+            until(async || peer.internal().exchange_users().await == [true]).await;
             assert!(
-                nodes.iter().all(|it| it.known_users().borrow().version == Some(version(latest)))
+                nodes.iter().all(|it| it.internal().known_users().borrow().version == Some(version(latest)))
             );
         }
-        assert!(!peer.was_deleted(id(1)).await);
+        assert!(!peer.internal().was_deleted(id(1)).await);
         host.remove_group(id(1)).await.unwrap();
-        assert!(host.was_deleted(id(1)).await);
-        until(async || peer.was_deleted(id(1)).await).await;
+        assert!(host.internal().was_deleted(id(1)).await);
+        until(async || peer.internal().was_deleted(id(1)).await).await;
         peer.set_catalog(head(1, 1), [group_record(1, serde_json::json!({}))]);
-        assert!(!peer.was_deleted(id(1)).await, "the catalog takes precedence");
+        assert!(!peer.internal().was_deleted(id(1)).await, "the catalog takes precedence");
     });
 }
 
@@ -35,13 +35,13 @@ fn gates_close_when_the_users_or_the_public_groups_change() {
     run(async {
         let node = start(options(&[raft(1, "kv", &[1])])).await;
         let (mut tickets, group, users) =
-            (node.gate_tickets(), member(&node, 1), node.known_users());
+            (node.internal().gate_tickets(), member(&node, 1), node.internal().known_users());
         let mut was_closed = async || {
             let (mut write, mut was_held) = (Box::pin(group.write("any")), false);
             loop {
                 tokio::select! {
                     done = &mut write => return done.answer().map(|_| was_held).unwrap(),
-                    Some(ticket) = tickets.recv() => node.release_gate(ticket, true).await,
+                    Some(ticket) = tickets.recv() => node.internal().release_gate(ticket, true).await,
                 }
                 was_held = true;
             }

@@ -3,7 +3,6 @@
 mod clock;
 mod cluster;
 mod executor;
-mod features;
 mod gates;
 mod groups;
 mod logs;
@@ -22,8 +21,8 @@ pub(crate) use peers::reserved;
 pub(crate) use records::*;
 
 use crate::{
-    Data, Group, GroupOptions, Handle, NodeOptions, Resources, Services, StartError,
-    event_loop::EventLoop, handle::Command, nuraft::NuRaft, relay::RelayCommand,
+    Data, Group, GroupOptions, Handle, NodeOptions, Services, StartError, event_loop::EventLoop,
+    handle::Command, nuraft::NuRaft, relay::RelayCommand,
 };
 use bytes::Bytes;
 use roadstead_applier::database::DatabaseMachine;
@@ -102,6 +101,8 @@ pub(crate) fn options(groups: &[GroupOptions]) -> NodeOptions {
     options.services = Services::default()
         .with("text", || Box::new(Text))
         .with("journal", || Box::new(DatabaseMachine::new(Journal::new(true))));
+    (options.threads, options.zone) = (Some(2), Some("west".to_owned()));
+    options.copy_bytes_per_second = NonZero::new(1 << 30).unwrap();
     options.timers.heartbeat = Duration::from_millis(10);
     options.timers.election_timeout = Duration::from_millis(100);
     options.timers.removed_keep = Duration::from_millis(100);
@@ -113,21 +114,11 @@ pub(crate) fn on_disk(dir: &Path, groups: &[GroupOptions]) -> NodeOptions {
     NodeOptions { data: Data::Folder(dir.to_owned()), reserve_bytes: Some(4096), ..options(groups) }
 }
 
-fn resources() -> Resources {
-    Resources {
-        threads: 2,
-        copy_bytes_per_second: NonZero::new(1 << 30).unwrap(),
-        zone: Some("west".to_owned()),
-        priorities: Default::default(),
-        catalog: Default::default(),
-    }
-}
-
 pub(crate) async fn try_open(
     options: NodeOptions,
     nuraft: Option<NuRaft>,
 ) -> Result<(EventLoop, Handle), StartError> {
-    Box::pin(crate::open(options, &Default::default(), resources(), nuraft, |_, _| None)).await
+    Box::pin(crate::open(options, nuraft, |_, _| None)).await
 }
 
 /// A node that does only what the test calls.

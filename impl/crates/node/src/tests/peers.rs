@@ -41,7 +41,7 @@ fn frames_count_only_while_the_peer_has_the_stored_directory() {
     run(async {
         let node = &mut stepped(&[]).await;
         let first = inputs(node, up(Lane::Control, Via::Dialled, Some(5)));
-        assert!(matches!(&first[..], [Input::Linked(it), Input::Introduced { .. }] if it.dialled));
+        assert!(matches!(&first[..], [Input::Linked(it)] if it.dialled));
         assert!(inputs(node, frames()).is_empty());
         node.turn();
         assert!(node.peers.introductions.is_up(PEER));
@@ -54,7 +54,7 @@ fn frames_count_only_while_the_peer_has_the_stored_directory() {
         assert_eq!(inputs(node, up(Lane::Control, Via::Dialled, Some(6))).len(), 1);
         assert!(inputs(node, frames()).is_empty());
         assert_eq!(inputs(node, up(Lane::Bulk, Via::Dialled, Some(5))).len(), 1);
-        assert_eq!(inputs(node, up(Lane::Control, Via::Accepted(CONN), Some(5))).len(), 2);
+        assert_eq!(inputs(node, up(Lane::Control, Via::Accepted(CONN), Some(5))).len(), 1);
         assert_eq!(inputs(node, frames()).len(), 1);
         assert!(matches!(
             inputs(node, up(Lane::Control, Via::Dialled, None))[..],

@@ -71,7 +71,9 @@ fn a_dropped_write_is_unknown_and_a_dropped_query_is_rejected() {
         let query = Operation::Query { bytes: Bytes::new(), consistency: Consistency::Stale };
         for (operation, is_unknown) in [(query, false), (Operation::Write(Bytes::new()), true)] {
             let direct = node.request(id(1), operation.clone(), DEADLINE).await;
-            for response in [direct, node.request_as_node(None, id(1), operation, DEADLINE).await] {
+            for response in
+                [direct, node.internal().request_as_node(None, id(1), operation, DEADLINE).await]
+            {
                 assert_eq!(matches!(response, Response::Unknown { .. }), is_unknown);
             }
         }
@@ -117,7 +119,7 @@ fn pages_of_summaries_must_advance() {
                 let page = postcard::to_allocvec(&(vec![Summary::default()], next(&mut starts)));
                 reply.send(Some(page.unwrap().into())).unwrap();
             });
-            assert_eq!(node.summaries(None).await.map(|it| it.len()), expected);
+            assert_eq!(node.internal().summaries(None).await.map(|it| it.len()), expected);
         }
     });
 }
@@ -276,7 +278,8 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
                 other => node.command(other),
             });
             // The second view finds no group.
-            let error = handle.save(id(1), consistency).await.err().map(|it| it.to_string());
+            let error =
+                handle.internal().save(id(1), consistency).await.err().map(|it| it.to_string());
             assert_eq!(error.as_deref(), waits.then_some("group 2: the group is not on this node"));
         }
     });

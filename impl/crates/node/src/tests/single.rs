@@ -34,23 +34,29 @@ fn status_and_surveys_describe_the_node() {
         member(&node, 2).barrier().await.unwrap();
         assert_eq!(Vec::from_iter(node.groups().await.iter().map(|it| it.id)), [1, 2]);
         assert_eq!(node.observe().await.unwrap().groups.len(), 2);
-        assert_eq!(node.observe_some(vec![id(2), id(3)]).await.unwrap().groups[0].id, 2);
-        assert_eq!(Vec::from_iter(node.led_groups("kv").await.iter().map(|it| it.0)), [id(2)]);
+        assert_eq!(node.internal().observe_some(vec![id(2), id(3)]).await.unwrap().groups[0].id, 2);
+        assert_eq!(
+            Vec::from_iter(node.internal().led_groups("kv").await.iter().map(|it| it.0)),
+            [id(2)]
+        );
         assert_eq!((node.data_bytes().await, node.reclaim().await), (Some(0), Ok(())));
         assert_eq!(
-            Vec::from_iter(node.summaries(None).await.unwrap().iter().map(|it| it.id)),
+            Vec::from_iter(node.internal().summaries(None).await.unwrap().iter().map(|it| it.id)),
             [1, 2]
         );
-        assert_eq!(node.member_report(None, id(1)).await.unwrap().unwrap().summary.applied, 3);
-        assert_eq!(node.ping(NodeId(2)).await, Err(NoReport::NotAsked));
-        assert!(!node.can_relay().await && node.peers_met().await.is_empty());
-        let report = node.node_report(None).await.unwrap();
+        assert_eq!(
+            node.internal().member_report(None, id(1)).await.unwrap().unwrap().summary.applied,
+            3
+        );
+        assert_eq!(node.internal().ping(NodeId(2)).await, Err(NoReport::NotAsked));
+        assert!(!node.internal().can_relay().await);
+        let report = node.internal().node_report(None).await.unwrap();
         assert_eq!(report.zone.unwrap(), "west");
         assert_says(&report.events[0].text, "node 1 was elected in");
         assert!(report.alarms.is_empty());
-        assert_eq!(node.condition(id(1)).unwrap().leader, Some(NodeId(1)));
+        assert_eq!(node.internal().condition(id(1)).unwrap().leader, Some(NodeId(1)));
 
-        node.shutdown_soon(DEADLINE);
+        node.internal().shutdown_soon(DEADLINE);
         node.commands.closed().await;
         assert!(node.status().await.is_none() && node.reclaim().await.is_err());
         assert!(!node.set_address(NodeId(2), None).await);
@@ -89,8 +95,11 @@ fn users_are_stored_and_only_kv_logs_hide_them() {
             assert_eq!(page.entries[0].preview.is_empty(), is_hidden);
         }
         let list = kv::Request::Auth(kv::AuthRequest::ListUsers).encode();
-        assert_says(node.stored_users(id(1), list.clone()).await.unwrap().escape_ascii(), "ann");
-        assert_eq!(node.stored_users(id(3), list).await, Err(Rejection::NoSuchGroup));
+        assert_says(
+            node.internal().stored_users(id(1), list.clone()).await.unwrap().escape_ascii(),
+            "ann",
+        );
+        assert_eq!(node.internal().stored_users(id(3), list).await, Err(Rejection::NoSuchGroup));
     });
 }
 
@@ -101,7 +110,7 @@ fn a_backup_has_the_digest_of_its_group() {
             let (node, group) = written(service).await;
             group.write(vec![b'c'; 300 << 10]).await.answer().unwrap();
             let mut writer = Writer::new(Vec::new()).unwrap();
-            let saving = node.save(id(1), Consistency::Linearizable).await.unwrap();
+            let saving = node.internal().save(id(1), Consistency::Linearizable).await.unwrap();
             assert!(saving.write_to(&mut writer).unwrap());
             let (header, totals) =
                 Contents::of(&writer.finish().unwrap()[..]).unwrap().groups.remove(0);
@@ -145,7 +154,10 @@ fn a_restore_checks_service_and_genesis_and_closes_the_group() {
         assert_eq!(target.check(&begin("good")).await.unwrap(), Progress::NotBegun);
         assert_eq!(target.begin(&begin("good")).await.unwrap(), Progress::Loading(0));
         assert_says(member(&node, 7).barrier().await.unwrap_err(), "being restored");
-        assert_says(node.save(id(7), Consistency::Stale).await.err().unwrap(), "being restored");
+        assert_says(
+            node.internal().save(id(7), Consistency::Stale).await.err().unwrap(),
+            "being restored",
+        );
     });
 }
 
@@ -230,18 +242,18 @@ fn a_restart_keeps_the_data_and_waits_for_an_unknown_state_machine() {
 fn only_several_routed_groups_have_gates() {
     run(async {
         let (node, group) = written("text").await;
-        node.route(vec![id(1)]);
-        assert_eq!(node.conditions().default_group(), Some(id(1)));
+        node.internal().route(vec![id(1)]);
+        assert_eq!(node.internal().conditions().default_group(), Some(id(1)));
         assert_eq!(group.write("c").await.answer().unwrap(), "abc");
-        node.route(vec![id(2), id(1)]);
+        node.internal().route(vec![id(2), id(1)]);
         let held = group.clone().with_timeout(Duration::from_millis(20));
         assert!(matches!(held.write("x").await, Response::Rejected(_)));
         let own = |text: &'static str| {
-            node.request_as_node(None, id(1), Operation::Write(text.into()), DEADLINE)
+            node.internal().request_as_node(None, id(1), Operation::Write(text.into()), DEADLINE)
         };
         let (first, second) = tokio::join!(own("d"), own("d"));
         assert_ne!(first.answer().unwrap(), second.answer().unwrap());
-        node.open_gate(id(1), 1).await;
+        node.internal().open_gate(id(1), 1).await;
         let (first, second) = tokio::join!(group.write("e"), group.write("e"));
         assert_ne!(first.answer().unwrap(), second.answer().unwrap());
     });
@@ -258,7 +270,7 @@ fn priorities_are_for_raft_groups_of_this_node() {
             Err(GroupError::NotPassedOn { .. })
         ));
         assert_eq!(member(&node, 3).set_priority(5).await, Err(GroupError::NoSuchGroup(id(3))));
-        let priorities = node.priorities().await.unwrap();
+        let priorities = node.internal().priorities().await.unwrap();
         assert_eq!((priorities.node, priorities.groups), (3, [(id(1), 5)].into()));
     });
 }

@@ -21,10 +21,10 @@ fn diagnostics_list_the_groups_that_authentication_does_not_cover() {
         let node =
             start(options(&[raft(1, "kv", &[1]), raft(2, "kv", &[1]), raft(3, "text", &[1])]))
                 .await;
-        node.route(vec![id(1)]);
-        let found = async |has_users| node.diagnostics(None, has_users).await.unwrap();
+        node.internal().route(vec![id(1)]);
+        let found = async |has_users| node.internal().diagnostics(None, has_users).await.unwrap();
         assert_eq!([found(false).await.open, found(true).await.open], [vec![], vec![id(2)]]);
-        assert!(!node.has_authentication().await);
+        assert!(!node.internal().has_authentication().await);
 
         let public = |id, service, state| {
             group_record(id, json!({"service": service, "is_public": true, "state": state}))
@@ -44,9 +44,12 @@ fn diagnostics_list_the_groups_that_authentication_does_not_cover() {
         node.set_catalog(head(1, 2), records);
         for (enabled, open) in [(false, &[1, 2, 3, 4].map(id)[..]), (true, &[id(3), id(4)])] {
             let version = UsersVersion { enabled, ..UsersVersion::default() };
-            node.known_users().send_modify(|it| it.version = Some(version));
-            assert_eq!(node.has_authentication().await, enabled);
-            assert_eq!([node.open_groups().await, found(enabled).await.anonymous], [open, open]);
+            node.internal().known_users().send_modify(|it| it.version = Some(version));
+            assert_eq!(node.internal().has_authentication().await, enabled);
+            assert_eq!(
+                [node.internal().open_groups().await, found(enabled).await.anonymous],
+                [open, open]
+            );
         }
     });
 }
@@ -59,7 +62,10 @@ fn diagnostics_list_a_recovered_group_until_that_is_withdrawn() {
             node.surveyed.note_members(Millis(0), id(group), false, founders);
         }
         spawn_local(node.run());
-        assert_eq!(handle.diagnostics(None, false).await.unwrap().recovered, [(id(2), 5)].into());
+        assert_eq!(
+            handle.internal().diagnostics(None, false).await.unwrap().recovered,
+            [(id(2), 5)].into()
+        );
     });
 }
 
@@ -74,7 +80,10 @@ fn a_peers_pages_must_advance() {
         ] {
             let mut pages = [page(Some(5)), second, page(None)].into_iter();
             let node = responding(move |_, _| pages.next().unwrap());
-            assert_eq!(node.summaries(Some(NodeId(2))).await.map(|it| it.len()), expected);
+            assert_eq!(
+                node.internal().summaries(Some(NodeId(2))).await.map(|it| it.len()),
+                expected
+            );
         }
     });
 }
@@ -83,12 +92,15 @@ fn a_peers_pages_must_advance() {
 fn routes_are_reported_and_their_alarm_keeps_its_age() {
     run(async {
         let [host, peer] = host_and_peer("text").await;
-        let board = host.route_board();
+        let board = host.internal().route_board();
         board.set_report("r".into());
         assert!(
-            matches!(peer.peer_routes(NodeId(1)).await, crate::PeerRoutes::Report(it) if it == "r")
+            matches!(peer.internal().peer_routes(NodeId(1)).await, crate::PeerRoutes::Report(it) if it == "r")
         );
-        assert!(matches!(peer.peer_routes(NodeId(3)).await, crate::PeerRoutes::NotAsked));
+        assert!(matches!(
+            peer.internal().peer_routes(NodeId(3)).await,
+            crate::PeerRoutes::NotAsked
+        ));
         let clock = Clock::stop();
         for alarm in [Some(("a", 0.0)), Some(("b", 1.0)), None, Some(("b", 0.0))] {
             board.set_alarm(alarm.map(|it| it.0.into()));

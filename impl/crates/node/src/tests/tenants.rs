@@ -7,7 +7,7 @@ use roadstead_spec::tenant::{Policy, TenantState};
 
 fn allowance(node: &Handle, policy: &Policy) -> Arc<Allowance> {
     let quota = AtomicQuota::new(0);
-    node.allowance_of(policy, || Memory::new(&quota, &quota))
+    node.internal().allowance_of(policy, || Memory::new(&quota, &quota))
 }
 
 fn publish(node: &Handle, policy: &Policy) {
@@ -28,7 +28,7 @@ fn connections_and_watches_count_against_the_current_limits() {
     publish(&node, &policy);
     assert!(connections[0].is_surplus() && !watches[0].is_surplus());
     connections.pop();
-    let usage = node.tenants().usage_of(policy.id).unwrap();
+    let usage = node.internal().tenants().usage_of(policy.id).unwrap();
     assert_eq!((connections[0].is_surplus(), usage.connections, usage.watches), (false, 1, 3));
 }
 
@@ -50,7 +50,7 @@ fn requests_and_scans_share_the_rate_of_a_serving_tenant() {
         assert_eq!(tenant.begin_scan(900).now_or_never(), Some(900));
         tenant.end_scan(900, 3);
         assert!(tenant.admit(4).now_or_never().is_some(), "the estimate was refunded");
-        let usage = node.tenants().usage_of(policy.id).unwrap();
+        let usage = node.internal().tenants().usage_of(policy.id).unwrap();
         assert_eq!(
             (usage.requests, usage.cost, usage.delayed, tenant.rate()),
             (2, 1_009, 1, Some(100))
@@ -73,7 +73,7 @@ fn new_connections_remove_idle_allowances_once_a_minute() {
         for (millis, is_kept) in steps {
             clock.advance_ms(millis);
             allowance(&node, &policy(2, 1));
-            assert_eq!(node.tenants().usage_of(idle.id).is_some(), is_kept);
+            assert_eq!(node.internal().tenants().usage_of(idle.id).is_some(), is_kept);
         }
     }
 }
@@ -84,7 +84,7 @@ fn a_survey_finds_the_active_tenants_on_all_pages() {
         let (node, active) = (start(options(&[])).await, [1, 500, 501]);
         node.set_catalog(head(1, 1), (1..=502).map(|it| tenant_record(it, &policy(it, 1))));
         let _watches = active.map(|it| allowance(&node, &policy(it, 1)).open_watch());
-        let facts = node.tenant_facts(None).await.unwrap().into_iter();
+        let facts = node.internal().tenant_facts(None).await.unwrap().into_iter();
         assert_eq!(
             Vec::from_iter(facts.map(|(id, it)| (id.get(), it.load.unwrap().watches))),
             active.map(|it| (it, 1))

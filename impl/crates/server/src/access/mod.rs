@@ -130,7 +130,7 @@ impl Access {
         let (admin, clients) = (("admin", admin), ("clients", clients));
         let (key, demanded) = match rule {
             Rule::Probe => {
-                if self.handle.has_tenants()
+                if self.handle.internal().has_tenants()
                     && !self.claim(rule, None, remote, request).may_see_status()
                 {
                     request.extensions_mut().insert(Terse);
@@ -255,10 +255,13 @@ impl Access {
         // A restored catalog could list any operator for the tenants to come.
         let restores_catalog = rule == Rule::Backup
             && request.method() == Method::POST
-            && self.handle.with_catalog(|it| Some(it.head.lineage.group) == group) == Some(true);
+            && self.handle.internal().with_catalog(|it| Some(it.head.lineage.group) == group)
+                == Some(true);
         let name = proof.client.as_ref().map(ToString::to_string);
         Claim {
-            needs_insider: is_about_tenants || restores_catalog || self.handle.has_tenants(),
+            needs_insider: is_about_tenants
+                || restores_catalog
+                || self.handle.internal().has_tenants(),
             proven,
             rule,
             needs_tls,

@@ -143,7 +143,9 @@ impl Users {
         };
         match found {
             // The default group was lost or rolled back; nobody has disabled authentication.
-            (group, Standing::Off) if self.handle.is_auth_enabled() => (group, Standing::Unknown),
+            (group, Standing::Off) if self.handle.internal().is_auth_enabled() => {
+                (group, Standing::Unknown)
+            }
             found => found,
         }
     }
@@ -174,7 +176,7 @@ impl Users {
 
     /// Whether the catalog's cluster is known to have authentication enabled.
     pub(super) fn is_known_enabled(&self) -> bool {
-        self.handle.is_auth_enabled()
+        self.handle.internal().is_auth_enabled()
     }
 
     /// What the first routed group says that is here and can tell, and which that is.
@@ -196,7 +198,7 @@ impl Users {
     /// groups have moved away. What an operator does here reaches them, as addresses do.
     async fn of_peers(&self, identity: &Identity) -> Standing {
         // A peer that cannot be asked gives the same answer as one without users.
-        let could_ask = self.handle.can_relay().await;
+        let could_ask = self.handle.internal().can_relay().await;
         let are_all_up =
             |it: &NodeStatus| it.peers.iter().all(|it| it.state == PeerState::Connected);
         let were_all_up = self.handle.status().await.as_ref().is_some_and(are_all_up);
@@ -207,7 +209,7 @@ impl Users {
             }
             Err(Unanswered::Rejected(Rejection::NoSuchGroup)) => {
                 let Some(node) = self.handle.status().await else { return Standing::Unknown };
-                let has_asked = could_ask && self.handle.can_relay().await;
+                let has_asked = could_ask && self.handle.internal().can_relay().await;
                 // Nothing is relayed over the legacy header, so waiting for such a peer would never end.
                 let has_legacy_peer = node.peers.iter().any(|it| it.header_version == Some(0));
                 let is_cut_off = !has_asked && !has_legacy_peer;
@@ -358,7 +360,7 @@ impl Users {
 
     /// The operator of this name in the local copy of the catalog.
     pub(super) fn listed(&self, name: &str) -> Option<Operator> {
-        self.handle.with_catalog(|it| it.intent.operators().get(name).cloned())?
+        self.handle.internal().with_catalog(|it| it.intent.operators().get(name).cloned())?
     }
 
     /// Whether the local copy of the catalog lists the caller as an operator. No group is asked.
@@ -432,16 +434,7 @@ impl Users {
             Via::Quorum => self.query(target, bytes, Consistency::Linearizable).await?,
             Via::Disk => self.read_disk(group, bytes).await?,
             Via::Closed(consistency) => {
-                match self
-                    .query(target, Message::Users(bytes.clone()).encode(), consistency)
-                    .await?
-                {
-                    // A member of release 0.3 has responded.
-                    empty if empty.is_empty() && self.is_restoring(group).await => {
-                        self.read_disk(group, bytes).await?
-                    }
-                    answer => answer,
-                }
+                self.query(target, Message::Users(bytes).encode(), consistency).await?
             }
         };
         match kv::decode::<kv::Answer>(&answer) {
@@ -451,12 +444,8 @@ impl Users {
         }
     }
 
-    async fn is_restoring(&self, group: GroupId) -> bool {
-        self.handle.restore_status(group).await.is_some_and(|it| it.is_closed)
-    }
-
     async fn read_disk(&self, group: GroupId, query: Bytes) -> Result<Bytes, Rejection> {
-        timeout(DISK_QUERY_TIMEOUT, self.handle.stored_users(group, query))
+        timeout(DISK_QUERY_TIMEOUT, self.handle.internal().stored_users(group, query))
             .await
             .unwrap_or(Err(UNREADABLE))
     }
@@ -468,7 +457,7 @@ impl Users {
         consistency: Consistency,
     ) -> Result<Bytes, Unanswered> {
         let query = Operation::Query { bytes, consistency };
-        match timeout(QUERY_TIMEOUT, self.handle.send(target, query)).await {
+        match timeout(QUERY_TIMEOUT, self.handle.internal().send(target, query)).await {
             Ok(Outcome::Unavailable(reason)) => Err(Unanswered::Unavailable(reason)),
             Ok(Outcome::Plain(Response::Answered { answer, .. })) => Ok(answer),
             Ok(Outcome::Plain(Response::Rejected(why))) if why != Rejection::DeadlineExceeded => {

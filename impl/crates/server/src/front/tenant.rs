@@ -57,7 +57,7 @@ impl Visited {
         interface: Interface,
         request: &Request<Incoming>,
     ) -> Result<&Binding, Response<Body>> {
-        let _call = self.front.node.begin_call();
+        let _call = self.front.node.internal().begin_call();
         let _memory = self.share.wait(request).map_err(|_| interface.refuse(Refusal::Busy))?;
         let certificate = self.remote.selectors.certificate.as_ref();
         let enter = || async {

@@ -42,7 +42,7 @@ pub(super) struct Head {
     pub(super) number: u64,
     pub(super) hash: B256,
     pub(super) time: u64,
-    /// Stored behind the rest. Release 0.2 cannot read the record then, and does not open the group.
+    /// Stored behind the rest.
     #[serde(skip)]
     pub(super) upgraded: Option<Upgraded>,
 }

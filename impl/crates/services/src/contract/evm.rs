@@ -158,7 +158,8 @@ impl<'a> Evm<'a> {
         self.least_gas(&call, &result, |it| it.is_success() && it.gas().total_gas_spent() == spent)
     }
 
-    pub(super) fn estimate_of_0_2(&self, unsigned: &Unsigned) -> Result<u64, Stop<Refusal>> {
+    /// Only for reads in a log before its upgrade.
+    pub(super) fn estimate_for_success(&self, unsigned: &Unsigned) -> Result<u64, Stop<Refusal>> {
         let call = self.unsigned(unsigned)?;
         let result = self.run(call.clone(), Kind::Call)?.result;
         output(result.clone())?;

@@ -52,7 +52,7 @@ pub enum Refusal {
     /// The block does not exist, or its state is no longer kept. Contains the latest block number.
     #[error(
         "historical state is not available: the latest block is {0}, and earlier state is kept \
-         only for recent blocks (and only if all members run release 0.3 or later); use \"latest\""
+         only for recent blocks; use \"latest\""
     )]
     NotLatest(u64),
     /// The query covers too many blocks or events. Contains the last block that fits within the

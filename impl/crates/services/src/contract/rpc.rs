@@ -88,7 +88,8 @@ pub struct Page {
     pub through: u64,
 }
 
-/// Turns on what release 0.2 lacks. It is refused while a member may run that release.
+/// Turns on recent states, the index of events, empty blocks and the CREATE2 deployer. Members
+/// propose it themselves.
 pub fn upgrade() -> Call<(), Refusal> {
     of(&Request::Upgrade)
 }

@@ -1,5 +1,6 @@
-//! What release 0.2 lacks: recent states, the index of events, empty blocks and the CREATE2
-//! deployer. One entry of the log turns them on, so all before it is executed and stored as it was.
+//! The log entry that turns on recent states, the index of events, empty blocks and the CREATE2
+//! deployer. It precedes the first write of a new group. Stored logs have entries before it, which
+//! are executed and stored without all this.
 
 use super::{
     Account, Address,
@@ -24,6 +25,18 @@ const CONFIRMATIONS: u64 = 32;
 /// Seconds between later ones. Source: Ethereum's slots.
 pub(super) const SLOT_SECONDS: u64 = 12;
 
+pub(super) fn put_deployer(state: &mut dyn StateWrite) -> Result<(), StateMachineError> {
+    let deployer = Chain::latest(state).account(DEPLOYER)?;
+    if deployer.code.is_none() {
+        let code = chain::put_code(state, DEPLOYER_CODE.into());
+        chain::put_values(
+            state,
+            [chain::account(DEPLOYER, Account { nonce: 1, code, ..deployer })],
+        );
+    }
+    Ok(())
+}
+
 /// Stored with the head, from that entry on.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Upgraded {
@@ -40,14 +53,7 @@ impl Upgraded {
         latest: u64,
         state: &mut dyn StateWrite,
     ) -> Result<Self, StateMachineError> {
-        let deployer = Chain::latest(state).account(DEPLOYER)?;
-        if deployer.code.is_none() {
-            let code = chain::put_code(state, DEPLOYER_CODE.into());
-            chain::put_values(
-                state,
-                [chain::account(DEPLOYER, Account { nonce: 1, code, ..deployer })],
-            );
-        }
+        put_deployer(state)?;
         let mut now = before.unwrap_or(Self { indexed_from: latest + 1, empty: (0, 0) });
         now.indexed_from = events::backfill(state, now.indexed_from)?;
         Ok(now)

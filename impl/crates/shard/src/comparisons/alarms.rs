@@ -1,7 +1,7 @@
 //! Raises, words and clears the alarms of a group whose members' states differ.
 
 use crate::{context::Context, raft::rounds::Finding, timers::Millis};
-use roadstead_base::api_types::NamedAlarm;
+use roadstead_base::api_types::Alarm;
 use roadstead_spec::{GroupId, Index, NodeId, corruption::Verdict, raft::Config};
 use roadstead_store::{GroupRecord, Protocol};
 use std::collections::BTreeMap;
@@ -10,10 +10,10 @@ const PAGE: &str = "docs/operate/alarms.md";
 
 /// By the member that they are about, each with the time at which it was raised.
 #[derive(Default)]
-pub(super) struct Alarms(BTreeMap<NodeId, (Millis, NamedAlarm)>);
+pub(super) struct Alarms(BTreeMap<NodeId, (Millis, Alarm)>);
 
 impl Alarms {
-    pub(super) fn list(&self, now: Millis) -> impl Iterator<Item = NamedAlarm> {
+    pub(super) fn list(&self, now: Millis) -> impl Iterator<Item = Alarm> {
         self.0.values().map(move |(since, alarm)| {
             let mut alarm = alarm.clone();
             alarm.seconds = now.since(*since) as f64 / 1000.0;
@@ -109,16 +109,16 @@ impl Alarms {
     ) {
         let before = self.0.get(&member).filter(|(_, alarm)| alarm.outvoted == outvoted);
         if before.is_none() {
-            tracing::error!(%group, %member, "alarm {}: {reason}", NamedAlarm::CORRUPT);
+            tracing::error!(%group, %member, "alarm {}: {reason}", Alarm::CORRUPT);
         }
         let since = before.map_or(ctx.now, |(since, _)| *since);
-        let mut alarm = NamedAlarm::new(NamedAlarm::CORRUPT, member.0);
+        let mut alarm = Alarm::new(Alarm::CORRUPT, member.0);
         (alarm.group, alarm.outvoted, alarm.reason) = (Some(group.get()), outvoted, reason);
         self.0.insert(member, (since, alarm));
     }
 
     fn clear(&mut self, member: NodeId) {
-        if let Some((_, NamedAlarm { kind, group, .. })) = self.0.remove(&member) {
+        if let Some((_, Alarm { kind, group, .. })) = self.0.remove(&member) {
             tracing::info!(group, %member, "alarm {kind} cleared");
         }
     }

@@ -1,14 +1,7 @@
-//! What a shard knows about other nodes: connections, features, identities, liveness and clocks.
+//! What a shard knows about other nodes: connections, identities, liveness and clocks.
 
-use crate::{clocks::Clocks, features::Features, legacy::Links, liveness::Nodes};
-use roadstead_base::{outcome::Outcome, response::Response};
-use roadstead_spec::{
-    GroupId, NodeId,
-    wire::{
-        ExtendedHeader, FEATURE_MEMBERS, StoreId,
-        body::{FEATURE_ROUTING, RelayKind},
-    },
-};
+use crate::{clocks::Clocks, legacy::Links, liveness::Nodes};
+use roadstead_spec::{GroupId, NodeId, wire::StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct PeerNodes {
@@ -22,7 +15,6 @@ pub(crate) struct PeerNodes {
     pub(crate) stores: BTreeMap<NodeId, StoreId>,
     /// Peers that have answered an append of this node.
     pub(crate) counted: BTreeSet<NodeId>,
-    pub(crate) features: Features,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     pub(crate) nodes: Nodes,
@@ -37,7 +29,6 @@ impl PeerNodes {
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),
-            features: Features::default(),
             legacy: Links::default(),
             nodes: Nodes::new(node, boot),
             clocks: Clocks::default(),
@@ -48,31 +39,5 @@ impl PeerNodes {
     /// version 1 alone.
     pub(crate) fn reaches(&self, group: GroupId, peer: NodeId) -> bool {
         self.links.contains(&peer) || self.legacy.carries(group, peer)
-    }
-
-    pub(crate) fn can_relay_to(&self, to: NodeId, kind: RelayKind) -> bool {
-        self.links.contains(&to) && !self.features.may_lack(to, kind.feature())
-    }
-
-    /// Adds the reason code of a peer's `forward_response` to its response.
-    pub(crate) fn outcome_from(
-        &self,
-        peer: NodeId,
-        header: &ExtendedHeader,
-        response: Response,
-    ) -> Outcome {
-        // There the field holds a term.
-        if header.accepted {
-            return response.into();
-        }
-        Outcome::from_peer(
-            response,
-            self.features.has(peer, FEATURE_ROUTING).then_some(header.term),
-        )
-    }
-
-    /// Whether a peer is known not to understand configurations.
-    pub(crate) fn is_too_old(&self, peer: NodeId) -> bool {
-        self.legacy.speaks_legacy(peer) || self.features.lacks(peer, FEATURE_MEMBERS)
     }
 }

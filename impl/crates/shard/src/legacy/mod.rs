@@ -92,7 +92,7 @@ impl Links {
     }
 
     /// A connection that we dialled is up. A ping tells the peer who we are, as only a frame can.
-    pub(super) fn up(&mut self, now: Millis, node: NodeId, peer: NodeId, conn: ConnId) {
+    pub(crate) fn up(&mut self, now: Millis, node: NodeId, peer: NodeId, conn: ConnId) {
         let mut asking = Asking::new(conn);
         asking.ask(now, |out| Asked::encode_ping(Ends::nodes(node, peer), out));
         self.asking.insert(peer, asking);

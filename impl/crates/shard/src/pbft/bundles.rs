@@ -7,7 +7,7 @@ use crate::{
     io::{Operation, ReplyTo, Request},
     timers::Millis,
 };
-use bytes::Bytes;
+use roadstead_base::answer::Answer;
 use roadstead_spec::Index;
 use roadstead_store::{EntryKind, entry::Entry};
 use std::collections::BTreeMap;
@@ -66,7 +66,7 @@ pub(super) struct Answered {
     pub(super) index: Index,
     pub(super) waiter: Waiter,
     pub(super) command: Entry,
-    pub(super) answer: Bytes,
+    pub(super) answer: Answer,
 }
 
 /// What applied entries mean for the pending bundles.
@@ -158,7 +158,7 @@ impl PendingBundles {
         &mut self,
         now: Millis,
         through: Index,
-        answers: Vec<(Index, Bytes)>,
+        answers: Vec<(Index, Answer)>,
     ) -> Applied {
         let mut applied = Applied::default();
         let done = |_: &u64, own: &mut PendingBundle| {

@@ -48,7 +48,7 @@ pub(super) const PART_BYTES: usize = 16 << 10;
 /// The timeout doubles with each fetch in a row that timed out, at most this often. Then a state
 /// transfer is requested too, whatever the others report of their logs.
 const TIMEOUTS_MAX: u32 = 4;
-/// Set in the index of an empty reply that announces a large one. Release 0.3 ignores it.
+/// Set in the index of an empty reply that announces a large one.
 pub(super) const NOTICE: u64 = 1 << 63;
 /// What a fetch counts in the window. Its size is not known before, and need not be: the window
 /// follows the rate at which fetches complete.

@@ -17,12 +17,8 @@ use crate::{
     progress::Progress,
     tail::Tail,
 };
-use bytes::Bytes;
 use roadstead_base::{
-    env::batch_size,
-    outcome,
-    response::{Rejection, Response},
-    restore, signing,
+    answer::Answer, env::batch_size, outcome::Outcome, response::Rejection, restore, signing,
 };
 use roadstead_spec::{
     EntryId, Index, NodeId,
@@ -207,19 +203,19 @@ impl Clients {
         core: &Core,
         tail: &Tail,
         through: EntryId,
-        answers: Vec<(Index, Bytes)>,
+        answers: Vec<(Index, Answer)>,
     ) {
         let mut applied = self.bundles.on_applied(ctx.now, through.index, answers);
-        let receipts = applied.answered.iter_mut().filter(|it| {
-            it.command.kind == EntryKind::Numbered && outcome::is_verbatim(&it.answer)
-        });
-        let receipts = receipts.map(|it| (&it.command.payload[..], &mut it.answer));
+        let receipts =
+            applied.answered.iter_mut().filter(|it| it.command.kind == EntryKind::Numbered);
+        let receipts =
+            receipts.filter_map(|it| Some((&it.command.payload[..], it.answer.as_mut().ok()?)));
         signing::sign_receipts(core.signer.secret(), core.group, receipts);
         for Answered { index, waiter, answer, .. } in applied.answered {
             let entry = tail.range(index, index).into_iter().flatten().next();
             let term = entry.map_or(through.term, |entry| entry.term);
-            let response = Response::Committed { index, term, answer };
-            self.intake.committed(ctx, waiter.reply, waiter.bytes, waiter.since, response);
+            let outcome = Outcome::of_write(EntryId { index, term }, answer);
+            self.intake.committed(ctx, waiter.reply, waiter.bytes, waiter.since, outcome);
         }
         for (number, at) in applied.bundles {
             let id = ReadId { node: core.state.id, boot: ctx.options.boot, number };

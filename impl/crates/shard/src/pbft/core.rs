@@ -14,7 +14,7 @@ use roadstead_spec::{
     trace::{Digest, PbftFact},
     wire::{
         Lane,
-        body::{FEATURE_PBFT_CONTROL, PbftBody, Route},
+        body::{PbftBody, Route},
     },
 };
 use std::sync::Arc;
@@ -115,16 +115,14 @@ impl Core {
         self.params.members().iter().filter(|member| *member != self.state.id)
     }
 
-    /// The connected members that have announced [`FEATURE_PBFT_CONTROL`].
-    pub(super) fn upgraded(&self, ctx: &Context) -> impl Iterator<Item = NodeId> {
-        self.others().filter(|it| {
-            ctx.peers.links.contains(it) && ctx.peers.features.has(*it, FEATURE_PBFT_CONTROL)
-        })
+    /// The other members that are connected.
+    pub(super) fn connected(&self, ctx: &Context) -> impl Iterator<Item = NodeId> {
+        self.others().filter(|it| ctx.peers.links.contains(it))
     }
 
     /// Sends a small frame to those.
-    pub(super) fn multicast_to_upgraded(&self, ctx: &mut Context, body: &PbftBody<'_>) {
-        let members = Vec::from_iter(self.upgraded(ctx));
+    pub(super) fn multicast_control(&self, ctx: &mut Context, body: &PbftBody<'_>) {
+        let members = Vec::from_iter(self.connected(ctx));
         members.into_iter().for_each(|to| self.send(ctx, to, Lane::Control, body));
     }
 

@@ -16,7 +16,7 @@ use roadstead_spec::{
     pbft::Position,
     wire::{
         ENTRY_BYTES_MAX, Lane,
-        body::{Entries, FEATURE_PBFT_CONTROL, Fetch, PbftBody},
+        body::{Entries, Fetch, PbftBody},
     },
 };
 use roadstead_store::entry::Entry;
@@ -142,7 +142,7 @@ impl Job {
             };
             core.send(ctx, self.to, Lane::Control, &PbftBody::Entries(notice));
         }
-        if lane == Lane::Control || !ctx.peers.features.has(self.to, FEATURE_PBFT_CONTROL) {
+        if lane == Lane::Control {
             return core.send(ctx, self.to, lane, &PbftBody::Entries(reply));
         }
         for (number, entries) in packed.chunks(PART_BYTES).enumerate() {

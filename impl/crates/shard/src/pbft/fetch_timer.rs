@@ -61,7 +61,7 @@ impl FetchTimer {
         doublings: u32,
     ) -> bool {
         let earned = self.parts.min(SEGMENT_BYTES / PART_BYTES) as u64;
-        let awaits_pong = !self.has_pong && core.upgraded(ctx).any(|it| it == source);
+        let awaits_pong = !self.has_pong && core.connected(ctx).any(|it| it == source);
         (self.is_announced || awaits_pong) && !ctx.is_overdue(self.since, earned, doublings)
     }
 
@@ -69,7 +69,7 @@ impl FetchTimer {
     /// source cannot bring this about: f + 1 members include a correct one.
     pub(super) fn is_congested(&self, ctx: &Context, core: &Core, doublings: u32) -> bool {
         !self.has_any_pong
-            && core.upgraded(ctx).count() >= core.weak_quorum()
+            && core.connected(ctx).count() >= core.weak_quorum()
             && !ctx.is_overdue(self.since, 0, doublings)
     }
 
@@ -79,7 +79,7 @@ impl FetchTimer {
         if is_due && !self.has_pong && !(self.is_announced && self.has_any_pong) {
             let number = self.ping.map_or_else(|| ctx.number(), |(number, _)| number);
             self.ping = Some((number, ctx.now));
-            core.multicast_to_upgraded(ctx, &PbftBody::Ping(number));
+            core.multicast_control(ctx, &PbftBody::Ping(number));
         }
     }
 }

@@ -8,7 +8,7 @@ use roadstead_spec::{
         Paper, Rules, View,
         transfer::{self, Clock},
     },
-    wire::body::{FEATURE_PBFT_CONTROL, PbftBody, Signature},
+    wire::body::{PbftBody, Signature},
 };
 
 /// Election timeouts for which a checkpoint may be overdue. Each view restarts the wait for one, so
@@ -36,7 +36,6 @@ impl Replica {
     fn check_transfer(&self, ctx: &Context, to: NodeId) -> Result<(), NotPassedOn> {
         let Self { core, peers, .. } = self;
         let is_away = |it: &NodeId| !ctx.peers.links.contains(it) || peers.absent.contains(it);
-        let is_old = |it: &NodeId| ctx.peers.features.lacks(*it, FEATURE_PBFT_CONTROL);
         let has_quorum = core.others().filter(|it| !is_away(it)).count() + 1 >= core.quorum();
         let is_ready = core.votes()
             && self.log.is_open()
@@ -46,8 +45,6 @@ impl Replica {
             && self.leadership.may_begin(self.transfer_clock(ctx));
         if let Some(away) = core.others().filter(is_away).find(|it| *it == to || !has_quorum) {
             Err(NotPassedOn::Away(away))
-        } else if let Some(old) = core.others().find(is_old) {
-            Err(NotPassedOn::TooOld(old))
         } else if ctx.space.is_full_at(to, ctx.now) {
             Err(NotPassedOn::Stops(to))
         } else if is_ready {
@@ -70,7 +67,7 @@ impl Replica {
             && self.leadership.is_new(&core.params, core.view(), view, target)
             && core.signer.has_signed(Paper::primary(&core.params, view), &statement, &signature)
         {
-            core.multicast_to_upgraded(ctx, &PbftBody::Transfer { view, target, signature });
+            core.multicast_control(ctx, &PbftBody::Transfer { view, target, signature });
             let (clock, owes_checkpoint) = (self.transfer_clock(ctx), self.owes_checkpoint(ctx));
             self.leadership.on_request(&core.state, (view, target), clock, owes_checkpoint);
         }

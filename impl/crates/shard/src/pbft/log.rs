@@ -180,13 +180,6 @@ impl Log {
         ticket.0 > SAVES
     }
 
-    /// See [`Record::bars_0_2`].
-    pub(super) fn bar_0_2(&mut self, ctx: &mut Context) {
-        if !std::mem::replace(&mut self.record.bars_0_2, true) {
-            self.save_record(ctx);
-        }
-    }
-
     /// Takes the store's mark of lost data away. The new key must have been submitted before.
     pub(super) fn unfence(&mut self, ctx: &mut Context, hard: HardState) {
         self.hard = hard;
@@ -258,9 +251,6 @@ impl Log {
         epoch: u64,
     ) {
         self.push(entries, ends, epoch);
-        if self.change.is_some() {
-            self.bar_0_2(ctx);
-        }
         self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
         self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
     }

@@ -24,15 +24,14 @@ use roadstead_spec::{
     trace::{EpochFact, PbftFact},
     wire::{
         ExtendedHeader, WireError,
-        body::{Consistency, FEATURE_EPOCHS, PbftBody, Standing},
+        body::{Consistency, PbftBody, Standing},
     },
 };
 use roadstead_store::entry::Entry;
 
 impl Member for Replica {
     fn request(&mut self, ctx: &mut Context, _: Origin, request: Request) {
-        let too_new = || self.clients.intake.too_new(ctx, &request, self.core.others());
-        if let Some(rejection) = self.without_vote(&request).or_else(|| too_new().map(Into::into)) {
+        if let Some(rejection) = self.without_vote(&request) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
         let (is_cut_off, is_congested) = (self.epoch.timer.is_cut_off, self.outbox.is_congested());
@@ -457,12 +456,9 @@ impl Member for Replica {
 }
 
 impl Replica {
-    /// Its epoch, and whether all members execute requests that share a signature.
-    pub(crate) fn for_clients(&self, ctx: &Context) -> (u64, bool) {
-        (
-            self.core.epoch().number,
-            self.core.others().all(|it| ctx.peers.features.has(it, FEATURE_EPOCHS)),
-        )
+    /// Its epoch, and that requests may share a signature, which clients of release 0.4 ask.
+    pub(crate) fn for_clients(&self) -> (u64, bool) {
+        (self.core.epoch().number, true)
     }
 
     /// Why a node that does not vote refuses a request. A member that is only behind queues it.

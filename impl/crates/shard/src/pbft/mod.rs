@@ -34,7 +34,6 @@ mod read_index;
 mod receive;
 mod record;
 mod reminders;
-#[doc(hidden)]
 pub mod restored;
 mod send;
 pub mod signer;

@@ -31,7 +31,7 @@ pub(super) struct Round {
 pub(super) fn is_used(ctx: &Context, core: &Core) -> bool {
     let with_space = core.others().filter(|it| !ctx.space.is_full_at(*it, ctx.now));
     (ctx.space.is_short() || with_space.count() + 1 < core.quorum())
-        && core.upgraded(ctx).count() + 1 >= core.quorum()
+        && core.connected(ctx).count() + 1 >= core.quorum()
 }
 
 pub(super) fn respond(ctx: &mut Context, core: &Core, to: NodeId, nonce: [u64; 2]) {
@@ -71,7 +71,7 @@ impl Round {
         if self.sent.is_none_or(|at| ctx.now.since(at) >= timeout_ms(ctx) / 2) {
             self.sent = Some(ctx.now);
             self.record(core.state.id, read::reported(&core.state));
-            core.multicast_to_upgraded(ctx, &PbftBody::ReadIndex { nonce: self.nonce });
+            core.multicast_control(ctx, &PbftBody::ReadIndex { nonce: self.nonce });
         }
     }
 }

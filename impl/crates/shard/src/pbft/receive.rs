@@ -26,7 +26,7 @@ use roadstead_spec::{
     },
     wire::{
         BodyError, Lane,
-        body::{FEATURE_PBFT_CONTROL, PbftBody, Proposal, Signed, Standing, StateTransfer},
+        body::{PbftBody, Proposal, Signed, Standing, StateTransfer},
     },
 };
 use roadstead_store::{Backlog, entry::Entry, space::Room};
@@ -147,9 +147,6 @@ impl Replica {
                     catch_up.on_reply(ctx, core, &self.peers, (from, &reply), unpack(&packed)?);
                 }
             }
-            // The sender has been downgraded since.
-            PbftBody::Ping(_) | PbftBody::ReadIndex { .. }
-                if !ctx.peers.features.has(from, FEATURE_PBFT_CONTROL) => {}
             PbftBody::Ping(number) => core.send(ctx, from, Lane::Control, &PbftBody::Pong(number)),
             PbftBody::Pong(number) => self.epoch.catch_up.on_pong(&self.peers, from, number),
             PbftBody::ReadIndex { nonce } => read_index::respond(ctx, core, from, nonce),

@@ -9,7 +9,7 @@ use roadstead_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Stands before a record that release 0.2 must not read: no number is encoded so.
+/// Releases 0.3 and 0.4 stored this before some records. No number is encoded so.
 const BAR: [u8; 11] = [0xff; 11];
 
 /// Stored as the group's own record ([`roadstead_store::Write::Keep`]).
@@ -29,7 +29,7 @@ pub(super) struct Record {
     /// At most one equivocation of each member. Stored behind the rest, where older records end.
     #[serde(skip)]
     pub(super) evidence: Vec<[Proposal; 2]>,
-    /// The newest COMMITs of a quorum. Stored behind the evidence, where release 0.2 stops reading.
+    /// The newest COMMITs of a quorum. Stored behind the evidence.
     #[serde(skip)]
     pub(super) commits: Option<(Certificate, Vec<Vote>)>,
     /// The last change of the members that was committed. A member that signs the end must not let
@@ -39,9 +39,6 @@ pub(super) struct Record {
     /// Where the log of epoch 0 begins: behind the state of an offline restore, or else at zero.
     #[serde(skip)]
     pub(super) base: Position,
-    /// Release 0.2 would sign as a founder, with the node's key, and must not open the group.
-    #[serde(skip)]
-    pub(super) bars_0_2: bool,
 }
 
 /// Consecutive entries that the log does not have any more.
@@ -55,20 +52,22 @@ pub(super) struct Truncated {
 
 impl Record {
     pub(super) fn to_bytes(&self) -> Bytes {
-        let bar = if self.bars_0_2 { BAR.to_vec() } else { Vec::new() };
         // Numbers and bytes always encode.
-        postcard::to_extend(&(self, &self.evidence, &self.commits, self.ended, self.base), bar)
-            .unwrap_or_default()
-            .into()
+        postcard::to_extend(
+            &(self, &self.evidence, &self.commits, self.ended, self.base),
+            Vec::new(),
+        )
+        .unwrap_or_default()
+        .into()
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
-        let barred = bytes.strip_prefix(&BAR);
-        let read = postcard::take_from_bytes(barred.unwrap_or(bytes)).and_then(|(record, rest)| {
+        let bytes = bytes.strip_prefix(&BAR).unwrap_or(bytes);
+        let read = postcard::take_from_bytes(bytes).and_then(|(record, rest)| {
             let (evidence, rest) = take_or_default(rest)?;
             let ((commits, ended), rest) = take_or_default(rest)?;
             let (base, _) = take_or_default(rest)?;
-            Ok(Self { evidence, commits, ended, base, bars_0_2: barred.is_some(), ..record })
+            Ok(Self { evidence, commits, ended, base, ..record })
         });
         read.map_err(|error| {
             format!(

@@ -68,7 +68,7 @@ impl Replica {
         let (core, absent) = (&self.core, &self.peers.absent);
         let backups =
             core.others().filter(|it| ctx.peers.links.contains(it) && !absent.contains(it));
-        let backups = backups.filter(|it| !ctx.may_be_full(*it));
+        let backups = backups.filter(|it| !ctx.space.is_full_at(*it, ctx.now));
         let resigns = backups.count() >= core.quorum() && core.leads() && core.votes();
         if resigns {
             self.step(ctx, Event::Impatient, &NO_PAYLOAD);

@@ -134,7 +134,7 @@ impl StateSender {
         }
     }
 
-    /// A member has committed through `index`. Release 0.3 does not acknowledge the last chunk.
+    /// A member has committed through `index`. The last acknowledgement may have been lost.
     pub(super) fn on_committed(
         &mut self,
         ctx: &mut Context,
@@ -193,7 +193,7 @@ impl StateSender {
         self.pump(ctx, core);
     }
 
-    /// The connection to `peer` broke. Release 0.3 would not respond to a probe.
+    /// The connection to `peer` broke.
     pub(super) fn on_disconnect(&mut self, ctx: &mut Context, peer: NodeId) {
         let streams = self.0.iter_mut().filter(|it| it.to == peer).flat_map(|it| &mut it.stream);
         for stream in streams {

@@ -224,9 +224,10 @@ fn a_command_is_answered_or_comes_back() {
         pending.on_applied(Millis(0), Index(6), vec![]).bundles.is_empty(),
         "the first one is not whole"
     );
-    let answers = vec![(Index(6), Bytes::from("a")), (Index(7), Bytes::from("b"))];
+    let answers = vec![(Index(6), Ok("a".into())), (Index(7), Ok("b".into()))];
     let applied = pending.on_applied(Millis(0), Index(9), answers);
-    let answered: Vec<_> = applied.answered.iter().map(|it| (it.index, &it.answer[..])).collect();
+    let answered: Vec<_> =
+        applied.answered.iter().map(|it| (it.index, &it.answer.as_ref().unwrap()[..])).collect();
     assert_eq!(answered, [(Index(6), &b"a"[..]), (Index(7), &b"b"[..])]);
     assert_eq!(applied.bundles, [(1, Index(5)), (2, Index(8))]);
     let [skipped] = &applied.skipped[..] else { panic!("one was passed over") };
@@ -250,7 +251,7 @@ fn a_bundle_that_never_reaches_the_log_comes_back() {
         pending.on_applied(Millis(0), Index(4), vec![]).skipped.is_empty(),
         "the log may be cut"
     );
-    let applied = pending.on_applied(Millis(0), Index(6), vec![(Index(6), Bytes::new())]);
+    let applied = pending.on_applied(Millis(0), Index(6), vec![(Index(6), Ok(Bytes::new()))]);
     assert_eq!((applied.answered.len(), applied.skipped.len(), pending.len()), (1, 2, 3));
 }
 
@@ -283,7 +284,7 @@ fn votes_of_each_member_are_bounded() {
     assert_eq!(kept.prepares(Certificate { view: Term(1), at: at(999, 2) }).len(), 1);
 }
 
-/// Goal: these records stay readable, and release 0.2 reads one exactly while it may.
+/// Goal: these records stay readable.
 #[test]
 fn the_records_of_a_member_are_part_of_the_format() {
     use super::{epochs::Membership, record::Record};
@@ -294,11 +295,11 @@ fn the_records_of_a_member_are_part_of_the_format() {
         ended: Some(at(5, 1)),
         ..Record::default()
     };
-    for bars_0_2 in [false, true] {
-        let record = Record { bars_0_2, ..record.clone() };
-        assert_eq!(Record::from_bytes(&record.to_bytes()).as_ref(), Ok(&record));
-        let as_in_0_2 = postcard::from_bytes::<(Record, Vec<u8>)>(&record.to_bytes());
-        assert_eq!(as_in_0_2.is_err(), bars_0_2);
+    for prefix in [&[][..], &[0xff; 11]] {
+        assert_eq!(
+            Record::from_bytes(&[prefix, &record.to_bytes()].concat()).as_ref(),
+            Ok(&record)
+        );
     }
     let seats = Vec::from_iter((1..=4).flat_map(|node| [node; 33]));
     let founding = [&[1, 14, 1, 1, 2][..], b"kv", &[0; 32], &[4], &seats].concat();

@@ -9,10 +9,7 @@ use super::{
     batcher::BundleId,
     core::Core,
 };
-use crate::{
-    context::{Context, PeerNodes},
-    timers::Millis,
-};
+use crate::{context::Context, timers::Millis};
 use bytes::Bytes;
 use roadstead_base::state_machine::{Expiry, Timed};
 use roadstead_spec::{
@@ -21,7 +18,7 @@ use roadstead_spec::{
     pbft::time::{self, Duty},
     wire::{
         Lane,
-        body::{FEATURE_EPOCHS, Numbered, PbftBody},
+        body::{Numbered, PbftBody},
     },
 };
 use roadstead_store::{EntryKind, entry::Entry};
@@ -41,11 +38,6 @@ pub(super) fn command(entry: &Entry) -> &[u8] {
 
 pub(super) fn is_confirmation(bundle: &[Entry]) -> bool {
     bundle.first().and_then(header).is_some_and(|it| (it.boot, it.number) == CONFIRMATION)
-}
-
-/// Release 0.2 neither confirms nor asks for it. No group with such a member has changed.
-fn is_old(nodes: &PeerNodes, core: &Core, node: NodeId) -> bool {
-    core.epoch().number == 0 && nodes.features.lacks(node, FEATURE_EPOCHS)
 }
 
 /// The group's time, in seconds since 1970.
@@ -88,7 +80,6 @@ pub(super) fn accepts(ctx: &Context, core: &Core, duty: Duty, entries: &[Entry])
     }
     let members = core.params.members().len();
     executed.iter().all(|it| time::has_expired(members, signers[it].len()))
-        || is_old(&ctx.peers, core, core.primary())
 }
 
 #[derive(Debug)]
@@ -114,7 +105,7 @@ impl Expiries {
             return Some(command);
         } else if core.leads() {
             self.own.push((ctx.now, expiries));
-        } else if core.votes() && ctx.peers.features.has(core.primary(), FEATURE_EPOCHS) {
+        } else if core.votes() {
             let commands = [(EntryKind::Command, command)];
             let packed = pack(&bundle(&core.signer, core.state.id, CONFIRMATION, commands));
             core.send(
@@ -155,12 +146,6 @@ impl Expiries {
         self.confirmations.retain(|it| ctx.now.since(it.since) < 2 * RETRY_MS);
         let Timed { expire, .. } = core.timed.filter(|_| !self.own.is_empty())?;
         let members = core.params.members().len();
-        // With too few upgraded backups, those of release 0.2 make the quorum.
-        let upgraded = core
-            .others()
-            .filter(|it| ctx.peers.links.contains(it) && !is_old(&ctx.peers, core, *it));
-        let is_alone = !time::has_expired(members, 1 + upgraded.count())
-            && core.others().any(|it| is_old(&ctx.peers, core, it));
         self.own.iter_mut().find_map(|(_, own)| {
             let mut used = BTreeSet::new();
             let is_confirmed = |expiry: &mut Expiry| {
@@ -171,7 +156,7 @@ impl Expiries {
                 used.extend(
                     places.into_values().take(core.weak_quorum() - 1).filter(|_| has_expired),
                 );
-                has_expired || is_alone
+                has_expired
             };
             let confirmed = Vec::from_iter(own.extract_if(.., is_confirmed));
             let bundles = used.into_iter().flat_map(|it| self.confirmations[it].bundle.clone());

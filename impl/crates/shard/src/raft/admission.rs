@@ -20,7 +20,7 @@ use roadstead_base::{
 use roadstead_spec::{
     Index, NodeId,
     wire::{
-        FEATURE_NUMBERS, Lane,
+        Lane,
         body::{Consistency, Forward, RelayKind},
     },
 };
@@ -57,19 +57,14 @@ impl Admission<'_> {
         if let Some(rejection) = unavailable {
             return intake.reject(ctx, request.reply, rejection);
         }
-        let invalid = intake
-            .invalid(ctx, &request)
-            .or_else(|| intake.too_new(ctx, &request, core.config().members()));
-        let is_old = |member| {
-            ctx.peers.legacy.speaks_legacy(member)
-                || ctx.peers.features.may_lack(member, FEATURE_NUMBERS)
-        };
+        let invalid = intake.invalid(ctx, &request);
+        let is_legacy = |member| ctx.peers.legacy.speaks_legacy(member);
         let is_about_itself = is_stale && origin == Origin::Node;
         // A follower with a full disk appends nothing, so it would never reach a read index.
         let is_full = !is_stale && ctx.space.room() == Room::Full && !core.leads();
         let rejection = match &request.operation {
             _ if invalid.is_some() => invalid,
-            Operation::Numbered(_) if core.config().voters().any(is_old) => {
+            Operation::Numbered(_) if core.config().voters().any(is_legacy) => {
                 Some(Rejection::Unnumbered)
             }
             // A state that is empty or old has no users yet, and would let everybody watch.
@@ -134,7 +129,7 @@ fn is_cut_off(peers: &PeerNodes, core: &Core) -> bool {
 pub(super) fn reader(ctx: &Context, core: &Core, histories: &Histories) -> Option<NodeId> {
     histories
         .trusted_leader(ctx, core)
-        .filter(|leader| !core.leads() && ctx.peers.can_relay_to(*leader, RelayKind::Own))
+        .filter(|leader| !core.leads() && ctx.peers.links.contains(leader))
 }
 
 /// Relays a read of this process to the leader. Others can go there themselves.

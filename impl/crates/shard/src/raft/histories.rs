@@ -8,10 +8,10 @@ use crate::{
     legacy,
 };
 use roadstead_spec::{
-    GroupId, Index, NodeId, Term,
+    Index, NodeId, Term,
     history::{Check, History, Opening, Peer, Rank, Summary, Trust, Verdict},
     raft::Message,
-    wire::{FEATURE_HISTORY, Lane, body::FEATURE_REJOIN},
+    wire::Lane,
 };
 use roadstead_store::{Entry, EntryKind};
 
@@ -26,8 +26,9 @@ pub(super) struct Histories {
 }
 
 fn peer(peers: &PeerNodes, id: NodeId) -> Peer {
-    let sends_history = peers.features.has(id, FEATURE_HISTORY);
-    Peer { id, boot: peers.boots.get(&id).copied(), sends_history }
+    let boot = peers.boots.get(&id).copied();
+    // Only a hello has a boot number, and NuRaft's header has none.
+    Peer { id, boot, sends_history: boot.is_some() && !peers.legacy.speaks_legacy(id) }
 }
 
 impl Histories {
@@ -48,14 +49,10 @@ impl Histories {
         to: NodeId,
         message: &Message,
     ) -> Option<Summary> {
-        if !peers.features.has(to, FEATURE_HISTORY) {
+        if peers.legacy.speaks_legacy(to) {
             return None;
         }
-        let mut summary = self.trust.own.summary_with(&core.params, &core.state, to, message)?;
-        if core.group == GroupId::DEFAULT && !peers.features.has(to, FEATURE_REJOIN) {
-            summary.history.hide_detached_lineage();
-        }
-        Some(summary)
+        self.trust.own.summary_with(&core.params, &core.state, to, message)
     }
 
     /// See [`Trust::check`]. A sender with another history gets this member's summary.

@@ -20,7 +20,7 @@ use roadstead_spec::{
     balance::preference,
     priority::{Candidate, successor},
     raft::{Event, Flow},
-    wire::{ExtendedHeader, FEATURE_TRANSFER, Lane, body::NotTaken},
+    wire::{ExtendedHeader, Lane, body::NotTaken},
 };
 use roadstead_store::prefix::Local;
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -116,8 +116,11 @@ pub enum NotPassedOn {
          choose another member"
     )]
     Away(NodeId),
-    /// The node runs a release that does not support leadership transfer.
-    #[error("node {0} runs a release that does not support leadership transfer; upgrade it")]
+    /// The node speaks only NuRaft's header, which has no leadership transfer.
+    #[error(
+        "node {0} speaks only the legacy header, which has no leadership transfer; set `header = \
+         \"auto\"` on it and on the leader"
+    )]
     TooOld(NodeId),
     /// The node is shutting down, or its disk is slow or full.
     #[error("node {0} is stopping, or its disk is slow or full; choose another member")]
@@ -223,7 +226,7 @@ fn transfer_to(ctx: &Context, core: &Core, to: NodeId) -> Result<Option<Event>, 
         _ if to == ctx.options.node => Ok(None),
         _ if core.offers.of(&ctx.leadership, to).priority == 0 => Err(NotPassedOn::NoMember(to)),
         _ if !ctx.peers.reaches(core.group, to) => Err(NotPassedOn::Away(to)),
-        _ if !ctx.peers.features.has(to, FEATURE_TRANSFER) => Err(NotPassedOn::TooOld(to)),
+        _ if ctx.peers.legacy.speaks_legacy(to) => Err(NotPassedOn::TooOld(to)),
         _ if ctx.leadership.targets.stops(ctx.now, to) => Err(NotPassedOn::Stops(to)),
         _ => Ok(Some(transfer(core, to))),
     }
@@ -292,7 +295,6 @@ fn lag(core: &Core, peer: NodeId) -> Option<u64> {
 
 fn may_lead(ctx: &Context, peer: NodeId) -> bool {
     ctx.peers.links.contains(&peer)
-        && ctx.peers.features.has(peer, FEATURE_TRANSFER)
         && !ctx.leadership.targets.stops(ctx.now, peer)
         && !ctx.space.is_short_at(peer, ctx.now)
 }

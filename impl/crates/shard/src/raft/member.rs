@@ -14,9 +14,8 @@ use crate::{
     tail::Tail,
     ticks::Activity,
 };
-use bytes::Bytes;
 use roadstead_applier::Outcome;
-use roadstead_base::{api_types::GroupStatus, frame::Frame, response::Rejection};
+use roadstead_base::{answer::Answer, api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
     EntryId, Index, NodeId, lease,
     outbox::Ticket,
@@ -448,7 +447,7 @@ impl Replica {
         }
     }
 
-    fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Bytes)>) {
+    fn applied(&mut self, ctx: &mut Context, through: EntryId, answers: Vec<(Index, Answer)>) {
         self.apply.done(ctx, through);
         if ctx.reports.tells_applied {
             ctx.out.applied.push((self.core.group, through.index));

@@ -20,8 +20,8 @@ use roadstead_spec::{
     invitation::{self, Referral, Sender},
     raft::{Event, Goal, Message, Paper, Params, Part, Role, Roster, Rules, State, Unchanged},
     wire::{
-        FEATURE_MEMBERS, Lane, StoreId,
-        body::{FEATURE_DISCOVERY, FEATURE_REJOIN, Invitation, Members, Route},
+        Lane, StoreId,
+        body::{Invitation, Members, Route},
     },
 };
 use roadstead_store::GroupRecord;
@@ -68,10 +68,10 @@ pub enum NotChanged {
          (library: `Handle::set_address`)"
     )]
     NoAddress(NodeId),
-    /// The node's release cannot read membership changes, or other entries that the log may hold.
+    /// The node speaks only NuRaft's header, which cannot carry membership changes.
     #[error(
-        "node {0} uses a release or a protocol `header` that is too old for this change; upgrade \
-         it"
+        "node {0} speaks only the legacy header, which cannot carry this change; set `header = \
+         \"auto\"` on it and on the leader"
     )]
     TooOld(NodeId),
     /// The group has a quorum, so recovery is not needed.
@@ -102,7 +102,7 @@ impl Context {
             Members::InviteToEpoch(_) => Lane::Bulk,
             _ => Lane::Control,
         };
-        if self.peers.links.contains(&route.to) && !self.peers.is_too_old(route.to) {
+        if self.peers.links.contains(&route.to) {
             encoded(message.encode(route, self.frames.to(route.to, lane)));
         }
     }
@@ -230,17 +230,7 @@ impl Membership {
             return Err(Unchanged::NotNow.into());
         }
         let first = core.config().towards(goal).map_err(Unchanged::Bad)?;
-        // One that has not been heard since this node's start may be removed: it may be lost.
-        let stays = |id| goal.voters.contains(id) || goal.learners.contains(id);
-        let is_old = |id| {
-            ctx.peers.is_too_old(id)
-                || (stays(id) && ctx.peers.features.may_lack(id, FEATURE_MEMBERS))
-        };
-        if let Some(old) = first.members().find(|member| is_old(*member)) {
-            return Err(NotChanged::TooOld(old));
-        }
-        let members = Vec::from_iter(core.config().members());
-        if let Some(old) = first.members().find(|id| ctx.peers.features.bars(*id, &members)) {
+        if let Some(old) = first.members().find(|it| ctx.peers.legacy.speaks_legacy(*it)) {
             return Err(NotChanged::TooOld(old));
         }
         let mut joiners = first.members().filter(|id| core.config().part(*id).is_none());
@@ -357,17 +347,8 @@ impl Membership {
     ) {
         let mut pause = ctx.election_ms();
         if core.has_founders() {
-            if !ctx.peers.features.has(peer, FEATURE_REJOIN) {
-                return;
-            }
             pause *= FOUNDER_TIMEOUTS;
             self.invited.entry(peer).or_insert(ctx.now);
-        } else {
-            // Its release was unknown if it was added before its first start.
-            let others = Vec::from_iter(core.config().members().filter(|id| *id != peer));
-            if ctx.peers.features.bars(peer, &others) {
-                return ctx.peers.features.report_too_old(core.group, peer);
-            }
         }
         let is_due = self.invited.get(&peer).is_none_or(|last| ctx.now.since(*last) >= pause);
         if is_due && let Some(floor) = invitation::floor(&core.params, &core.state, peer) {
@@ -425,16 +406,14 @@ fn sender(peers: &PeerNodes, id: NodeId) -> Sender {
 /// A peer hears no leader. It may have been removed, or have missed that the leader was added.
 pub(super) fn answer_leaderless(ctx: &mut Context, core: &Core, peer: NodeId, out_since: OutSince) {
     tell_if_out(ctx, core, peer, out_since);
-    if let Some(leader) = invitation::refer(&core.params, &core.state, peer)
-        && ctx.peers.features.has(peer, FEATURE_DISCOVERY)
-    {
+    if let Some(leader) = invitation::refer(&core.params, &core.state, peer) {
         ctx.send_members(&core.route(peer), &Members::Leader(leader));
     }
 }
 
-/// Whether a peer's release can read the group's log.
+/// Whether a peer's header can carry the group's log.
 fn is_compatible(ctx: &Context, core: &Core, peer: NodeId) -> bool {
-    core.has_founders() || !ctx.peers.is_too_old(peer)
+    core.has_founders() || !ctx.peers.legacy.speaks_legacy(peer)
 }
 
 /// [`invitation::removal`] or [`invitation::absence`].

@@ -202,9 +202,8 @@ impl Replica {
     }
 
     fn sender(&mut self) -> Sender<'_> {
-        let Self { replication, copies, core, log, histories, intake, .. } = self;
-        let classifier = &intake.classifier;
-        Sender { replication, copies, core, tail: &log.tail, histories, classifier }
+        let Self { replication, copies, core, log, histories, .. } = self;
+        Sender { replication, copies, core, tail: &log.tail, histories }
     }
 
     fn pump_snapshots(&mut self, ctx: &mut Context) {

@@ -9,7 +9,7 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     priority::{Backoff, Candidate},
     reach::Reach,
-    wire::body::{FEATURE_QUIET, FEATURE_REACH, Members, Route},
+    wire::body::{Members, Route},
 };
 use std::cmp::Reverse;
 
@@ -42,9 +42,7 @@ impl Shard {
     /// Once per tick. Nobody acknowledges a report, so it is repeated with each election timeout.
     pub(super) fn report_links(&mut self) {
         let ctx = &mut self.ctx;
-        let is_heard = |peer: &NodeId| {
-            ctx.peers.nodes.liveness.is_up(*peer) || ctx.peers.features.lacks(*peer, FEATURE_QUIET)
-        };
+        let is_heard = |peer: &NodeId| ctx.peers.nodes.liveness.is_up(*peer);
         let heard = ctx.peers.links.iter().copied().filter(is_heard).collect();
         let has_changed = ctx.peers.nodes.topology.reach.observe(heard);
         ctx.peers.nodes.topology.ticks += 1;
@@ -54,12 +52,8 @@ impl Shard {
         }
         let (from, group, incarnation) = (ctx.options.node, GroupId::DEFAULT, Incarnation(0));
         for to in ctx.peers.links.clone() {
-            if ctx.peers.features.has(to, FEATURE_REACH) {
-                let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
-                ctx.send_members(&Route { from, to, group, incarnation }, &report);
-            } else {
-                ctx.peers.nodes.topology.reach.forget(to);
-            }
+            let report = Members::Reach(ctx.peers.nodes.topology.reach.report(to));
+            ctx.send_members(&Route { from, to, group, incarnation }, &report);
         }
         if is_due {
             ctx.peers.nodes.topology.ticks = 0;

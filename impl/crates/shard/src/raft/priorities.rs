@@ -20,7 +20,7 @@ use roadstead_spec::{
     GroupId, NodeId, Term,
     priority::{self, Backoff, DEFAULT, Offer, Priorities},
     raft::{Role, State},
-    wire::body::{FEATURE_DISCOVERY, FEATURE_QUIET, Members},
+    wire::body::Members,
 };
 use std::collections::BTreeMap;
 
@@ -229,7 +229,7 @@ impl Replica {
         let (state, priority) =
             (&self.core.state, ctx.leadership.priorities.own.of(self.core.group));
         let leader = state.leader().filter(|leader| *leader != state.id)?;
-        if !ctx.peers.features.has(leader, FEATURE_DISCOVERY) {
+        if ctx.peers.legacy.speaks_legacy(leader) {
             return None;
         }
         if priority == DEFAULT {
@@ -271,7 +271,7 @@ impl Replica {
         }
         let is_steady = |peer: NodeId| {
             // A process that hangs stays connected for a while.
-            (ctx.peers.nodes.liveness.is_up(peer) || ctx.peers.features.lacks(peer, FEATURE_QUIET))
+            ctx.peers.nodes.liveness.is_up(peer)
                 && self.membership.runs_at(&ctx.peers, core, peer)
                 && has_listened(ctx.leadership.targets.connected_at(peer))
                 && (own == 0 || settled_at(ctx, peer) <= ctx.now)

@@ -7,9 +7,8 @@ use crate::{
     io::{ReplyTo, Request},
     timers::Millis,
 };
-use bytes::Bytes;
-use roadstead_base::response::Response;
-use roadstead_spec::{Index, Term};
+use roadstead_base::{answer::Answer, outcome::Outcome};
+use roadstead_spec::{EntryId, Index, Term};
 use roadstead_store::entry::Entry;
 use std::collections::VecDeque;
 
@@ -57,15 +56,15 @@ impl Proposals {
         ctx: &mut Context,
         core: &Core,
         intake: &mut Intake,
-        mut answers: Vec<(Index, Bytes)>,
+        mut answers: Vec<(Index, Answer)>,
     ) -> Option<Index> {
         let mut forwarded = None;
         for (index, answer) in answers.drain(..) {
             while self.0.pop_front_if(|write| write.index < index).is_some() {}
             let Some(write) = self.0.pop_front_if(|write| write.index == index) else { continue };
             let term = core.term_at(index).unwrap_or(core.state.hard.term);
-            let response = Response::Committed { index, term, answer };
-            intake.committed(ctx, write.reply, write.bytes, write.since, response);
+            let outcome = Outcome::of_write(EntryId { index, term }, answer);
+            intake.committed(ctx, write.reply, write.bytes, write.since, outcome);
             if matches!(write.reply, ReplyTo::Peer { .. }) {
                 forwarded = Some(index);
             }

@@ -16,7 +16,6 @@ use super::{
     records, space,
 };
 use crate::{
-    classifier::Classifier,
     context::{Context, encoded},
     inflights::Inflights,
     io::{LogRead, ReadFor},
@@ -31,8 +30,8 @@ use roadstead_spec::{
     raft::{Flow, Message, Round, Slice},
     trace::{Content, Fact},
     wire::{
-        BODY_OVERHEAD_BYTES_MAX, FEATURE_NUMBERS, FRAME_BYTES_MAX, Lane, Limits,
-        body::{EntryKind, Numbered, PAYLOAD_HEADER_BYTES, encode_raft_with},
+        BODY_OVERHEAD_BYTES_MAX, FRAME_BYTES_MAX, Lane, Limits,
+        body::{EntryKind, PAYLOAD_HEADER_BYTES, encode_raft_with},
     },
 };
 use roadstead_store::entry::Entry;
@@ -209,15 +208,12 @@ pub(super) struct Sender<'a> {
     pub(super) core: &'a Core,
     pub(super) tail: &'a Tail,
     pub(super) histories: &'a Histories,
-    pub(super) classifier: &'a Classifier,
 }
 
 impl Sender<'_> {
     /// Sends a message that has waited for the write `after`, or queues it, or drops it.
     pub(super) fn send(&mut self, ctx: &mut Context, to: NodeId, message: Message, after: Ticket) {
         let is_dropped = match &message {
-            // Release 0.1 would close the connection, which all groups share.
-            Message::Recovery { .. } => ctx.peers.features.lacks(to, FEATURE_NUMBERS),
             Message::AppendEntries { slice, .. } => space::would_drop(ctx, self.tail, to, slice),
             _ => legacy::is_orphan(&message),
         };
@@ -445,18 +441,6 @@ impl Sender<'_> {
         append: Waiting,
         entries: impl Iterator<Item = &'e Entry> + Clone,
     ) {
-        // Admission only knows the releases of members that were met. This one would skip the command,
-        // and diverge.
-        let missing = ctx.peers.features.missing_for_log(to);
-        if missing != 0
-            && entries
-                .clone()
-                .take(append.slice.entries() as usize)
-                .any(|it| self.required_features(it) & missing != 0)
-        {
-            ctx.peers.features.report_too_old(self.core.group, to);
-            return append.note_dropped(ctx, self.core, to);
-        }
         let Waiting { term, mut slice, commit, round, after } = append;
         let room = FRAME_BYTES_MAX - BODY_OVERHEAD_BYTES_MAX;
         let bytes_max = ctx.options.limits.max_frame_bytes.min(room as usize);
@@ -485,15 +469,6 @@ impl Sender<'_> {
             entries.by_ref().take(fitting).for_each(drop);
             slice = later;
         }
-    }
-
-    fn required_features(&self, entry: &Entry) -> u64 {
-        let command = match entry.kind {
-            EntryKind::Command => Some(&entry.payload[..]),
-            EntryKind::Numbered => Numbered::from_bytes(&entry.payload).ok().map(|it| it.command),
-            _ => None,
-        };
-        command.map_or(0, |it| self.classifier.required_features(it))
     }
 
     /// Writes a frame, with the header that the connection to the peer speaks.

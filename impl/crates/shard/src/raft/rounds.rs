@@ -3,7 +3,7 @@
 use super::{core::Core, histories::Histories, membership::Membership};
 use crate::{
     comparisons::{outvoted, pause},
-    context::{Context, PeerNodes, encoded},
+    context::{Context, encoded},
     progress::Progress,
     timers::Millis,
 };
@@ -12,7 +12,7 @@ use roadstead_spec::{
     Index, NodeId,
     corruption::{self, Verdict},
     wire::{
-        FEATURE_DIGESTS, Lane,
+        Lane,
         body::{Comparison, DigestRequest},
     },
 };
@@ -228,22 +228,17 @@ impl Finding {
     }
 }
 
-/// To an older release the frame would end the connection.
-fn understands(peers: &PeerNodes, peer: NodeId) -> bool {
-    peers.links.contains(&peer) && peers.features.has(peer, FEATURE_DIGESTS)
-}
-
 /// The members that a leader can ask, itself included.
 fn able(own: &Participant<'_>, ctx: &Context) -> impl Iterator<Item = NodeId> {
     let is_able = |id: &NodeId| {
         *id == own.core.state.id
-            || (understands(&ctx.peers, *id) && own.membership.runs_at(&ctx.peers, own.core, *id))
+            || (ctx.peers.links.contains(id) && own.membership.runs_at(&ctx.peers, own.core, *id))
     };
     own.core.config().members().filter(is_able)
 }
 
 fn send(own: &Participant<'_>, ctx: &mut Context, to: NodeId, message: &Comparison) {
-    if understands(&ctx.peers, to) {
+    if ctx.peers.links.contains(&to) {
         let route = own.core.route(to);
         encoded(message.encode(&route, ctx.frames.to(to, Lane::Control)));
     }

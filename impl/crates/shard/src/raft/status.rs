@@ -5,10 +5,7 @@ use crate::{context::Context, legacy, member::Member};
 use roadstead_base::api_types::{
     Configuration, Flow, GroupState, GroupStatus, MemberProgress, Queues, Role,
 };
-use roadstead_spec::{
-    raft::{self, Paper, Rules},
-    wire::FEATURE_NUMBERS,
-};
+use roadstead_spec::raft::{self, Paper, Rules};
 
 pub(super) fn fill(replica: &Replica, status: &mut GroupStatus, ctx: &Context) {
     let (core, state) = (&replica.core, &replica.core.state);
@@ -74,12 +71,10 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
                     .into(),
             );
         }
-        let is_old = |voter| ctx.peers.features.may_lack(voter, FEATURE_NUMBERS);
-        let verb = if silent.iter().any(is_old) { "upgrade and start" } else { "start" };
         let silent: Vec<String> = silent.iter().map(|voter| voter.to_string()).collect();
         return Some(format!(
             "this node's data directory is new or an older copy, so its replica is recovering; \
-             {verb} node {}; the replica rejoins when a quorum of the other members has a leader, \
+             start node {}; the replica rejoins when a quorum of the other members has a leader, \
              or when all of them have responded; a running node does not respond if it is also \
              recovering, if it rejects this node, or if this node had become the group's only \
              voter before the data loss; see \"Lost and damaged disks\" in docs/operate/disks.md",

@@ -105,7 +105,7 @@ fn copies_share_the_bandwidth_unless_the_log_outruns_them() {
     assert!(copies.peers().is_empty());
 }
 
-/// Node 1 as the leader of term 1 at time 0. All peers have its first entry, and all features.
+/// Node 1 as the leader of term 1 at time 0. All peers have its first entry.
 pub(super) fn leader() -> (Context, Replica) {
     let ((mut ctx, mut it), term) = (raft_replica(), Term(1));
     it.core.step(&mut ctx, Event::ElectionTimeout);
@@ -115,7 +115,6 @@ pub(super) fn leader() -> (Context, Replica) {
         Message::AppendEntriesResponse { term, result: Ok(Index(1)), round: Default::default() },
     ] {
         for from in [2, 3, 4].map(NodeId) {
-            ctx.peers.features.announced.insert(from, !0);
             it.core.step(&mut ctx, Event::Receive { from, message: message.clone() });
         }
     }

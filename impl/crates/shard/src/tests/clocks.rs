@@ -5,7 +5,7 @@ use super::{
     machine::time_of,
 };
 use crate::{Input, Rejection, Response, intake::machine_request};
-use roadstead_spec::{NodeId, clock::Reading, wire::body::FEATURE_CLOCKS};
+use roadstead_spec::{NodeId, clock::Reading};
 
 const YEAR: u64 = 365 * 86_400;
 const NOW: u64 = 50 * YEAR;
@@ -15,15 +15,14 @@ on! {
     a_jump_of_all_clocks_is_ignored: Raft Pbft;
     a_state_machine_cannot_propose_its_own_time: Raft Pbft;
     a_write_needs_the_clocks_of_a_quorum: Raft Pbft;
-    members_that_report_no_clock_block_no_write: Raft Legacy Pbft;
+    members_that_report_no_clock_block_no_write: Legacy;
 }
 
 impl Group {
-    /// Gives the state machines a clock. All nodes announce `features`, and one starts at `time`.
-    fn start_clocks(&mut self, features: u64, (odd, time): (NodeId, u64)) {
+    /// Gives the state machines a clock. One node starts at `time`.
+    fn start_clocks(&mut self, (odd, time): (NodeId, u64)) {
         for node in self.nodes() {
             let shard = &mut self.host(node).shard;
-            shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= features);
             shard.for_each(|member, _| {
                 member.intake().classifier.clock = Some(|time| format!("ahead {time}").into());
             });
@@ -57,7 +56,7 @@ impl Group {
 fn one_wrong_clock_is_outvoted(kind: Kind) {
     for wrong in [NOW + YEAR, NOW - YEAR] {
         let mut group = Group::new(kind);
-        group.start_clocks(FEATURE_CLOCKS, (group.leader, wrong));
+        group.start_clocks((group.leader, wrong));
         group.writes_at_the_right_time(group.leader);
         group.writes_at_the_right_time(group.follower);
     }
@@ -65,7 +64,7 @@ fn one_wrong_clock_is_outvoted(kind: Kind) {
 
 fn a_jump_of_all_clocks_is_ignored(kind: Kind) {
     let mut group = Group::new(kind);
-    group.start_clocks(FEATURE_CLOCKS, (group.leader, NOW));
+    group.start_clocks((group.leader, NOW));
     for time in [NOW + YEAR, NOW] {
         group.nodes().into_iter().for_each(|node| group.set_clock(node, time));
         group.writes_at_the_right_time(group.leader);
@@ -74,7 +73,7 @@ fn a_jump_of_all_clocks_is_ignored(kind: Kind) {
 
 fn a_state_machine_cannot_propose_its_own_time(kind: Kind) {
     let mut group = Group::new(kind);
-    group.start_clocks(FEATURE_CLOCKS, (group.leader, NOW + YEAR));
+    group.start_clocks((group.leader, NOW + YEAR));
     let host = group.host(group.leader);
     let request = machine_request(&host.shard.ctx, format!("ahead {}", NOW + YEAR).into());
     host.inbox.push(Input::Local { group: GROUP, request });
@@ -85,7 +84,7 @@ fn a_state_machine_cannot_propose_its_own_time(kind: Kind) {
 fn a_write_needs_the_clocks_of_a_quorum(kind: Kind) {
     let mut group = Group::new(kind);
     group.lose(|sent| sent.name == "NodeHeartbeat");
-    group.start_clocks(FEATURE_CLOCKS, (group.leader, NOW + YEAR));
+    group.start_clocks((group.leader, NOW + YEAR));
     let write = group.write(group.leader, "x");
     assert_eq!(group.answer(write, 200), Response::Rejected(Rejection::NotLeader { leader: None }));
     group.lose(|_| false);
@@ -94,20 +93,26 @@ fn a_write_needs_the_clocks_of_a_quorum(kind: Kind) {
 
 fn members_that_report_no_clock_block_no_write(kind: Kind) {
     let mut group = Group::new(kind);
-    group.start_clocks(0, (group.leader, NOW));
+    group.start_clocks((group.leader, NOW));
     group.writes_at_the_right_time(group.leader);
 }
 
-/// Beside members of an older release, nothing outvotes a clock that is wrong from the start.
+/// The follower has heard only of wrong clocks, so nothing outvotes its own.
 #[test]
 fn bundles_with_a_future_time_do_not_outlast_the_wrong_clock() {
     let mut group = Group::new(Kind::Pbft);
-    group.start_clocks(0, (group.follower, NOW + YEAR));
+    let follower = group.follower;
+    group.start_clocks((follower, NOW + YEAR));
+    group.lose(move |sent| sent.name == "NodeHeartbeat" && sent.to == follower);
+    let now = group.now;
+    let reported = &mut group.host(follower).shard.ctx.peers.clocks.reported;
+    reported.values_mut().for_each(|it| *it = ((NOW + YEAR) * 1_000 + now.0, now));
     for _ in 0..6 {
-        group.write(group.follower, "x");
+        group.write(follower, "x");
         group.pass(1_000);
     }
     assert_eq!(group.status(group.leader).last, 0);
-    group.set_clock(group.follower, NOW);
-    group.writes_at_the_right_time(group.follower);
+    group.lose(|_| false);
+    group.set_clock(follower, NOW);
+    group.writes_at_the_right_time(follower);
 }

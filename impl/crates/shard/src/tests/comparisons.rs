@@ -8,7 +8,6 @@ use super::{
     },
     opening,
 };
-use crate::Input;
 use roadstead_base::{
     api_types::GroupState,
     engine::{Batch, Durability, Engine, Space},
@@ -27,21 +26,9 @@ on! {
     a_member_is_compared_after_its_start_though_nobody_writes: Raft Pbft;
 }
 
-/// All nodes learn that these take part in comparisons. To be said again after a new connection.
-fn introduce(group: &mut Group, nodes: &[NodeId]) {
-    for host in group.hosts.values_mut() {
-        host.inbox.extend(nodes.iter().map(|&peer| Input::Introduced { peer, features: u64::MAX }));
-    }
-}
-
-fn introduce_all(group: &mut Group) {
-    introduce(group, &group.nodes());
-}
-
 /// A group whose first pass is over.
 fn compared(kind: Kind) -> Group {
     let mut group = Group::new(kind);
-    introduce_all(&mut group);
     group.fill(2, 10);
     group.pass(4_000);
     group
@@ -116,7 +103,6 @@ fn a_member_is_compared_after_its_start_though_nobody_writes(kind: Kind) {
     let odd = group.third;
     tamper(&mut group, odd, Some("odd"));
     group.restart(odd);
-    introduce_all(&mut group);
     group.within(if kind == Raft { 4_000 } else { PASS_MS }, |group| stopped(group) == [odd]);
 }
 
@@ -126,8 +112,7 @@ fn a_leader_is_outvoted_like_any_other() {
     let (odd, follower) = (group.leader, group.follower);
     let write = group.write(odd, "differ");
     group.count(write, 80);
-    introduce_all(&mut group);
-    group.within(3_000, |group| stopped(group) == [odd]);
+    group.within(PASS_MS, |group| stopped(group) == [odd]);
     group.within(5_000, |group| group.leads().is_some());
     assert_eq!(alarms(&group, follower), [(odd, true)]);
     let write = group.write(group.leads().unwrap(), "more");
@@ -142,7 +127,9 @@ fn a_large_state_under_load_is_compared_slice_by_slice() {
     let (leader, odd) = (group.leader, group.third);
     group.fill(24, 256 << 10);
     tamper(&mut group, odd, Some("odd"));
-    introduce_all(&mut group);
+    let of_first_pass = digests(&group, odd);
+    group.sent.clear();
+    group.within(PASS_MS, |group| !group.sent("Comparison").is_empty());
     group.delay_ms = 20;
     let begun = group.now;
     while stopped(&group).is_empty() {
@@ -152,7 +139,7 @@ fn a_large_state_under_load_is_compared_slice_by_slice() {
     }
     assert_eq!(stopped(&group), [odd]);
     between(3_000, group.now.since(begun), 10_000);
-    between(7, digests(&group, odd), 8);
+    between(7, digests(&group, odd) - of_first_pass, 8);
     let counted = group.hosts[&odd].shard.counters().comparisons;
     assert_eq!(counted as usize, digests(&group, odd), "no round has missed its entry");
 }
@@ -168,30 +155,16 @@ fn a_group_in_which_nothing_changes_is_not_read_again() {
 }
 
 #[test]
-fn a_member_of_an_older_release_hears_nothing_and_has_no_vote() {
-    let mut group = Group::new(Raft);
-    let (leader, odd, old) = (group.leader, group.follower, group.third);
-    tamper(&mut group, odd, Some("odd"));
-    introduce(&mut group, &[leader, odd]);
-    group.lose(move |sent| sent.name == "Comparison" && sent.from == old);
-    group.within(3_000, |group| alarms(group, odd) == [(odd, false)]);
-    assert!(group.sent("Comparison").iter().all(|sent| sent.to != old));
-    assert_eq!(stopped(&group), []);
-}
-
-#[test]
 fn a_snapshot_is_compared_when_it_is_installed() {
     let limits = Limits { snapshot_entries: 20, snapshot_keep_entries: 0, ..Limits::default() };
     let mut group = Group::with(Raft, limits);
     let away = group.third;
-    introduce_all(&mut group);
     group.pass(4_000);
     group.disconnect(away);
     group.fill(50, 10);
     group.pass(2_000);
     let before = group.hosts[&away].shard.counters().comparisons;
     group.connect(away);
-    introduce_all(&mut group);
     group.within(5_000, |group| group.hosts[&away].shard.counters().comparisons > before);
     assert_eq!(group.hosts[&away].asked("Install("), 1);
     assert!(group.nodes().into_iter().all(|node| alarms(&group, node).is_empty()));
@@ -202,9 +175,9 @@ fn a_member_that_has_missed_the_verdict_hears_the_next() {
     let mut group = Group::new(Raft);
     let (leader, follower, odd) = (group.leader, group.follower, group.third);
     tamper(&mut group, odd, Some("odd"));
-    introduce_all(&mut group);
     group.lose(move |sent| sent.name == "Comparison" && (sent.from, sent.to) == (follower, odd));
-    group.within(3_000, |group| alarms(group, leader) == [(odd, true)]);
+    group.fill(1, 10);
+    group.within(PASS_MS, |group| alarms(group, leader) == [(odd, true)]);
     assert_eq!(stopped(&group), []);
     group.lose(|_| false);
     group.within(PASS_MS, |group| stopped(group) == [odd]);

@@ -6,10 +6,7 @@ use crate::{
     context::Context,
     slowness::{SlowFollower, Slowness, Times},
 };
-use roadstead_spec::{
-    Incarnation, Index, NodeId,
-    wire::body::{FEATURE_REJOIN, NoSpace},
-};
+use roadstead_spec::{Incarnation, Index, NodeId, wire::body::NoSpace};
 use roadstead_store::{Local, Submission, Write, space::Room};
 use std::time::Duration;
 
@@ -107,18 +104,23 @@ fn a_follower_suspects_its_disk_if_the_others_commit_a_new_entry_much_sooner() {
 }
 
 #[test]
-fn a_full_disk_is_reported_to_upgraded_peers_and_reports_expire() {
+fn a_full_disk_is_reported_to_peers_and_reports_expire() {
     for (room, is_full) in [(Room::Tight, false), (Room::Full, true)] {
         let (mut ctx, peer) = (shard().ctx, NodeId(2));
-        ctx.peers.features.announced.insert(peer, FEATURE_REJOIN);
         ctx.space.set(ctx.now, room);
         ctx.report_if_full();
-        assert!(take_frames(&mut ctx).iter().map(|it| it.0).eq(is_full.then_some(2)));
-        assert_eq!([peer, NodeId(3)].map(|it| ctx.may_be_full(it)), [false, is_full]);
+        assert!(
+            take_frames(&mut ctx).iter().map(|it| it.0).eq(ctx
+                .peers
+                .links
+                .iter()
+                .map(|it| it.0)
+                .filter(|_| is_full))
+        );
         ctx.peer_is_short(peer, NoSpace { appends: !is_full });
-        assert_eq!(ctx.may_be_full(peer), is_full);
+        assert_eq!(ctx.space.is_full_at(peer, ctx.now), is_full);
         assert_eq!(first_time(&mut ctx, |ctx| !ctx.space.is_short_at(peer, ctx.now)), Some(500));
-        assert!(!ctx.may_be_full(peer));
+        assert!(!ctx.space.is_full_at(peer, ctx.now));
     }
 }
 

@@ -97,11 +97,7 @@ fn full_followers_get_no_entries_and_a_quorum_of_them_stops_writes() {
     assert!(group.sent("AppendEntries").iter().all(|sent| sent.to == second));
     assert_eq!(group.status(first).last, last);
     let reads = [first, second].map(|node| group.read(node, Consistency::Linearizable));
-    assert_eq!(
-        group.answer(reads[0], 5),
-        Response::Rejected(Rejection::NotLeader { leader: Some(leader) })
-    );
-    assert_eq!(group.count(reads[1], 200), 2);
+    assert_eq!(reads.map(|read| group.count(read, 200)), [2, 2], "the leader reads for the first");
     group.set_room(second, Room::Full);
     group.pass(200);
     assert_eq!(group.lacks_space("free"), Some(first));
@@ -139,7 +135,7 @@ fn a_leader_without_room_gives_way_to_voters_of_priority_0() {
 
 #[test]
 fn pbft_reads_on_full_disks_write_nothing() {
-    let mut group = Group::new(Kind::Pbft).upgraded();
+    let mut group = Group::new(Kind::Pbft);
     group.fill(1, 10);
     group.nodes().into_iter().for_each(|node| group.set_room(node, Room::Full));
     group.pass(3_000);
@@ -154,7 +150,7 @@ fn pbft_reads_on_full_disks_write_nothing() {
 /// Only the primary learns of the commit, and its report is lost.
 #[test]
 fn a_pbft_read_without_the_log_waits_for_locked_entries() {
-    let mut group = Group::new(Kind::Pbft).upgraded();
+    let mut group = Group::new(Kind::Pbft);
     let (primary, reader) = (group.leader, group.third);
     group.lose(move |it| {
         (it.name == "Commit" && it.to != primary)

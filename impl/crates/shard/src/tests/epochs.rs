@@ -2,7 +2,7 @@
 
 use super::group::{GROUP, Group, Kind::Pbft};
 use crate::{
-    Input, Joining, Lifecycle, NotApproved,
+    Joining, Lifecycle, NotApproved,
     pbft::{
         batch::{batch, pack},
         chain::then,
@@ -154,9 +154,7 @@ fn impossible_members_are_refused() {
         (with(&NEXT, 4, of(4)), "not in the new membership"),
         (with(&NEXT, 1, of(1)), "the public key of node 5 is not known"),
         (with(&[1, 2, 3, 6], 6, of(6)), "node 6 has no address"),
-        (group.approval(&NEXT), "node 5 runs a release that is too old"),
     ];
-    group.host(NodeId(1)).inbox.push(Input::Introduced { peer: NEWCOMER, features: 0 });
     group.pass(20);
     for (approval, why) in cases {
         let said = group.try_approve(1, &approval).unwrap_err().to_string();

@@ -2,16 +2,12 @@
 
 use super::group::{Group, Kind};
 use crate::Lifecycle;
-use roadstead_spec::{
-    NodeId,
-    wire::{FEATURE_HISTORY, body::FEATURE_REJOIN},
-};
+use roadstead_spec::NodeId;
 
 impl Group {
     /// Waits until the connected members have made `node` their leader, and writes through it.
     fn elect_and_fill(&mut self, node: NodeId, writes: usize) {
         self.pass(20);
-        self.announce(FEATURE_HISTORY);
         self.lose(move |sent| sent.name == "PreVote" && sent.from != node);
         self.goes_to(node, 10_000);
         self.leader = node;
@@ -45,7 +41,6 @@ fn yields(is_term_led_twice: bool, writes: usize) {
     group.lose(|_| true);
     group.connect(intact);
     group.pass(20);
-    group.announce(FEATURE_HISTORY);
     group.pass(20);
     group.lose(|_| false);
     group.within(10_000, |group| {
@@ -61,18 +56,4 @@ fn a_member_of_group_0_yields_to_a_leader_that_lacks_its_entries() {
 #[test]
 fn a_member_of_group_0_yields_although_terms_and_indices_match() {
     [0, 3, 9].into_iter().for_each(|writes| yields(true, writes));
-}
-
-/// Release 0.3 would put the nonce into its cluster id.
-#[test]
-fn an_older_peer_does_not_get_the_nonce_of_the_first_term() {
-    let mut group = Group::new(Kind::Raft);
-    let [old, new] = [FEATURE_HISTORY, FEATURE_REJOIN].map(|feature| {
-        group.announce(feature);
-        group.pass(20);
-        group.sent.clear();
-        group.fill(1, 10);
-        group.sent("AppendEntries")[0].bytes
-    });
-    assert!(new > old + 8, "{old} and {new} bytes");
 }

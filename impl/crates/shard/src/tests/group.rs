@@ -22,7 +22,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     wire::{
         Header, Lane, MessageType, Version,
-        body::{Consistency, FEATURE_PBFT_CONTROL, PbftBody, Route},
+        body::{Consistency, PbftBody, Route},
     },
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -125,16 +125,6 @@ impl Group {
         (group.follower, group.third) = (others[0], others[1]);
         group.sent.clear();
         group
-    }
-
-    /// All nodes know PBFT's newer messages, until they reconnect.
-    pub(super) fn upgraded(mut self) -> Self {
-        self.step();
-        for host in self.hosts.values_mut() {
-            let announced = host.shard.ctx.peers.features.announced.values_mut();
-            announced.for_each(|it| *it |= FEATURE_PBFT_CONTROL);
-        }
-        self
     }
 
     /// Connects a node that does not have the group.
@@ -300,7 +290,8 @@ impl Group {
         let idle = ["Heartbeat", "AppendEntries", "AppendEntriesResponse", "Standing"];
         let quiet = ["NodeHeartbeat", "Reach", "Sleep", "Asleep", "Wake"];
         let is_idle = |sent: &Sent| idle.iter().chain(&quiet).any(|name| *name == sent.name);
-        let needless = self.sent.iter().find(|sent| !is_idle(sent));
+        let seeks = |sent: &Sent| sent.name == "Locate" && !self.away.is_empty();
+        let needless = self.sent.iter().find(|sent| !is_idle(sent) && !seeks(sent));
         assert!(needless.is_none(), "{needless:?}");
         for node in self.nodes() {
             let read = self.read(node, Consistency::Stale);
@@ -388,7 +379,7 @@ impl Group {
         let mut changed = Vec::new();
         for frame in frames {
             let Header::Extended(header) = frame.header else { panic!("no pbft group") };
-            if header.message_type == MessageType::Quiet {
+            if header.message_type != MessageType::Pbft {
                 changed.push(frame);
                 continue;
             }

@@ -2,10 +2,7 @@
 
 use super::{Cluster, Input, Member, Millis, NODES};
 use crate::NotPassedOn;
-use roadstead_spec::{
-    GroupId, NodeId,
-    wire::{FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER, body::FEATURE_QUIET},
-};
+use roadstead_spec::{GroupId, NodeId, trace::Linked, wire::Version};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,12 +61,8 @@ impl Cluster {
 }
 
 pub(super) fn up(peer: NodeId) -> [Input; 2] {
-    let features = FEATURE_TRANSFER
-        | FEATURE_NUMBERS
-        | FEATURE_MEMBERS
-        | FEATURE_QUIET
-        | roadstead_spec::wire::body::FEATURE_EPOCHS;
-    [Input::Introduced { peer, features }, Input::PeerUp(peer)]
+    let linked = Linked { peer, boot: Some(0), dialled: true, version: Version::Extended };
+    [Input::Linked(linked), Input::PeerUp(peer)]
 }
 
 /// Goal: the end of a node costs its groups no election timeout. Method: the busiest of three nodes
@@ -134,28 +127,4 @@ fn leadership_is_transferred_by_hand() {
     assert_eq!(cluster.busiest(), next);
     cluster.run(60_000);
     assert_eq!(cluster.busiest(), next, "nobody takes it back");
-}
-
-/// Goal: a node of an older release gets no word that it would close the connection for.
-#[test]
-fn an_older_release_is_not_told_to_lead() {
-    let mut cluster = Cluster::new(1, 1_000, 10, 9);
-    cluster.elect(1, 30_000);
-    cluster.run(1_000);
-    let (old, now) = (cluster.busiest(), cluster.now);
-    let leader = cluster.members.get_mut(&old).expect("it runs");
-    leader.inbox.extend(
-        NODES
-            .iter()
-            .filter(|peer| **peer != old)
-            .map(|peer| Input::Introduced { peer: *peer, features: 1 }),
-    );
-    cluster.step();
-    let next = NODES.into_iter().find(|node| *node != old).expect("there are others");
-    let leader = &mut cluster.members.get_mut(&old).expect("it runs").shard;
-    let passed = leader.pass_on(now, GroupId::new(1).expect("a group"), next);
-    assert_eq!(passed, Err(NotPassedOn::TooOld(next)));
-    leader.end(now, TIMEOUT);
-    cluster.run(20);
-    assert_eq!(cluster.busiest(), old, "it stops as before");
 }

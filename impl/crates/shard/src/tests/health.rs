@@ -1,7 +1,7 @@
 //! Members that are slow, lag or were away: what their clients see, and how soon others take over.
 
 use super::group::{GROUP, Group, Kind, between, on};
-use crate::{Input, Operation, ReplyTo, Request, Trouble};
+use crate::{Operation, ReplyTo, Request, Trouble};
 use bytes::Bytes;
 use roadstead_base::{
     response::{Rejection, Response},
@@ -10,12 +10,9 @@ use roadstead_base::{
 use roadstead_spec::{
     Index, NodeId,
     raft::{Goal, NodeSet},
-    wire::{
-        FEATURE_MEMBERS, FEATURE_NUMBERS, FEATURE_TRANSFER,
-        body::{
-            Consistency::{Linearizable, Stale},
-            FEATURE_DISCOVERY, FEATURE_USERS, RelayKind,
-        },
+    wire::body::{
+        Consistency::{Linearizable, Stale},
+        RelayKind,
     },
 };
 use roadstead_store::space::Room;
@@ -36,25 +33,6 @@ impl Group {
         let slot = self.hosts[&node].shard.slots.iter().flatten().next().unwrap();
         let crate::slot::Phase::Running(running) = &slot.phase else { panic!("it has stopped") };
         running.member().condition().trouble
-    }
-
-    /// All nodes know that the others take relayed requests.
-    fn with_relays(kind: Kind) -> Self {
-        let mut group = Self::new(kind);
-        group.introduce_relays();
-        group
-    }
-
-    fn introduce_relays(&mut self) {
-        let features = FEATURE_TRANSFER
-            | FEATURE_NUMBERS
-            | FEATURE_MEMBERS
-            | FEATURE_USERS
-            | FEATURE_DISCOVERY;
-        for node in self.nodes() {
-            let peers = self.nodes().into_iter().filter(|peer| *peer != node);
-            self.host(node).inbox.extend(peers.map(|peer| Input::Introduced { peer, features }));
-        }
     }
 
     /// A write that a node passes on as if it had no member of the group.
@@ -106,7 +84,7 @@ fn a_member_shows_what_it_has_acknowledged(kind: Kind) {
 
 /// Goal: I-L6, on a node that joins between a client's write and its read.
 fn a_member_shows_what_its_node_has_relayed(kind: Kind) {
-    let mut group = Group::with_relays(kind);
+    let mut group = Group::new(kind);
     let node = group.follower;
     group.host(node).sync_ms = 60;
     group.pass(10);
@@ -217,7 +195,7 @@ fn a_member_that_does_not_apply_says_why(kind: Kind) {
 
 #[test]
 fn reads_of_a_follower_that_lags_go_to_the_leader() {
-    let mut group = Group::with_relays(Kind::Raft);
+    let mut group = Group::new(Kind::Raft);
     let (leader, sick) = (group.leader, group.third);
     group.host(sick).disk_stalls = true;
     let write = group.write(sick, "a");
@@ -244,7 +222,7 @@ fn reads_of_a_follower_that_lags_go_to_the_leader() {
 #[test]
 fn a_follower_that_lags_passes_on_no_answer_from_before_its_write() {
     for (is_disk, lags_after_ms) in [(true, 1_000), (false, 6_000)] {
-        let mut group = Group::with_relays(Kind::Raft);
+        let mut group = Group::new(Kind::Raft);
         let (leader, sick) = (group.leader, group.third);
         (group.host(sick).disk_stalls, group.host(sick).applier_stalls) = (is_disk, !is_disk);
         let write = group.write(sick, "a");
@@ -252,7 +230,6 @@ fn a_follower_that_lags_passes_on_no_answer_from_before_its_write() {
         group.pass(lags_after_ms);
         group.host(leader).lose_state();
         group.restart(leader);
-        group.introduce_relays();
         let read = group.read(sick, Stale);
         let again = Response::Rejected(Rejection::NotLeader { leader: Some(leader) });
         assert_eq!(group.answer(read, 50), again);
@@ -265,7 +242,7 @@ fn a_follower_that_lags_passes_on_no_answer_from_before_its_write() {
 
 #[test]
 fn a_read_that_waits_on_a_follower_that_lags_moves_on_when_the_leader_is_back() {
-    let mut group = Group::with_relays(Kind::Raft);
+    let mut group = Group::new(Kind::Raft);
     let (leader, sick) = (group.leader, group.third);
     group.host(sick).disk_stalls = true;
     let write = group.write(sick, "a");
@@ -276,7 +253,6 @@ fn a_read_that_waits_on_a_follower_that_lags_moves_on_when_the_leader_is_back() 
     group.pass(300);
     assert_eq!(group.answers[waiting], None);
     group.connect(leader);
-    group.introduce_relays();
     let again = Response::Rejected(Rejection::NotLeader { leader: Some(leader) });
     assert_eq!(group.answer(waiting, 300), again);
 }
@@ -284,7 +260,7 @@ fn a_read_that_waits_on_a_follower_that_lags_moves_on_when_the_leader_is_back() 
 #[test]
 fn a_relayed_read_may_be_repeated_when_its_leader_is_lost() {
     for (connection_breaks, within_ms) in [(true, 20), (false, 3_000)] {
-        let mut group = Group::with_relays(Kind::Raft);
+        let mut group = Group::new(Kind::Raft);
         let (leader, sick) = (group.leader, group.third);
         group.host(sick).disk_stalls = true;
         group.write(leader, "a");
@@ -323,7 +299,7 @@ fn a_learner_that_is_cut_off_knows_no_leader() {
 /// The asker is in a later term than the last entry that the follower has applied.
 #[test]
 fn a_relayed_read_names_the_entry_that_it_has_seen() {
-    let mut group = Group::with_relays(Kind::Raft);
+    let mut group = Group::new(Kind::Raft);
     let (leader, follower, asker) = (group.leader, group.follower, group.third);
     let write = group.write(leader, "a");
     let Response::Committed { index, term, .. } = group.answer(write, 100) else { panic!() };

@@ -345,14 +345,6 @@ fn a_liar_that_asks_for_states_keeps_nobody_from_getting_one() {
 }
 
 #[test]
-fn a_liar_that_plays_an_old_release_refuses_no_client() {
-    let mut group = Group::new(Pbft);
-    group.host(PRIMARY).inbox.push(crate::Input::Introduced { peer: LAST, features: 0 });
-    let write = group.ask(PRIMARY, crate::Operation::Numbered("anything".into()));
-    group.answer(write, 80).answer().unwrap();
-}
-
-#[test]
 fn a_fence_of_raft_groups_leaves_pbft_groups_alone() {
     use super::group::Kind::Raft;
     for (kind, state) in [(Raft, GroupState::Recovering), (Pbft, GroupState::Running)] {
@@ -390,22 +382,14 @@ fn a_backup_does_neither_and_turns_nobody_against_the_primary() {
 }
 
 #[test]
-fn a_lease_ends_when_a_backup_confirms_it_or_backups_are_of_release_0_2() {
-    for are_old in [false, true] {
-        let mut group = Group::new(Pbft);
-        group.lose(|sent| sent.name == "Requests");
-        group.write(PRIMARY, "wind");
-        group.pass(5_000);
-        assert_eq!(group.status(PRIMARY).last, 3);
-        if are_old {
-            for (node, peer) in BACKUPS.into_iter().flat_map(|it| [(it, PRIMARY), (PRIMARY, it)]) {
-                group.host(node).inbox.push(crate::Input::Introduced { peer, features: 0 });
-            }
-        } else {
-            group.lose(|sent| sent.name == "Requests" && sent.from != LAST);
-        }
-        group.within(1_000, |it| it.status(LAST).applied > 3);
-    }
+fn a_lease_ends_when_a_backup_confirms_it() {
+    let mut group = Group::new(Pbft);
+    group.lose(|sent| sent.name == "Requests");
+    group.write(PRIMARY, "wind");
+    group.pass(5_000);
+    assert_eq!(group.status(PRIMARY).last, 3);
+    group.lose(|sent| sent.name == "Requests" && sent.from != LAST);
+    group.within(1_000, |it| it.status(LAST).applied > 3);
 }
 
 /// Goal: a member does not forget what it has signed for. Method: it hears no COMMIT and asks for a

@@ -20,7 +20,7 @@ use roadstead_spec::{
         Version,
         body::{
             Consistency::{Linearizable, Stale},
-            FEATURE_FORMAT_3, FEATURE_USERS, Forward, Route,
+            Forward, Route,
         },
     },
 };
@@ -296,7 +296,6 @@ fn a_former_member_is_added_again_by_a_leader_that_its_log_does_not_name() {
     let mut group = Group::new(Kind::Raft);
     let (first, former, next) = (group.leader, group.follower, group.third);
     let change = |group: &mut Group, by: NodeId, voters: Vec<NodeId>, learners: Vec<NodeId>| {
-        group.announce(FEATURE_USERS | FEATURE_FORMAT_3);
         group.pass(5);
         for node in voters.iter().chain(&learners) {
             group.host(by).shard.set_address(*node, Some(format!("node-{node}:1")));

@@ -11,7 +11,7 @@ use roadstead_spec::{
     NodeId,
     wire::{
         Version,
-        body::{Address, FEATURE_REJOIN, Locate, Located, Members, Route, Vote},
+        body::{Address, Locate, Located, Members, Route, Vote},
     },
 };
 
@@ -27,9 +27,6 @@ fn address(version: u64, host_port: &str) -> (NodeId, Address) {
 /// A group in which only the caller has no connection to the sought member.
 fn searching(kind: Kind) -> Group {
     let mut group = Group::new(kind);
-    for host in group.hosts.values_mut() {
-        host.shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
-    }
     group.host(CALLER).inbox.push(Input::PeerDown(SOUGHT));
     group.host(SOUGHT).inbox.push(Input::PeerDown(CALLER));
     group

@@ -66,15 +66,6 @@ impl StateMachine for Diary {
         |command| command == b"ring"
     }
 
-    fn required_features(&self) -> fn(&[u8]) -> u64 {
-        |command| match command {
-            b"new" => roadstead_spec::wire::FEATURE_NUMBERS,
-            b"users" => roadstead_spec::wire::body::FEATURE_USERS,
-            b"format 3" => roadstead_spec::wire::body::FEATURE_FORMAT_3,
-            _ => 0,
-        }
-    }
-
     fn timed(&self) -> Option<Timed> {
         Some(Timed {
             time: time_of,

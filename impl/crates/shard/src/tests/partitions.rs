@@ -7,7 +7,7 @@ use roadstead_spec::{
     Index, NodeId,
     raft::Goal,
     reach::{Report, STEADY_TIMEOUTS},
-    wire::body::{Consistency, FEATURE_DISCOVERY, FEATURE_REACH},
+    wire::body::Consistency,
 };
 
 const ELECTION_TIMEOUT_MS: u64 = 1_000;
@@ -100,7 +100,6 @@ fn a_leader_that_cannot_receive_is_replaced_within_four_timeouts() {
 /// A sleeping group whose nodes report their links.
 fn reporting(members: u32) -> Group {
     let mut group = Group::of(Kind::Raft, members, Limits::default());
-    group.announce(FEATURE_REACH | FEATURE_DISCOVERY);
     group.pass(12 * ELECTION_TIMEOUT_MS);
     assert!(group.sleeps());
     group
@@ -213,21 +212,6 @@ fn a_voter_of_priority_0_leads_while_no_other_reaches_all() {
 }
 
 #[test]
-fn an_older_release_gets_no_reports_and_is_reached_all_the_same() {
-    let mut group = reporting(3);
-    let old = group.follower;
-    // The new connections lack the feature.
-    group.restart(old);
-    group.pass(ELECTION_TIMEOUT_MS);
-    group.sent.clear();
-    group.cut([(group.leader, old)]);
-    group.goes_to(group.third, 14_000);
-    group.keeps_its_leader();
-    group.serves_through(old);
-    assert!(group.sent("Reach").iter().all(|it| it.to != old));
-}
-
-#[test]
 fn a_pbft_backup_that_is_cut_off_from_its_primary_catches_up_and_serves() {
     let mut group = Group::new(Kind::Pbft);
     group.cut([(group.leader, group.follower)]);
@@ -242,7 +226,6 @@ fn an_awake_leader_acts_on_steady_reports_with_its_next_tick() {
     let mut group = Group::new(Kind::Raft);
     let (follower, third, all) = (group.follower, group.third, group.nodes());
     group.lose(|it| it.name == "Reach");
-    group.announce(FEATURE_REACH | FEATURE_DISCOVERY);
     group.fill(1, 10);
     let reach = &mut group.host(group.leader).shard.ctx.peers.nodes.topology.reach;
     reach.receive(follower, &Report { hears_you: false, reaches: vec![third].into() });

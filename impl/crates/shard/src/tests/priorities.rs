@@ -2,32 +2,16 @@
 
 use super::group::{GROUP, Group, Kind, between};
 use crate::{Input, NotPassedOn};
-use roadstead_spec::{NodeId, wire::body::FEATURE_DISCOVERY};
+use roadstead_spec::NodeId;
 use std::time::Duration;
 
 impl Group {
     /// A group that sleeps, and whose nodes know priorities.
     fn with_priorities() -> Self {
         let mut group = Self::new(Kind::Raft);
-        group.announce_priorities();
         group.pass(6_000);
         assert!(group.sleeps());
         group
-    }
-
-    /// After each new connection.
-    fn announce_priorities(&mut self) {
-        self.announce(FEATURE_DISCOVERY);
-    }
-
-    /// Adds features to those of the current connections.
-    pub(super) fn announce(&mut self, more: u64) {
-        self.pass(5);
-        for host in self.hosts.values_mut() {
-            for (peer, features) in host.shard.ctx.peers.features.announced.clone() {
-                host.inbox.push(Input::Introduced { peer, features: features | more });
-            }
-        }
     }
 
     pub(super) fn set_priority(&mut self, node: NodeId, priority: u8) {
@@ -56,14 +40,6 @@ fn the_default_is_not_sent() {
     group.pass(5_000);
     assert!(group.sent("Members").is_empty());
     assert_eq!(group.leads(), Some(group.leader));
-}
-
-#[test]
-fn an_older_release_is_not_told() {
-    let mut group = Group::new(Kind::Raft);
-    group.set_priority(group.follower, 5);
-    group.pass(10_000);
-    assert!(group.sent("Members").is_empty() && group.sleeps());
 }
 
 #[test]
@@ -113,7 +89,6 @@ fn a_preferred_node_that_returns_leads_once_it_has_settled() {
     group.pass(100);
     group.fill(2, 10);
     group.connect(preferred);
-    group.announce_priorities();
     between(4_900, group.goes_to(preferred, 5_500), 5_500);
     group.rests_with(2);
 }
@@ -238,7 +213,6 @@ fn priority_0_with_the_only_complete_log_leads_until_another_voter_has_it() {
     group.fill(2, 10);
     group.disconnect(group.leader);
     group.connect(behind);
-    group.announce_priorities();
     between(5_800, group.goes_to(zero, 12_500), 12_500);
     group.goes_to(behind, 1_500);
     group.rests_with(2);

@@ -17,7 +17,6 @@ on! {
     a_leader_without_a_quorum_says_so: Raft Pbft;
     a_member_that_was_away_catches_up: Raft Pbft;
     a_member_that_wakes_alone_deposes_nobody: Raft Pbft;
-    a_member_of_an_older_release_keeps_its_group_awake: Raft Pbft;
     lost_questions_and_answers_only_delay_sleep: Raft Pbft;
 }
 
@@ -41,7 +40,7 @@ fn sleeping(kind: Kind) -> Group {
 fn an_idle_group_sends_nothing(kind: Kind) {
     let mut group = sleeping(kind);
     group.pass(30_000);
-    assert_eq!(group.sent("NodeHeartbeat").len(), group.sent.len());
+    assert_eq!(group.sent("NodeHeartbeat").len() + group.sent("Reach").len(), group.sent.len());
     for node in group.nodes() {
         assert_eq!(group.status(node).leader, Some(group.leader.0));
     }
@@ -145,25 +144,6 @@ fn a_member_that_wakes_alone_deposes_nobody(kind: Kind) {
     group.within(200, |group| !all_sleep(group));
     group.within(5_000, all_sleep);
     assert_eq!((group.leads(), group.status(follower).epoch), (Some(leader), epoch));
-}
-
-fn a_member_of_an_older_release_keeps_its_group_awake(kind: Kind) {
-    let mut group = sleeping(kind);
-    let old = group.third;
-    group.lose(move |sent| {
-        sent.from == old && ["NodeHeartbeat", "Asleep", "Wake"].contains(&&*sent.name)
-    });
-    for node in group.nodes().into_iter().filter(|node| *node != old) {
-        let hello = [Input::Introduced { peer: old, features: 0 }, Input::PeerUp(old)];
-        group.host(node).inbox.extend(hello);
-    }
-    group.pass(5_000);
-    group.sent.clear();
-    group.pass(5_000);
-    assert_eq!(asleep(&group.hosts[&group.leader].shard), 0);
-    let quiet = ["NodeHeartbeat", "Sleep", "Asleep", "Wake"];
-    assert!(group.sent.iter().all(|sent| sent.to != old || !quiet.contains(&&*sent.name)));
-    assert_eq!(group.leads(), Some(group.leader));
 }
 
 fn lost_questions_and_answers_only_delay_sleep(kind: Kind) {

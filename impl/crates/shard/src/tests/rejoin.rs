@@ -9,7 +9,6 @@ use roadstead_base::{api_types::GroupState, settings::Limits};
 use roadstead_spec::{
     Index, NodeId,
     raft::{Goal, HardState},
-    wire::body::{FEATURE_FORMAT_3, FEATURE_USERS},
 };
 use roadstead_store::entry::Entry;
 use std::collections::BTreeMap;
@@ -134,7 +133,6 @@ fn waits_for_an_operator(group: &mut Group, (hard, log): (HardState, BTreeMap<In
 fn a_sole_voter_that_lost_data_does_not_resume_on_the_response_of_a_stale_member() {
     let mut group = Group::new(Kind::Raft);
     let (voter, stale) = (group.leader, group.third);
-    group.announce(FEATURE_USERS | FEATURE_FORMAT_3);
     group.pass(5);
     group.disconnect(stale);
     change(&mut group, Vec::new());

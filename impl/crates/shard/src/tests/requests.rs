@@ -98,7 +98,7 @@ fn writes_of_one_turn_share_their_messages(kind: Kind) {
     for (name, count) in expected {
         assert_eq!(group.sent(name).len(), *count, "{name}");
     }
-    group.sent.retain(|sent| sent.name != "NodeHeartbeat");
+    group.sent.retain(|sent| !["NodeHeartbeat", "Reach"].contains(&&*sent.name));
     let sent = group.sent.iter().filter(|sent| sent.from == leader).count() as u64;
     let received = group.sent.iter().filter(|sent| sent.to == leader).count() as u64;
     assert_eq!(counted(&group), (before.0 + sent, before.1 + received));
@@ -531,94 +531,6 @@ fn a_numbered_command_is_checked_as_any_other() {
         write(&mut group, 1_024).answer().unwrap()
     );
     assert_eq!(write(&mut group, 1_025), Response::Rejected(Rejection::TooLarge { limit: 1_024 }));
-    let old = Input::Introduced { peer: group.third, features: 0 };
-    group.host(group.leader).inbox.push(old);
-    assert_eq!(write(&mut group, 1), Response::Rejected(Rejection::Unnumbered));
     group.rests_with(1);
-}
-
-#[test]
-fn a_command_waits_until_every_member_has_been_met_with_a_release_that_knows_it() {
-    let mut group = Group::with(Kind::Raft, Limits::default());
-    let write = |group: &mut Group, command: &'static str| {
-        let write = group.ask(group.leader, Operation::Write(command.into()));
-        group.answer(write, 80).answer().map_err(|error| error.to_string())
-    };
-    let (leader, peer) = (group.leader, group.third);
-    group.host(leader).inbox.push(Input::Introduced { peer, features: 0 });
-    assert!(write(&mut group, "old").is_ok());
-    let refusal = write(&mut group, "new").unwrap_err();
-    assert!(refusal.contains(&format!("node {peer} runs a release")), "{refusal}");
-    group.host(leader).inbox.push(Input::Introduced { peer, features: u64::MAX });
-    assert!(write(&mut group, "new").is_ok());
-    group.rests_with(2);
-}
-
-#[test]
-fn a_member_that_turns_out_to_run_0_2_gets_no_command_of_0_3() {
-    is_withheld_from_0_2(Operation::Write("users".into()));
-}
-
-#[test]
-fn a_member_that_turns_out_to_run_0_2_gets_no_numbered_command_of_0_3() {
-    use roadstead_spec::sessions::{Client, Stamp};
-    let stamp = Stamp { client: Client::Drawn(1), slot: 0, number: 1, floor: Index(0) };
-    let numbered = body::Numbered { stamp, signature: None, command: b"users" };
-    is_withheld_from_0_2(Operation::Numbered(numbered.to_bytes().into()));
-}
-
-fn is_withheld_from_0_2(write: Operation) {
-    let mut group = Group::new(Kind::Raft);
-    let (leader, peer) = (group.leader, group.third);
-    group.announce(body::FEATURE_USERS);
-    group.disconnect(peer);
-    group.pass(5);
-    group.host(leader).shard.ctx.peers.features.announced.remove(&peer);
-    let write = group.ask(leader, write);
-    assert!(group.answer(write, 80).answer().is_ok());
-
-    group.connect(peer);
-    group.pass(3_000);
-    assert!(group.status(peer).last < group.status(leader).commit);
-    group.announce(body::FEATURE_USERS);
-    group.level(3_000);
-    group.rests_with(1);
-}
-
-#[test]
-fn only_a_silent_peer_that_ran_an_earlier_release_is_absent_and_old() {
-    let mut group = Group::new(Kind::Raft);
-    let (leader, connected, absent) = (group.leader, group.follower, group.third);
-    let shard = &mut group.host(leader).shard;
-    shard.ctx.peers.features.announced.remove(&absent);
-    assert_eq!(shard.absent_old_peers(), []);
-    shard.set_met_before_format_3([connected, absent]);
-    assert_eq!(shard.absent_old_peers(), [absent]);
-}
-
-#[test]
-fn a_command_of_format_3_never_reaches_an_earlier_release() {
-    let mut group = Group::new(Kind::Raft);
-    let (leader, peer) = (group.leader, group.third);
-    let is_accepted = |group: &mut Group| {
-        let write = group.write(leader, "format 3");
-        group.answer(write, 80).answer().is_ok()
-    };
-    assert!(!is_accepted(&mut group));
-    group.announce(body::FEATURE_FORMAT_3);
-    group.disconnect(peer);
-    group.pass(5);
-
-    // As after a restart of the leader, which remembers only the peers that were too old.
-    group.host(leader).shard.ctx.peers.features.announced.remove(&peer);
-    assert!(is_accepted(&mut group));
-    group.host(leader).shard.set_met_before_format_3([peer]);
-    assert!(!is_accepted(&mut group));
-
-    group.connect(peer);
-    group.pass(3_000);
-    assert!(group.status(peer).last < group.status(leader).commit);
-    group.announce(body::FEATURE_FORMAT_3);
-    group.level(3_000);
-    group.rests_with(1);
+    assert_eq!(write(&mut Group::new(Kind::Legacy), 1), Response::Rejected(Rejection::Unnumbered));
 }

@@ -57,11 +57,11 @@ pub(super) fn name(frame: &Frame) -> String {
             let message = QuietBody::decode(header, &frame.body).unwrap().1.message;
             message.map_or("NodeHeartbeat".into(), variant)
         }
-        MessageType::Members
-            if matches!(Members::decode(header, &frame.body), Ok((_, Members::Reach(_)))) =>
-        {
-            "Reach".into()
-        }
+        MessageType::Members => match Members::decode(header, &frame.body) {
+            Ok((_, Members::Reach(_))) => "Reach".into(),
+            Ok((_, Members::Locate(_))) => "Locate".into(),
+            _ => "Members".into(),
+        },
         other => variant(other),
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of a member that catches up over a link that is slow, but loses nothing.
 
 use super::group::{Group, Kind, between, on};
-use roadstead_base::{api_types::NamedAlarm, settings::Limits};
+use roadstead_base::{api_types::Alarm, settings::Limits};
 use roadstead_spec::wire::body::{PbftBody, StateTransfer};
 
 on! {
@@ -51,7 +51,7 @@ fn write_steadily(group: &mut Group, writes: usize, pause_ms: u64) {
     }
 }
 
-fn alarms(group: &Group) -> Vec<NamedAlarm> {
+fn alarms(group: &Group) -> Vec<Alarm> {
     group.hosts.values().flat_map(|host| host.shard.falling_behind()).collect()
 }
 
@@ -89,7 +89,7 @@ fn a_follower_that_falls_behind_needs_no_snapshot_and_fills_no_queue() {
 
 #[test]
 fn a_segment_that_takes_many_timeouts_is_fetched_once() {
-    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 50).upgraded();
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 50);
     group.level(25_000);
     let bytes: usize = group.sent("Part").iter().map(|it| it.bytes).sum();
     assert_eq!(bytes / WRITE_BYTES, 10);
@@ -98,7 +98,7 @@ fn a_segment_that_takes_many_timeouts_is_fetched_once() {
 /// A part arrives every eight seconds, so the source is never silent for ten.
 #[test]
 fn a_source_that_trickles_is_replaced() {
-    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 2).upgraded();
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 10, 2);
     group.pass(55_000);
     let source = group.sent("Part")[0].from;
     assert!(group.sent("Part").iter().all(|it| it.from == source));
@@ -109,7 +109,7 @@ fn a_source_that_trickles_is_replaced() {
 /// The member cannot tell that the entries are committed, so its source gets no extension.
 #[test]
 fn a_fetch_is_not_repeated_while_nothing_gets_through() {
-    let mut group = left_behind(Kind::Pbft, Limits::default(), 2, 100_000).upgraded();
+    let mut group = left_behind(Kind::Pbft, Limits::default(), 2, 100_000);
     let third = group.third;
     group.lose(move |sent| sent.to == third && !sent.name.contains("Prepare"));
     group.fill(1, 10);

@@ -5,7 +5,7 @@ use super::{
     group::{Group, Kind, on},
 };
 use crate::{Input, Operation, ReplyTo, Request, disk::RESIGNATIONS_MAX};
-use roadstead_spec::{Index, NodeId, wire::body::FEATURE_REJOIN};
+use roadstead_spec::{Index, NodeId};
 use roadstead_store::{Local, Submission, Write, space::Room};
 
 const SLOW: NodeId = NODES[0];
@@ -108,9 +108,6 @@ fn a_sleeping_primary_resigns_when_its_disk_is_full_and_a_quorum_has_space() {
     group.pass(3_000);
     let (leader, now) = (group.leader, group.now);
     assert!(group.host(leader).shard.ctx.sleepers.awake.is_empty());
-    for host in group.hosts.values_mut() {
-        host.shard.ctx.peers.features.announced.values_mut().for_each(|it| *it |= FEATURE_REJOIN);
-    }
     for node in [leader, group.third] {
         group.host(node).shard.set_room(now, Room::Full);
     }

@@ -94,7 +94,7 @@ fn a_transfer_that_stands_still_is_given_up(kind: Kind) {
     if kind == Kind::Raft {
         assert!(group.status(sender).progress.iter().any(|member| member.flow == Flow::Snapshot));
     } else {
-        // Release 0.3 responds to each with a chunk, so it is not repeated at every tick.
+        // It is not repeated at every tick.
         between(8, group.sent("Ask").len(), 9);
     }
     group.pass(400);

@@ -307,7 +307,7 @@ fn transfer(group: &mut Group, to: u32) -> Result<(), NotPassedOn> {
 
 #[test]
 fn a_sleeping_group_moves_to_any_member_within_the_rate_limit() {
-    let mut group = Group::new(Pbft).upgraded();
+    let mut group = Group::new(Pbft);
     group.pass(3_000);
     assert!(group.host(group.leader).shard.ctx.sleepers.awake.is_empty());
     for to in [4, 2, 3, 2, 1] {
@@ -321,11 +321,11 @@ fn a_sleeping_group_moves_to_any_member_within_the_rate_limit() {
 }
 
 #[test]
-fn a_transfer_needs_upgraded_members_and_skips_one_that_is_down() {
+fn a_transfer_skips_a_member_that_is_down() {
     let mut group = Group::new(Pbft);
-    assert_eq!(transfer(&mut group, 3), Err(NotPassedOn::TooOld(NodeId(2))));
+    group.pass(3_000);
     group.disconnect(NodeId(2));
-    let mut group = group.upgraded();
+    group.pass(5);
     assert_eq!(transfer(&mut group, 9), Err(NotPassedOn::NoMember(NodeId(9))));
     assert_eq!(transfer(&mut group, 2), Err(NotPassedOn::Away(NodeId(2))));
     assert_eq!(transfer(&mut group, 4), Ok(()));
@@ -333,7 +333,7 @@ fn a_transfer_needs_upgraded_members_and_skips_one_that_is_down() {
 
 #[test]
 fn backups_follow_only_valid_transfers_within_the_rate_limit() {
-    let mut group = Group::new(Pbft).upgraded();
+    let mut group = Group::new(Pbft);
     let mut is_followed = |by: u32, turns: u64| {
         let (by, from) = (NodeId(by), Term(view(&group)));
         let target = Term(from.0 + turns);

@@ -2,7 +2,7 @@
 
 use super::{Id, Margin, Phase, Transfer, Transfers};
 use crate::{Shard, timers::Millis};
-use roadstead_base::api_types::{NamedAlarm, TransferStatus};
+use roadstead_base::api_types::{Alarm, TransferStatus};
 use roadstead_spec::NodeId;
 
 /// Election timeouts over which the growth of a peer's backlog is measured.
@@ -37,7 +37,7 @@ impl Trend {
             let alarm = rate.map(|growth| (raised, growth * 1_000 / elapsed));
             *self = Self { since: Some(now), growth: 0, alarm };
         }
-        let kind = NamedAlarm::FALLING_BEHIND;
+        let kind = Alarm::FALLING_BEHIND;
         match (before, self.alarm) {
             (None, Some((_, rate))) => {
                 tracing::warn!(%peer, "alarm {kind}: {}", explain(peer, rate))
@@ -115,10 +115,10 @@ impl Shard {
     }
 
     /// An alarm for each peer that receives more slowly than its groups take writes.
-    pub fn falling_behind(&self) -> impl Iterator<Item = NamedAlarm> {
+    pub fn falling_behind(&self) -> impl Iterator<Item = Alarm> {
         self.ctx.transfers.peers.iter().filter_map(|(node, peer)| {
             let (raised, rate) = peer.trend.alarm?;
-            let mut alarm = NamedAlarm::new(NamedAlarm::FALLING_BEHIND, node.0);
+            let mut alarm = Alarm::new(Alarm::FALLING_BEHIND, node.0);
             alarm.seconds = self.ctx.now.since(raised) as f64 / 1000.0;
             alarm.reason = explain(*node, rate);
             Some(alarm)

@@ -6,10 +6,9 @@
 use super::{Folder, OpenError};
 use crate::{
     advice::REPLACE,
-    format::{FORMAT, Identity},
-    journal::{self, Damage, Journal, JournalError},
+    format::Identity,
+    journal::{Damage, Journal, JournalError},
     meta::{self, MetaError},
-    migration::fjall_log::{self, FjallLog},
     segments::{Flaw, LoadError, SegmentEngine},
     witness::{Mark, Witness},
 };
@@ -28,30 +27,40 @@ pub(crate) struct Examined<'a> {
 
 enum Files {
     Segments(Arc<dyn Engine>),
-    /// Not opened yet, because fjall would truncate its journal.
-    Fjall,
+    Unopened(Opener),
     Damaged(JournalError),
 }
 
+/// Opens the log database in this directory, given what the witness remembers.
+type Opener = fn(&Path, Mark) -> Result<Arc<dyn Engine>, OpenError>;
+
 impl<'a> Examined<'a> {
-    /// Fails only if a file cannot be read. The caller holds the lock of the data directory.
+    /// Reads the segments, and fails only if one cannot be read. The caller holds the lock of the
+    /// data directory.
     pub(crate) fn read(
         dir: &'a Path,
         identity: Identity,
         witness: &Witness,
     ) -> Result<Self, OpenError> {
-        let (log, witnessed) = (Folder(dir).log(), witness.newest());
-        let (journal, files) = if identity.format < FORMAT && fjall_log::exists(&log)? {
-            (journal::scan(&log, witnessed)?, Files::Fjall)
-        } else {
-            read_segments(&log, witnessed)?
-        };
+        let witnessed = witness.newest();
+        let (journal, files) = read_segments(&Folder(dir).log(), witnessed)?;
         Ok(Self { journal, files, dir, identity, witnessed })
     }
 
-    /// Whether the files are those of formats 1 to 3, which open read-only.
-    pub(crate) fn is_fjall(&self) -> bool {
-        matches!(self.files, Files::Fjall)
+    /// For files that `open` may change, so that it must wait until `journal` has been judged.
+    pub(crate) fn unopened(
+        dir: &'a Path,
+        identity: Identity,
+        witnessed: Mark,
+        journal: Journal,
+        open: Opener,
+    ) -> Self {
+        Self { journal, files: Files::Unopened(open), dir, identity, witnessed }
+    }
+
+    /// Whether [`Self::open`] may truncate a torn write.
+    pub(crate) fn opening_truncates(&self) -> bool {
+        matches!(self.files, Files::Unopened(_))
     }
 
     /// Opens the database, unless it has lost synced data or belongs to another store.
@@ -61,24 +70,11 @@ impl<'a> Examined<'a> {
         let log = match (files, tail) {
             (Files::Damaged(error), _) | (_, Err(error)) => return Err(error.into()),
             (Files::Segments(log), Ok(())) => log,
-            (Files::Fjall, Ok(())) => open_fjall(&Folder(dir).log(), witnessed)?,
+            (Files::Unopened(open), Ok(())) => open(&Folder(dir).log(), witnessed)?,
         };
         verify(&*log, &identity, witnessed)?;
         Ok(log)
     }
-}
-
-fn open_fjall(log: &Path, witnessed: Mark) -> Result<Arc<dyn Engine>, OpenError> {
-    let old = FjallLog::open(log)?;
-    // If an operator puts the old identity file back after a migration, an earlier release creates
-    // an empty database beside the segments before it refuses to start.
-    if matches!(meta::get_identity(&old), Err(MetaError::Missing { .. }))
-        && let Ok(segments) = SegmentEngine::open(log)
-        && meta::get_mark(&segments).is_ok_and(|mark| mark.boot >= witnessed.boot)
-    {
-        return Ok(Arc::new(segments));
-    }
-    Ok(Arc::new(old))
 }
 
 fn read_segments(log: &Path, witnessed: Mark) -> Result<(Journal, Files), JournalError> {

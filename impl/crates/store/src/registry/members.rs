@@ -157,11 +157,6 @@ impl Registry {
         Ok(Change::NewLife { old, record: record.clone() })
     }
 
-    #[doc(hidden)]
-    pub fn plan_new_life(&mut self, id: GroupId, to: Incarnation) -> Result<Change, RegistryError> {
-        self.plan_incarnation(id, to)
-    }
-
     /// The incarnations that this node has superseded.
     pub fn superseded(&self) -> impl Iterator<Item = (GroupId, Incarnation)> {
         self.tombstones

@@ -2,7 +2,7 @@
 //! wait for a long compaction.
 
 use super::{
-    FLUSHED_KEY, Shared, from_tree, is_disk_full, lock, open,
+    FLUSHED_KEY, Shared, from_tree, is_disk_full, lock,
     pacing::Pacer,
     tables::Tables,
     view::ALL_KEYS,
@@ -52,7 +52,7 @@ impl Shared {
         self.publish(1);
         match &buffer.wal {
             Some(wal) => fs::remove_file(&wal.path)?,
-            None if buffer.last == 0 => open::remove_fjall_journals(&self.files.dir)?,
+            None if buffer.last == 0 => crate::migrate::state::remove_journals(&self.files.dir)?,
             None => {}
         }
         let mut writer = lock(&self.writer);

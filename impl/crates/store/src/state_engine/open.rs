@@ -16,17 +16,14 @@ use super::{
     wal::{self, Wal, numbered_files},
     writer::{Buffer, Writer},
 };
+use crate::migrate;
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, Config, DescriptorTable, KvSeparationOptions, SeqNo,
     SequenceNumberCounter,
     config::{PartitioningPolicy, RestartIntervalPolicy},
     file::{BLOBS_FOLDER, CURRENT_VERSION_FILE, TABLES_FOLDER, fsync_directory},
 };
-use roadstead_base::{
-    engine::{Change, Space},
-    env::worker,
-    memory::Databases,
-};
+use roadstead_base::{env::worker, memory::Databases};
 use std::{
     collections::VecDeque,
     fs::{self, File, TryLockError},
@@ -37,7 +34,6 @@ use std::{
 };
 
 pub(super) const TREE: &str = "keyspaces/1";
-const FJALL_JOURNAL: &str = "jnl";
 /// Values of this size or more go to blob files, which compactions do not copy.
 const BLOB_BYTES: u32 = 1 << 10;
 /// Every version of the tree starts with an empty one.
@@ -49,10 +45,12 @@ pub(super) fn open(dir: &Path, sizes: Databases) -> io::Result<Shared> {
     let (mut tree, mut files) = open_tree(dir, sizes, &hooks)?;
     let (flushed, mut sealed) = (last_flushed(&tree)?, VecDeque::new());
     if flushed.is_some() {
-        remove_fjall_journals(dir)?;
-    } else if !numbered_files(dir, FJALL_JOURNAL)?.is_empty() {
+        migrate::state::remove_journals(dir)?;
+    } else if migrate::state::has_journals(dir)? {
         drop((tree, files));
-        sealed.push_back(read_fjall_journals(dir).map_err(from_fjall)?);
+        let batch_0 = Buffer::new(0);
+        batch_0.memtable.apply(migrate::state::unflushed(dir, TREE, CACHED_FILES)?);
+        sealed.push_back(batch_0);
         (tree, files) = open_tree(dir, sizes, &hooks)?;
     }
     sealed.extend(replay(dir, flushed.unwrap_or(0))?);
@@ -174,40 +172,4 @@ fn replay(dir: &Path, mut last: u64) -> io::Result<Vec<Buffer>> {
     }
     fsync_directory(dir)?;
     Ok(buffers)
-}
-
-/// What fjall has not flushed, as batch 0. The database stays valid for fjall.
-fn read_fjall_journals(dir: &Path) -> fjall::Result<Buffer> {
-    let builder = fjall::Database::builder(dir).max_cached_files(Some(CACHED_FILES));
-    let database = builder.worker_threads_unchecked(0).open()?;
-    let state = database.keyspace("state", fjall::KeyspaceCreateOptions::default)?;
-    if !state.path().ends_with(TREE) {
-        return Err(
-            io::Error::other("the keyspace `state` is missing from the state database").into()
-        );
-    }
-    // Only the active memtable can be read from outside.
-    state.tree.flush(&state.tree.get_flush_lock(), 0)?;
-    let buffer = Buffer::new(0);
-    // In reverse, the newest version of a key comes last.
-    buffer.memtable.apply(state.tree.active_memtable().iter().rev().map(|item| {
-        if item.is_tombstone() {
-            Change::Delete(Space::State, item.key.user_key.into())
-        } else {
-            Change::Put(Space::State, item.key.user_key.into(), item.value.into())
-        }
-    }));
-    Ok(buffer)
-}
-
-fn from_fjall(error: fjall::Error) -> io::Error {
-    match error {
-        fjall::Error::Io(error) => error,
-        fjall::Error::Storage(error) => from_tree(error),
-        error => io::Error::other(error),
-    }
-}
-
-pub(super) fn remove_fjall_journals(dir: &Path) -> io::Result<()> {
-    numbered_files(dir, FJALL_JOURNAL)?.into_iter().try_for_each(|(_, path)| fs::remove_file(path))
 }

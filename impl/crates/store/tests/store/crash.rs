@@ -10,9 +10,8 @@ use rand::{
 use roadstead_spec::{EntryId, GroupId, Index, Term, raft::HardState, raft::Run};
 use roadstead_store::{
     Append, GroupRecord, Kept, Recovered, StorageThread, Store, Write,
-    fjall_engine::Kind,
     format::FormatError,
-    open::{Engines, OpenError},
+    open::{Engines, Kind, OpenError},
     segments::SegmentEngine,
 };
 use std::{

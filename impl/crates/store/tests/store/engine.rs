@@ -4,9 +4,9 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use roadstead_store::{
     engine::{Batch, Durability, Engine, Read, Space},
-    fjall_engine::{FjallEngine, Kind},
     memory::{MemoryEngine, Survivors},
     segments::SegmentEngine,
+    state_engine::StateEngine,
 };
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -88,9 +88,9 @@ fn memory_keeps_the_promises() {
 }
 
 #[test]
-fn fjall_keeps_the_promises_and_its_data() {
+fn the_state_engine_keeps_the_promises_and_its_data() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || FjallEngine::open(dir.path(), Kind::State);
+    let open = || StateEngine::open(dir.path(), Default::default());
     check_engine(&open().unwrap(), Space::State, Space::State);
     let engine = open().unwrap();
     check_reopened(&engine, Space::State, Space::Log);
@@ -139,7 +139,7 @@ fn a_crash_in_memory_keeps_a_prefix_of_what_was_not_synced() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Random batches: memory, fjall and a plain map agree.
+    /// Random batches: memory, state and a plain map agree.
     #[test]
     fn engines_agree(
         batches in proptest::collection::vec(
@@ -148,7 +148,7 @@ proptest! {
         ),
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let fjall = FjallEngine::open(dir.path(), Kind::State).unwrap();
+        let state = StateEngine::open(dir.path(), Default::default()).unwrap();
         let memory = MemoryEngine::new();
         let mut map = BTreeMap::new();
         for changes in batches {
@@ -160,32 +160,14 @@ proptest! {
                 }
                 map.insert(vec![key], value);
             }
-            fjall.commit(batch.clone(), Durability::Buffered).unwrap();
+            state.commit(batch.clone(), Durability::Buffered).unwrap();
             memory.commit(batch, Durability::Buffered).unwrap();
         }
         let expected: Vec<_> = map
             .into_iter()
             .filter_map(|(key, value)| Some((key, Bytes::from(vec![value?]))))
             .collect();
-        prop_assert_eq!(&everything(&fjall, Space::State), &expected);
+        prop_assert_eq!(&everything(&state, Space::State), &expected);
         prop_assert_eq!(&everything(&memory, Space::State), &expected);
-    }
-}
-
-#[test]
-fn the_released_interface_opens_log_databases_of_both_layouts() {
-    for has_segments in [false, true] {
-        let dir = tempfile::tempdir().unwrap();
-        if has_segments {
-            SegmentEngine::create(dir.path()).unwrap();
-        }
-        let engine = FjallEngine::open(dir.path(), Kind::Log).unwrap();
-        check_engine(&engine, Space::Log, Space::Meta);
-        assert!(engine.disk_bytes().unwrap() > 0);
-        let written = everything(&engine, Space::Log);
-        drop(engine);
-        let reopened = FjallEngine::open(dir.path(), Kind::Log).unwrap();
-        assert_eq!(everything(&reopened, Space::Log), written);
-        assert_eq!(dir.path().join("version").exists(), !has_segments);
     }
 }

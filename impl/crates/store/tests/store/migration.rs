@@ -19,15 +19,20 @@ use tempfile::TempDir;
 
 /// The directory of node 2 in a release's fixture.
 fn released(release: &str) -> TempDir {
-    let archive =
-        format!("{}/../../tests/released/data/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    let (dir, mut tar) = (TempDir::new().unwrap(), Command::new("tar"));
-    tar.args(["--no-same-owner", "--strip-components=3", "-xzf", &archive, "./n2/data"]);
-    assert!(tar.current_dir(dir.path()).status().unwrap().success());
+    let dir = unpacked(release, "./n2/data");
     // This cuts the zeros off the journals, so that copies are cheap.
     for name in ["log", "state"] {
         drop(fjall::Database::builder(dir.path().join(name)).open().unwrap());
     }
+    dir
+}
+
+fn unpacked(release: &str, part: &str) -> TempDir {
+    let archive =
+        format!("{}/../../tests/released/data/{release}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let (dir, mut tar) = (TempDir::new().unwrap(), Command::new("tar"));
+    tar.args(["--no-same-owner", "--strip-components=3", "-xzf", &archive, part]);
+    assert!(tar.current_dir(dir.path()).status().unwrap().success());
     dir
 }
 
@@ -116,11 +121,28 @@ fn a_migration_survives_a_crash_at_every_step() {
 #[test]
 #[ignore = "step slow-tests"]
 fn a_migration_that_breaks_off_at_any_step_goes_on_at_the_next_start() {
-    let dir = released("0.1.0");
-    interrupt_everywhere(dir.path(), false);
-    let store = open(dir.path()).unwrap();
-    assert_eq!(store.boot, 2);
-    assert_eq!(Vec::from_iter(store.registry.met_as_0_1()), [NodeId(1), NodeId(3)]);
+    interrupt_everywhere(released("0.1.0").path(), false);
+}
+
+#[test]
+fn a_migration_keeps_logs_votes_starts_and_peers() {
+    for (release, format) in [("0.1.0", 1), ("0.3.0-pbft", 2)] {
+        let (dir, peer) = (released(release), unpacked(release, "./n1/data/identity"));
+        let (dir, peer) = (dir.path(), read_identity(peer.path()).unwrap().unwrap());
+        let (identity, boot) =
+            (fs::read(dir.join("identity")).unwrap(), check(dir).unwrap().witness.boot);
+        let (_, logs) = sound(dir);
+        // In the second round, an operator has put the old identity file back.
+        for starts in 1..=2 {
+            fs::write(dir.join("identity"), &identity).unwrap();
+            assert_eq!(sound(dir), (format, logs.clone()));
+            let store = open(dir).unwrap();
+            assert_eq!(store.boot, boot + starts);
+            assert_eq!(store.registry.peer(NodeId(1)).unwrap().store, peer.store);
+            drop(store);
+            assert_eq!(sound(dir), (FORMAT, logs.clone()));
+        }
+    }
 }
 
 #[test]

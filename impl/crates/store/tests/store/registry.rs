@@ -49,7 +49,7 @@ fn a_fence_spares_pbft_and_groups_that_are_known_to_be_new() {
         it.plan_join(new_group(6, 1), EntryId::default(), &[]).unwrap().2.remove(0)
     });
     let mut store = storage.open().unwrap();
-    assert!(store.registry.lives().has_lost_data());
+    assert!(store.registry.boots().has_lost_data());
     assert_eq!(forgotten(&store), [true, false, true, false, false, true]);
 
     commit(&mut store, |it| it.plan_forgot(40, 1));
@@ -65,7 +65,7 @@ fn a_member_that_left_returns_only_by_invitation_and_with_its_vote() {
     let records = [1, 2, 3].map(|group| create(&mut store, group));
     commit(&mut store, |it| it.plan_leave(id(1), hard(5, 2)).unwrap().1);
     commit(&mut store, |it| it.plan_remove(id(2)).unwrap().1);
-    commit(&mut store, |it| it.plan_new_life(id(3), Incarnation(9)).unwrap());
+    commit(&mut store, |it| it.plan_incarnation(id(3), Incarnation(9)).unwrap());
     let reopened = || storage.open().unwrap().registry;
     let join =
         |group| reopened().plan_join(new_group(group, 1), EntryId::default(), &[]).map(|it| it.1);

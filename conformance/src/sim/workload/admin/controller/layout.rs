@@ -102,7 +102,7 @@ impl Operator {
     pub(super) async fn stay_still(&self) {
         let look = || {
             let healthy = self.alive().into_iter().filter(|it| !is_faulty(*it));
-            let heads = healthy.map(|node| handle(node)?.with_catalog(|it| it.head));
+            let heads = healthy.map(|node| handle(node)?.internal().with_catalog(|it| it.head));
             (BTreeSet::from_iter(heads), self.configurations())
         };
         within(Check::Still, CONVERGENCE, "the controller to become idle", async || {

@@ -12,11 +12,11 @@ use crate::sim::{
     workload::{any_node, awaits, draw, expect, group_id, retry, think, with_cluster},
 };
 use futures_util::future::{join, join_all};
-use roadstead::{NodeOptions, config::Extras};
+use roadstead::NodeOptions;
 use roadstead_rt::time::timeout;
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{NewGroups, Request},
+    cluster::{FIRST_TENANT_GROUP, NewGroups, Request},
 };
 use std::{cell::RefCell, collections::BTreeMap, ops::Range, time::Duration};
 
@@ -56,17 +56,33 @@ impl Plan {
         self.seed.is_multiple_of(2).then_some(node.0 % 3)
     }
 
-    /// Adopting needs all nodes.
+    /// Whether the catalog is added to the running cluster, which needs all nodes. That pins the
+    /// existing groups, as the clients that know their members require.
     fn adopts(&self) -> bool {
-        self.ending == Ending::Heals && self.seed.is_multiple_of(5) && !self.has_tenants
+        self.has_etcd_clients
+            || (self.ending == Ending::Heals && self.seed.is_multiple_of(5) && !self.has_tenants)
+    }
+
+    /// Whether only the controller creates the group and changes its members.
+    pub(in crate::sim) fn is_placed_by_controller(&self, group: GroupId) -> bool {
+        // The ids of catalogs count down from the highest one.
+        let tenants = FIRST_TENANT_GROUP.get()..FIRST_TENANT_GROUP.get() + 1_000;
+        self.has_controller && (if self.has_tenants { tenants } else { IDS }).contains(&group.get())
     }
 }
 
-pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions, extras: &mut Extras) {
+/// Creates the catalog, unless the nodes are configured with one.
+pub(in crate::sim) async fn adopt(plan: &Plan) {
+    if plan.adopts() {
+        retry(async || handle(any_node())?.adopt_cluster(NAME, false).await.ok()).await;
+    }
+}
+
+pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
     options.timers.removed_keep = Duration::from_millis(300);
-    extras.zone = plan.zone(options.node).map(|it| it.to_string());
-    extras.catalog.replace_after = plan.replace_after();
-    extras.catalog.founders.extend((1..=3).map(NodeId).filter(|_| !plan.adopts()));
+    options.zone = plan.zone(options.node).map(|it| it.to_string());
+    options.catalog.replace_after = plan.replace_after();
+    options.catalog.founders.extend((1..=3).map(NodeId).filter(|_| !plan.adopts()));
 }
 
 pub(in crate::sim) async fn run(plan: Plan) {
@@ -74,10 +90,9 @@ pub(in crate::sim) async fn run(plan: Plan) {
     let admin = Admin { plan, keys: RefCell::default() };
     let operator = Operator { admin, fates: RefCell::default(), replicas: RefCell::default() };
     let Operator { admin, .. } = &operator;
-    if admin.plan.adopts() {
-        awaits(NAME, "a catalog");
-        retry(async || handle(any_node())?.adopt_cluster(NAME, false).await.ok()).await;
-    }
+    awaits(NAME, "a catalog");
+    adopt(&admin.plan).await;
+    awaits(NAME, "its clients");
     let write = async {
         while think(100).await {
             // A paused process never responds.
@@ -168,8 +183,10 @@ impl Operator {
             (_, 1) => Request::Balance { leaders_only: false },
             (_, 2) => Request::DrainLeaders { node: any_node() },
             (_, 3) => pause(draw(0..2) == 0),
-            // A smaller group would not survive a permanent fault.
-            _ if self.admin.plan.ending != Ending::Heals => set_replicas(id, draw(3..=4)),
+            // A smaller group would not survive a permanent fault, or a lost disk.
+            _ if self.admin.plan.ending != Ending::Heals || self.admin.plan.has_losses() => {
+                set_replicas(id, draw(3..=4))
+            }
             _ => set_replicas(id, draw(1..=5)),
         };
         let _ = ask(request).await;

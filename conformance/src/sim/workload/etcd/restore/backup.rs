@@ -72,8 +72,9 @@ impl Group<'_> {
         let (group, is_stale) = (self.options.group, chance(3));
         let floor = self.floor(is_stale);
         let consistency = if is_stale { Consistency::Stale } else { Consistency::Linearizable };
-        let saving =
-            on_node(any_node(), async move |it| it.save_anywhere(group, consistency).await);
+        let saving = on_node(any_node(), async move |it| {
+            it.internal().save_anywhere(group, consistency).await
+        });
         let export = saving.await?.ok()?.export;
         if chance(3) {
             self.write(&mut self.session()).await;

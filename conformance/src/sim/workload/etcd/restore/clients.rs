@@ -161,7 +161,7 @@ impl<'a> Group<'a> {
 
     fn check_quota(&self, begun: Micros, revision: i64) {
         if let Some(quota) = self.quota_since(begun) {
-            let bytes = self.timeline.borrow().retained_bytes(revision);
+            let bytes = self.timeline.borrow().retained_bytes(self.compactable(), revision);
             self.check(Check::Quota, bytes <= quota, || {
                 format!("revision {revision} brings it to {bytes} bytes, with a quota of {quota}")
             });
@@ -196,8 +196,17 @@ impl<'a> Group<'a> {
         }
     }
 
+    /// The etcd workload's auto-compaction is a setting of the nodes, and also applies to tenants.
+    fn compactable(&self) -> i64 {
+        if self.etcd.expired_until().is_some() {
+            i64::MAX
+        } else {
+            self.timeline.borrow().compactable
+        }
+    }
+
     fn check_compacted(&self, revision: i64) {
-        let holds = revision < self.timeline.borrow().compactable;
+        let holds = revision < self.compactable();
         self.check(Check::EtcdCompaction, holds, || format!("revision {revision} is compacted"));
     }
 

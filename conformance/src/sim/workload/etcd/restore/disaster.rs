@@ -10,26 +10,21 @@ use crate::sim::{
     cluster::Cluster,
     disk::{DATA, Loss},
     plan::{Fault, FaultKind, MILLI, Plan, SECOND},
-    tally::Check,
+    tally::{Check, Situation},
     workload::{
         CLIENTS, awaits, check, draw,
         etcd::{GROUPS, chance, conditions::disk_was_full, pick},
-        retry, with_cluster,
+        reach, retry, with_cluster,
     },
     world,
 };
 use bytes::Bytes;
 use futures_util::future::join_all;
 use rand::RngExt;
-use roadstead::{
-    NodeOptions,
-    node::{
-        Services,
-        offline::{self, RestoreOptions, Stopped},
-    },
-    store::{Expected, Store, format::read_identity, offline::Reservation},
-};
+use roadstead::{NodeOptions, node::Services};
+use roadstead_node::offline::{self, RestoreOptions, Stopped};
 use roadstead_spec::NodeId;
+use roadstead_store::{Expected, Store, format::read_identity, offline::Reservation};
 use std::path::Path;
 use tokio::sync::oneshot;
 
@@ -167,5 +162,6 @@ fn can_start(node: &NodeOptions) -> bool {
 pub(super) async fn serve_with_quorum(plan: &Plan, groups: &[Group<'_>]) {
     awaits(NAME, format!("the restored groups to serve without node {}", plan.latecomer()));
     join_all(groups.iter().map(Group::await_write)).await;
+    reach(Situation::OfflineRestore);
     with_cluster(|it| it.back(plan.latecomer()));
 }

@@ -9,12 +9,12 @@ use super::{
 };
 use crate::sim::{
     plan::{self, FaultKind, MILLI, SECOND},
-    tally::Check,
+    tally::{Check, Situation},
     workload::{
         any_node, awaits, check, draw,
         etcd::{GROUPS, chance, connection::PATIENCE, pick},
         library::disruptions::{crash_soon, inflict},
-        now, retry, think,
+        now, reach, retry, think,
     },
 };
 use futures_util::future::{join_all, join3};
@@ -83,6 +83,7 @@ async fn restore_as_new(cluster: &plan::Plan, source: &Group<'_>, id: i32) {
     };
     alongside(join3(copy.run_clients(), copy.run_backups(), disturb(&copy)), work).await;
     copy.finish().await;
+    reach(Situation::NewGroupRestore);
 }
 
 pub(in crate::sim::workload::etcd) async fn restore_in_place(groups: &[Group<'_>]) {
@@ -100,6 +101,10 @@ pub(in crate::sim::workload::etcd) async fn restore_in_place(groups: &[Group<'_>
         command("a restore in place", async || restore(&plan, &targets, true).await).await;
     })
     .await;
+    reach(match groups[0].tenant {
+        Some(_) => Situation::TenantRestore,
+        None => Situation::InPlaceRestore,
+    });
     for what in [Undo::Revert, Undo::Redo, Undo::Revert] {
         if chance(3) {
             break;

@@ -10,13 +10,14 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use roadstead::{
     GroupOptions,
-    node::{GroupError, Handle, Restoring},
-    store::RegistryError,
+    node::{GroupError, Handle},
 };
 use roadstead_backup::{Fault, Restorable, Target};
 use roadstead_base::restore::{Begin, Hash, Order, Progress, Status};
+use roadstead_node::Restoring;
 use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
+use roadstead_store::RegistryError;
 use std::{cell::Cell, time::Duration};
 use tokio::sync::oneshot;
 
@@ -108,7 +109,7 @@ impl Restorable for Members<'_> {
         let add = async |node: &NodeId| {
             let options = self.options.clone();
             matches!(
-                on_node(*node, async move |it| it.add_closed_group(options).await).await,
+                on_node(*node, async move |it| it.internal().add_closed_group(options).await).await,
                 Some(Ok(_) | Err(GroupError::Registry { reason: RegistryError::Exists(_), .. }))
             )
         };

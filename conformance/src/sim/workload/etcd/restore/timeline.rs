@@ -86,8 +86,8 @@ impl Timeline {
     }
 
     /// The keys and values that a group must store when it has reached this revision.
-    pub(super) fn retained_bytes(&self, revision: i64) -> u64 {
-        let all = self.states.range(self.compactable.min(revision)..=revision).flat_map(|it| it.1);
+    pub(super) fn retained_bytes(&self, compactable: i64, revision: i64) -> u64 {
+        let all = self.states.range(compactable.min(revision)..=revision).flat_map(|it| it.1);
         let sizes = all.map(|it| ((it.mod_revision, &it.key), it.key.len() + it.value.len()));
         BTreeMap::from_iter(sizes).values().sum::<usize>() as u64
     }

@@ -5,11 +5,12 @@ use super::PREFIX;
 use crate::sim::{bug::Bug, cluster::Cluster};
 use bytes::Bytes;
 use roadstead::{
-    applier::{Job, Work},
-    node::probe::View,
-    service::kv::{Asker, Kv, KvError, NodeRequest, tenant::envelop},
+    service::kv::{Asker, Kv, KvError},
     state_machine::{Command, Genesis, StateMachine, StateMachineError, StateRead, StateWrite},
 };
+use roadstead_applier::{Job, Work};
+use roadstead_kv::{NodeRequest, tenant::envelop};
+use roadstead_node::probe::View;
 use roadstead_spec::tenant::{Caller, Policy, TENANT, TenantId, TenantState};
 use std::{
     collections::BTreeMap,

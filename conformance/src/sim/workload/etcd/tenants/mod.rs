@@ -2,7 +2,8 @@
 //! each tenant name through several generations.
 //!
 //! Each of them is a [`Group`] of the restore workload, with its clients and its timeline. What only
-//! tenants promise is checked by [`Tenant`].
+//! tenants promise is checked by [`Tenant`]. If the etcd or the restore workload runs too, the
+//! default group is theirs.
 
 mod admin;
 mod defects;
@@ -23,10 +24,10 @@ use crate::sim::{
     bug::Bug,
     plan::{FaultKind, Plan, SECOND},
     tally::Check,
-    workload::{check, expect, group_id, now, retry, think, with_cluster},
+    workload::{admin::controller, check, expect, group_id, now, retry, think, with_cluster},
 };
 use futures_util::future::{join, join_all, join3};
-use roadstead::{GroupOptions, NodeOptions, api::types::Role, config::Extras};
+use roadstead::{GroupOptions, NodeOptions, api::types::Role};
 use roadstead_rt::time::timeout;
 use roadstead_spec::{GroupId, NodeId, cluster::FIRST_TENANT_GROUP};
 use std::{cell::RefCell, rc::Rc, time::Duration};
@@ -68,26 +69,30 @@ impl Plan {
         }
     }
 
-    pub(in crate::sim) const fn has_pbft_tenants(&self) -> bool {
-        self.has_tenants && self.seed % 5 == 2
+    pub(in crate::sim) fn has_pbft_tenants(&self) -> bool {
+        self.has_tenants && (self.seed % 5 == 2 || self.has_pbft())
     }
 
-    fn default_group(&self) -> GroupOptions {
-        self.workload_group(GROUPS[0].0, "kv", 2..=4)
+    /// `None` if another workload has it.
+    fn default_group(&self) -> Option<GroupOptions> {
+        (!self.has_etcd_clients).then(|| self.workload_group(GROUPS[0].0, "kv", 2..=4))
     }
 }
 
-pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions, extras: &mut Extras) {
-    let default = plan.default_group();
-    options.etcd.default_group = Some(default.group);
-    options.groups.push(default);
-    extras.tenant_domain = DOMAIN.parse().ok().filter(|_| plan.bug != Some(Bug::ServerNameIgnored));
+pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
+    if let Some(default) = plan.default_group() {
+        options.etcd.default_group = Some(default.group);
+        options.groups.push(default);
+    }
+    options.tenant_domain =
+        DOMAIN.parse().ok().filter(|_| plan.bug != Some(Bug::ServerNameIgnored));
 }
 
 pub(in crate::sim) async fn run(plan: Plan) {
     use Check::*;
     expect(&[Isolation, Stranger, Discretion, SingleWriter, Suspension, Quota, LeaseLimit, Purge]);
     expect(&[CompleteState, RevisionOrder, WatchCache, SameReplicas, InPlace, Undo, Service]);
+    bounded(Service, "the creation of the catalog".into(), controller::adopt(&plan)).await;
     let names = &NAMES[..if plan.seed % 7 == 3 { 3 } else { 2 }];
     let (etcd, (tenants, purged)) = (Etcd::new(Swarm::of(&plan)), Default::default());
     let workload = Workload { plan, etcd, tenants, purged };
@@ -106,7 +111,8 @@ impl Workload {
     }
 
     async fn use_default_group(&self) {
-        let group = Group::new(&self.etcd, self.plan.default_group(), PREFIX, Default::default());
+        let Some(options) = self.plan.default_group() else { return };
+        let group = Group::new(&self.etcd, options, PREFIX, Default::default());
         group.step("set-up", restore::set_up(&self.etcd, std::slice::from_ref(&group))).await;
         let work = async {
             while self.has_time() {
@@ -126,7 +132,7 @@ impl Group<'_> {
 
     /// Once its clients have stopped.
     async fn serve_everywhere(&self) {
-        for node in healthy() {
+        for node in healthy().into_iter().filter(|node| !self.lacks_key(*node)) {
             let mut session = self.session_at(node);
             let write = retry(async || self.write(&mut session).await);
             self.step(&format!("last write through node {node}"), write).await;
@@ -143,7 +149,16 @@ impl Group<'_> {
             all.filter(|it| it.role == Role::Leader).max_by_key(|it| it.epoch)
         });
         let members = leader.map(|it| it.members).unwrap_or_default();
-        healthy().into_iter().filter(|it| members.contains(&it.0)).collect()
+        healthy().into_iter().filter(|it| members.contains(&it.0) && !self.lacks_key(*it)).collect()
+    }
+
+    /// A PBFT member that has lost its disk is faulty until operators approve its new key. Its node
+    /// relays nothing meanwhile, since a member must not believe a single other one.
+    fn lacks_key(&self, node: NodeId) -> bool {
+        self.tenant.as_ref().is_some_and(|it| it.is_pbft)
+            && with_cluster(|it| {
+                it.plan.forgets(node) && it.status(node, self.options.group).is_some()
+            })
     }
 }
 

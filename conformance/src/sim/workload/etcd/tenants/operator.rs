@@ -7,7 +7,7 @@ use super::{
 };
 use crate::sim::{
     plan::{FaultKind, MILLI, Micros},
-    tally::Check,
+    tally::{Check, Situation},
     workload::{
         any_node, draw,
         etcd::{
@@ -15,7 +15,7 @@ use crate::sim::{
             restore::{Group, abandon, alongside, restore_in_place},
         },
         library::disruptions::inflict,
-        now, retry, think,
+        now, reach, retry, think,
     },
 };
 use futures_util::future::{join, join_all};
@@ -86,6 +86,7 @@ impl Operator<'_> {
             }
         }
         retry(async || group.write(&mut session).await).await;
+        reach(Situation::Tenant);
     }
 
     /// Runs a call that closes the tenant. Then uses connections that were open before it, often

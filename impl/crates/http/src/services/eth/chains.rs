@@ -10,7 +10,7 @@ use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, OnceLock, atomic::AtomicBool},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -40,8 +40,6 @@ pub(super) struct Chain {
     pub(super) in_flight: Mutex<BTreeSet<B256>>,
     /// Numbers them. Requests share it, so that they need few sessions of the client table.
     pub(super) writer: OnceLock<roadstead_node::Group>,
-    /// Whether the group is known to be upgraded.
-    pub(super) is_upgraded: AtomicBool,
 }
 
 impl Chains {
@@ -58,18 +56,9 @@ impl Chains {
             all.retain(|_, chain| chain.filters.expire(*swept) > 0 || Arc::strong_count(chain) > 1);
         }
         Arc::clone(all.entry((group, incarnation)).or_insert_with(|| {
-            let (filters, pool, in_flight, writer, is_upgraded) = Default::default();
+            let (filters, pool, in_flight, writer) = Default::default();
             let (memory, feeds) = (self.memory.account(), Arc::new(Semaphore::new(FEEDS_MAX)));
-            Arc::new(Chain {
-                generation,
-                memory,
-                feeds,
-                filters,
-                pool,
-                in_flight,
-                writer,
-                is_upgraded,
-            })
+            Arc::new(Chain { generation, memory, feeds, filters, pool, in_flight, writer })
         }))
     }
 }

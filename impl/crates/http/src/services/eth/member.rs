@@ -39,20 +39,13 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn of(Group { host, id, visitor, .. }: &Group) -> Self {
-        let handle = host.handle.charging(Some(&visitor.memory));
+        let handle = host.handle.internal().charging(Some(&visitor.memory));
         Self { handle, id: *id, timeout: host.request_timeout, seen: None }
     }
 
     /// It ends when the group or the node stops.
     pub(super) async fn follow(&self) -> Option<watch::Receiver<Index>> {
         self.handle.follow(self.id).await
-    }
-
-    /// The leader upgrades a new group by itself, but its first client may be faster. Returns whether
-    /// the group is upgraded.
-    pub(super) async fn upgrade(&mut self) -> Result<bool, Unserved> {
-        Ok(self.call(rpc::status()).await?.0.is_ok_and(|it| it.is_upgraded)
-            || self.call(rpc::upgrade()).await.is_ok())
     }
 
     /// Sends a transaction as a numbered command. However often this node retries it, the state
@@ -89,14 +82,12 @@ impl Member {
         }))
     }
 
-    /// The transaction is paid by now, so a busy group is no reason to give up. Nor is a leader of
-    /// release 0.3, which gets the query while this member lags, and does not know it.
+    /// The transaction is paid by now, so a busy group is no reason to give up.
     async fn is_duplicate(&mut self, entry: Index) -> Option<bool> {
         let deadline = Instant::now() + 2 * self.timeout;
         loop {
             match self.call(rpc::is_duplicate(entry)).await {
-                Ok((Err(Refusal::Malformed), _))
-                | Err(Unserved::NoAnswer(NoAnswer::Rejected(Rejection::Busy(_))))
+                Err(Unserved::NoAnswer(NoAnswer::Rejected(Rejection::Busy(_))))
                     if Instant::now() < deadline =>
                 {
                     sleep(RETRY_PAUSE).await
@@ -128,7 +119,7 @@ impl Member {
                 None => Operation::Query { bytes, consistency: Consistency::Linearizable },
             };
             let target = Target::new(self.id, self.timeout).without_waiting();
-            let response = Response::from(self.handle.send(target, operation).await);
+            let response = Response::from(self.handle.internal().send(target, operation).await);
             match &response {
                 Response::Answered { applied, .. } if Some(*applied) < floor => {
                     self.seen = None;

@@ -30,7 +30,13 @@ impl Drop for InFlight<'_> {
 
 impl Session {
     pub(super) async fn send(&mut self, bytes: Data) -> Result<B256, Error> {
-        if !self.group.host.handle.refuses_duplicates(self.group.id, self.chain.generation) {
+        if !self
+            .group
+            .host
+            .handle
+            .internal()
+            .refuses_duplicates(self.group.id, self.chain.generation)
+        {
             return match self.try_ask(calls::send(bytes.clone())).await? {
                 Err(Refusal::NonceHigh(next)) => self.queue(bytes, next).await,
                 other => Ok(other?.0),
@@ -42,7 +48,7 @@ impl Session {
         if is_known {
             return Err(Error::refused("already known"));
         }
-        let begun = self.begin_call().await?;
+        let begun = self.begin_call()?;
         let sent = self.member.send(&chain, bytes.clone()).await;
         // The group checks signature, fees and gas before the nonce.
         let next = match self.end_call(begun, sent)? {

@@ -16,11 +16,7 @@ use roadstead_services::contract::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, value::RawValue};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Calls of a batch. Source: geth, and what viem sends at most.
 const BATCH_MAX: usize = 1_000;
@@ -104,22 +100,16 @@ impl Session {
         &mut self,
         call: Call<T, Refusal>,
     ) -> Result<Result<T, Refusal>, Unserved> {
-        let begun = self.begin_call().await?;
+        let begun = self.begin_call()?;
         let called = self.member.call(call).await;
         let (answer, bytes) = self.end_call(begun, called)?;
         self.group.spend(bytes * ANSWERED).map(|()| answer)
     }
 
     /// Comes before each call to the group. Returns when the call began.
-    pub(super) async fn begin_call(&mut self) -> Result<Instant, Unserved> {
+    pub(super) fn begin_call(&self) -> Result<Instant, Unserved> {
         self.failure.clone().map_or_else(|| self.group.spend(0), Err)?;
-        let begun = Instant::now();
-        if self.member.seen.is_none() && !self.chain.is_upgraded.load(Relaxed) {
-            let is_upgraded = self.member.upgrade().await;
-            let is_upgraded = self.end_call(begun, is_upgraded)?;
-            self.chain.is_upgraded.store(is_upgraded, Relaxed);
-        }
-        Ok(begun)
+        Ok(Instant::now())
     }
 
     /// Remembers a [slow failure](SLOW_FAILURE).

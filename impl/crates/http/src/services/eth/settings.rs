@@ -33,7 +33,7 @@ pub(in crate::services) async fn get(
     Path(id): Path<String>,
 ) -> Result<Json<Settings>, ApiError> {
     let (group, chain) = find(&host, &id, visitor).await?;
-    let refuses = host.handle.refuses_duplicates(group.id, chain.generation);
+    let refuses = host.handle.internal().refuses_duplicates(group.id, chain.generation);
     Ok(Json(Settings { duplicates: if refuses { Duplicates::Error } else { Duplicates::Hash } }))
 }
 
@@ -49,7 +49,8 @@ pub(in crate::services) async fn post(
             .with_hint(r#"send {"duplicates": "error"} or {"duplicates": "hash"}"#)
     })?;
     let refuses = matches!(settings.duplicates, Duplicates::Error);
-    let stored = host.handle.set_refuses_duplicates(group.id, chain.generation, refuses).await;
+    let stored =
+        host.handle.internal().set_refuses_duplicates(group.id, chain.generation, refuses).await;
     let failed = |why| {
         ApiError::new(
             ErrorCode::Internal,

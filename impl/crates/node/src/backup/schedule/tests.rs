@@ -102,9 +102,9 @@ fn the_schedule_retries_until_it_has_a_new_backup() {
         fs::write(dir.path().join("00000000-node1-19700101T000001Z.backup"), "").unwrap();
         let begin = keep_schedule(plan(dir.path(), Duration::from_millis(5)), &options).unwrap();
         let node = start(options).await;
-        assert_eq!(node.backup_age(), None);
+        assert_eq!(node.internal().backup_age(), None);
         begin(node.clone()).unwrap();
-        let is_old = || node.backup_age().unwrap() > Duration::from_secs(86_400);
+        let is_old = || node.internal().backup_age().unwrap() > Duration::from_secs(86_400);
         until(async || is_old()).await;
         member(&node, 1).write("a").await.answer().unwrap();
         until(async || !is_old()).await;
@@ -116,7 +116,7 @@ fn the_age_of_a_backup_grows_and_is_shared_with_peers() {
     let (clock, node) = (crate::tests::Clock::stop(), crate::tests::detached());
     node.note_own_backup(Duration::from_secs(5));
     clock.advance_ms(2_000);
-    assert_eq!(node.backup_age(), Some(Duration::from_secs(7)));
+    assert_eq!(node.internal().backup_age(), Some(Duration::from_secs(7)));
     let report = serde_json::json!(lock(&node.backups.duty).as_ref().unwrap().report());
     assert_eq!(report["age"]["secs"], 7);
 }

@@ -18,7 +18,7 @@ use roadstead_spec::{
     },
     tenant::{Policy, TenantId},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 impl Driver<'_> {
@@ -68,12 +68,7 @@ impl Driver<'_> {
         let (intent, observed, request) = (&self.intent, self.controller.observed(), &call.request);
         let deletes = matches!(request.change, TenantChange::Delete { .. } | TenantChange::Purge);
         let cluster = self.handle.cluster.cluster;
-        let inputs = Inputs {
-            outdated: &self.outdated,
-            cluster,
-            now: self.clocks.latest(),
-            id: call.new_id,
-        };
+        let inputs = Inputs { cluster, now: self.clocks.latest(), id: call.new_id };
         let (id, group) = match decide_tenant::<Production>(intent, observed, request, &inputs) {
             Err(Refusal::Tenant(TenantRefusal::NotFound)) if deletes => return Ok(None),
             decision => decision.map_err(|why| refused_tenant(&request.name, &why))?,
@@ -148,18 +143,13 @@ impl Clocks {
     }
 }
 
-struct Inputs<'a> {
-    outdated: &'a BTreeSet<NodeId>,
+struct Inputs {
     cluster: u128,
     now: u64,
     id: TenantId,
 }
 
-impl TenantInputs for Inputs<'_> {
-    fn is_outdated(&self, node: NodeId) -> bool {
-        self.outdated.contains(&node)
-    }
-
+impl TenantInputs for Inputs {
     fn now(&self) -> u64 {
         self.now
     }
@@ -199,10 +189,8 @@ mod tests {
     }
 
     #[test]
-    fn decisions_see_the_time_and_the_outdated_nodes() {
-        let outdated = &BTreeSet::from([NodeId(2)]);
-        let inputs = Inputs { outdated, cluster: 3, now: 4, id: TenantId::new(5) };
-        assert_eq!([1, 2].map(|it| inputs.is_outdated(NodeId(it))), [false, true]);
+    fn decisions_see_the_time_and_the_new_id() {
+        let inputs = Inputs { cluster: 3, now: 4, id: TenantId::new(5) };
         assert_eq!((inputs.now(), inputs.new_id()), (4, TenantId::new(5)));
     }
 }

@@ -20,7 +20,6 @@ fn driver(handle: &Handle, head: Head) -> Driver<'_> {
         events: mpsc::channel(1).0,
         pollers: BTreeMap::new(),
         awaited: BTreeSet::new(),
-        outdated: BTreeSet::new(),
         forget_ms: 0,
         policies: Policies::default(),
         clocks: tenants::Clocks::default(),
@@ -37,7 +36,7 @@ fn polled(head: Head) -> Event {
     let (cursor, node) = Default::default();
     Event::Polled(
         PEER,
-        Ok(Box::new(Inventory { head, time: 5, cursor, has_more: false, node, replicas })),
+        Some(Box::new(Inventory { head, time: 5, cursor, has_more: false, node, replicas })),
     )
 }
 
@@ -68,13 +67,8 @@ fn polls_update_what_the_controller_observes() {
             );
             assert_eq!(driver.clocks.earliest(), 5);
         }
-        for (failure, is_outdated) in
-            [(poller::Failure::Outdated, true), (poller::Failure::Silent, false)]
-        {
-            driver.take(Event::Polled(PEER, Err(failure))).await.unwrap();
-            assert_eq!(driver.outdated.contains(&PEER), is_outdated);
-            assert!(driver.controller.observed().nodes().is_empty());
-        }
+        driver.take(Event::Polled(PEER, None)).await.unwrap();
+        assert!(driver.controller.observed().nodes().is_empty());
         driver.take(polled(head(3, 1))).await.unwrap_err();
     });
 }

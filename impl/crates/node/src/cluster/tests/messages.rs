@@ -109,7 +109,7 @@ fn the_controller_hears_of_changes_without_secrets_in_the_audit_text() {
                 expected
             );
         }
-        node.audit("a", "b");
+        node.internal().audit("a", "b");
         assert_eq!(calls.recv().await.unwrap(), ("a".into(), "b".into()));
         assert_says(node.adopt_cluster("", true).await.unwrap_err().error, "has a quorum");
         node.adopt_cluster("", false).await.unwrap();
@@ -125,7 +125,6 @@ fn only_an_unanswered_change_has_an_unknown_outcome() {
         for (call, rejection, code) in [
             (&change, Rejection::DeadlineExceeded, ErrorCode::OutcomeUnknown),
             (&change, Rejection::NoSuchGroup, ErrorCode::Unavailable),
-            (&change, Rejection::Malformed("".into()), ErrorCode::Unavailable),
             (&read, Rejection::Busy(""), ErrorCode::Unavailable),
         ] {
             let node = responding(move |_, _| rejection.clone().into());
@@ -161,10 +160,8 @@ fn adoption_needs_all_nodes_and_a_rebuild_the_newest_copy() {
             (has(4), false, "node 1 reports"),
             (has(5), false, "node 1 reports"),
             (has(6), false, "node 2 reports"),
-            (Reply::TooOld, false, "does not support"),
             (Reply::Silence, false, "start the node"),
             (has(6), true, "sent to node 2"),
-            (Reply::TooOld, true, "node 1 stopped"),
             (Reply::Silence, true, "node 1 stopped"),
         ] {
             let mut replies = vec![Reply::Failed(unavailable("sent to node 2")), peer];
@@ -179,7 +176,7 @@ fn adoption_needs_all_nodes_and_a_rebuild_the_newest_copy() {
                 }
                 _ => {}
             });
-            node.cluster = Arc::new(Shared::open(&options(&[]), Default::default()));
+            node.cluster = Arc::new(Shared::open(&options(&[])));
             let why = adopt::found(&node, String::new(), rebuilds).await.unwrap_err();
             assert_says(format!("{why:?}"), expected);
         }
@@ -257,21 +254,24 @@ fn a_node_adds_active_peers_and_forgets_removed_ones_outside_its_groups() {
 #[test]
 fn the_configuration_tells_a_node_without_a_copy_about_the_catalog() {
     let first = FIRST_TENANT_GROUP.get();
-    let node_options = options(&[first - 1, first].map(|it| raft(it, "kv", &[1])));
+    let mut node_options = options(&[first - 1, first].map(|it| raft(it, "kv", &[1])));
     for (exists, founder, has_catalog) in
         [(false, None, false), (true, None, true), (false, Some(1), true), (false, Some(2), true)]
     {
-        let (mut node, mut options) = (detached(), roadstead_config::CatalogOptions::default());
+        let (mut node, options) = (detached(), &mut node_options.catalog);
         (options.exists, options.founders) = (exists, Vec::from_iter(founder.map(NodeId)));
-        node.cluster = Arc::new(Shared::open(&node_options, options));
-        assert_eq!((node.has_catalog(), node.has_tenants()), (has_catalog, exists));
+        node.cluster = Arc::new(Shared::open(&node_options));
+        assert_eq!((node.has_catalog(), node.internal().has_tenants()), (has_catalog, exists));
         assert_eq!(node.cluster.founded_group().is_some(), founder == Some(1));
         assert_eq!(lock(&node.cluster.configured).is_empty(), founder.is_none());
-        node.reserve_groups([id(1), id(first + 1)]);
+        node.internal().reserve_groups([id(1), id(first + 1)]);
         assert_eq!(*lock(&node.cluster.reserved), [id(first), id(first + 1)].into());
         for (head, may_have_tenants) in [(Head::default(), true), (head(1, 1), false)] {
             node.set_catalog(head, []);
-            assert_eq!((node.has_catalog(), node.has_tenants()), (true, may_have_tenants));
+            assert_eq!(
+                (node.has_catalog(), node.internal().has_tenants()),
+                (true, may_have_tenants)
+            );
         }
     }
 }
@@ -280,7 +280,7 @@ fn the_configuration_tells_a_node_without_a_copy_about_the_catalog() {
 fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
     run(async {
         let plain = start(options(&[raft(1, "text", &[1])])).await;
-        plain.check_removed_group(id(1)).await.unwrap();
+        plain.internal().check_removed_group(id(1)).await.unwrap();
         let mut status = plain.group(id(1)).await.unwrap();
         (status.service, status.incarnation) = (TENANT.into(), "7".into());
         let node = scripted(move |command| {
@@ -295,7 +295,7 @@ fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
             let fields =
                 json!({"generation": generation, "incarnation": incarnation, "members": members});
             node.set_catalog(head(1, 1), [crate::tests::group_record(1, fields)]);
-            assert_eq!(node.check_removed_group(id(1)).await.is_ok(), is_allowed);
+            assert_eq!(node.internal().check_removed_group(id(1)).await.is_ok(), is_allowed);
         }
         node.set_catalog(head(1, 1), [tenant_record(1, &policy(1, 1))]);
         for (group, service, refusal) in [
@@ -303,7 +303,8 @@ fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
             (2, "kv", None),
             (2, TENANT, Some(Refusal::TenantService)),
         ] {
-            let checked = node.check_added_group(&raft(group, service, &[1]), false).await;
+            let checked =
+                node.internal().check_added_group(&raft(group, service, &[1]), false).await;
             assert_eq!(checked.err(), refusal.as_ref().map(refused));
         }
     });

@@ -82,14 +82,17 @@ fn a_copy_appends_updates_and_starts_over_with_a_new_lineage() {
 fn a_backup_has_the_current_catalog_only_if_that_continues_the_copy() {
     run(async {
         let node = store_node(4_096).await;
-        assert!(node.catalog_copy().await.is_none() && !node.refresh_catalog().await);
+        assert!(
+            node.internal().catalog_copy().await.is_none()
+                && !node.internal().refresh_catalog().await
+        );
         let now =
             write(&node, Head::default(), 2, &[2, 3].map(|it| node_record(it, "active"))).await;
         for (known, is_current) in
             [(head(2, 1), true), (now, true), (head(2, 3), false), (head(1, 1), false)]
         {
             node.set_catalog(known, []);
-            let copy = node.catalog_copy().await.unwrap();
+            let copy = node.internal().catalog_copy().await.unwrap();
             assert_eq!(
                 (copy.is_current, copy.head),
                 (is_current, if is_current { now } else { known })
@@ -188,7 +191,7 @@ fn an_offline_restore_records_what_it_has_placed() {
             let node = store_node(4_096).await;
             store::read(&node, id(9), Head::default()).await.unwrap();
             let write = roadstead_shard::Operation::Write(restored::command(&new));
-            node.request_as_node(None, id(9), write, DEADLINE).await.answer().unwrap();
+            node.internal().request_as_node(None, id(9), write, DEADLINE).await.answer().unwrap();
             assert_eq!(
                 store::read(&node, id(9), Head::default()).await,
                 Ok((new.head, new.intent.records().collect()))

@@ -69,9 +69,10 @@ fn a_cursor_continues_after_each_page_unless_the_replica_is_behind_it() {
 fn a_peer_gets_each_change_once_until_the_replica_is_removed() {
     run(async {
         let [host, peer] = host_and_peer("kv").await;
-        assert!(peer.stream_changes(id(1), 2, false).is_none());
+        assert!(peer.internal().stream_changes(id(1), 2, false).is_none());
         peer.directory.lock().hosts.insert(id(1), Host { peer: NodeId(1), path: Path::Direct });
-        let [other, mut stream] = [(); 2].map(|()| peer.stream_changes(id(1), 2, false).unwrap());
+        let [other, mut stream] =
+            [(); 2].map(|()| peer.internal().stream_changes(id(1), 2, false).unwrap());
         assert_ne!(other.id, stream.id);
         let put: Request = Request::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
         for revision in (2..).take(2 * WINDOW) {

@@ -11,9 +11,7 @@ use roadstead_base::{
 };
 use roadstead_net::port::{LinkState, PeerIdentity, PeerStatus};
 use roadstead_shard::{Condition, Input, Trouble};
-use roadstead_spec::wire::{ExtendedHeader, Header, MessageType, Version, body::FEATURE_ROUTING};
-
-const OLD: Link = Link::Up { has_routing: false };
+use roadstead_spec::wire::{ExtendedHeader, Header, MessageType, Version};
 
 /// Makes it node 1, with links to the nodes from 2 on.
 pub(super) fn linked(node: Handle, links: &[Link]) -> Handle {
@@ -26,15 +24,15 @@ pub(super) fn linked(node: Handle, links: &[Link]) -> Handle {
 fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
     let node = detached();
     let mut server = Server::new(node.clone());
-    for (version, is_up, accepted, features, link) in [
-        (Version::Extended, true, true, FEATURE_ROUTING, ROUTING),
-        (Version::Extended, true, true, !FEATURE_ROUTING, OLD),
-        (Version::Extended, true, false, 0, Link::OnlyOutgoing),
-        (Version::Extended, false, true, 0, Link::OnlyIncoming),
-        (Version::Extended, false, false, 0, Link::Down),
-        (Version::Legacy, true, true, 0, Link::Legacy),
+    for (version, is_up, accepted, link) in [
+        (Version::Extended, true, true, Link::Up),
+        (Version::Extended, true, false, Link::OnlyOutgoing),
+        (Version::Extended, false, true, Link::OnlyIncoming),
+        (Version::Extended, false, false, Link::Down),
+        (Version::Legacy, true, true, Link::Legacy),
     ] {
-        let (store, store_is_new, start, address, last_error, traffic) = Default::default();
+        let (store, store_is_new, start, features, address, last_error, traffic) =
+            Default::default();
         let identity = Some(PeerIdentity { store, store_is_new, start, features });
         let peers = [PeerStatus {
             node: NodeId(2),
@@ -56,7 +54,7 @@ fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
             server.set_links(NodeId(1), &peers, |_| is_up, &mut Vec::new());
             assert!(!server.has_stale_links());
             assert_eq!(node.directory.lock().link(NodeId(2)), link);
-            assert_eq!([1, 2].map(|it| node.has_detour(id(it))), [false, is_repeated]);
+            assert_eq!([1, 2].map(|it| node.internal().has_detour(id(it))), [false, is_repeated]);
             assert!(node.directory.lock().hosts.contains_key(&id(1)));
         }
     }
@@ -66,24 +64,23 @@ fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
 fn each_kind_of_link_decides_how_a_peer_is_reached() {
     let clock = Clock::stop();
     for (link, is_connected, is_unreachable, is_half_open) in [
-        (ROUTING, true, false, false),
-        (OLD, true, false, false),
+        (Link::Up, true, false, false),
         (Link::Legacy, false, false, false),
         (Link::Down, false, true, false),
         (Link::OnlyIncoming, false, true, true),
         (Link::OnlyOutgoing, false, true, true),
     ] {
-        let node = linked(detached(), &[link, ROUTING, OLD]);
+        let node = linked(detached(), &[link, Link::Up]);
         assert_eq!(node.is_connected_to(NodeId(2)), is_connected);
         assert_eq!(node.relays_to(NodeId(2)), is_unreachable.then_some(NodeId(3)).as_slice());
         node.set_condition(1, Some(led_by(Some(2), None)));
-        assert_eq!(node.is_cut_off(id(1)), is_unreachable);
+        assert_eq!(node.internal().is_cut_off(id(1)), is_unreachable);
         Server::new(node.clone()).set_routed(&[]);
         for (millis, is_dialling, is_connecting) in
             [(1_999, true, is_unreachable), (1, false, is_half_open)]
         {
             clock.advance_ms(millis);
-            assert_eq!(node.is_dialling(), is_dialling);
+            assert_eq!(node.internal().is_dialling(), is_dialling);
             assert_eq!(node.directory.lock().is_connecting(), is_connecting, "{link:?}");
         }
     }
@@ -101,7 +98,7 @@ fn a_replica_is_cut_off_if_it_lacks_only_a_leader() {
         (Some(Condition { forwards: false, ..led_by(None, None) }), false),
     ] {
         node.set_condition(1, condition);
-        assert_eq!(node.is_cut_off(id(1)), is_cut_off, "{condition:?}");
+        assert_eq!(node.internal().is_cut_off(id(1)), is_cut_off, "{condition:?}");
     }
 }
 
@@ -154,23 +151,23 @@ fn the_tag_index_speaks_only_for_healthy_replicas_that_report_to_it() {
     }
     assert_eq!(node.directory.lock().unindexed, [2, 3, 4].map(id).into());
     assert_eq!(node.directory.lock().absent, [5, 6].map(id).into());
-    assert_eq!([1, 2].map(|it| node.is_untagged(id(it))), [true, false]);
+    assert_eq!([1, 2].map(|it| node.internal().is_untagged(id(it))), [true, false]);
 }
 
 #[test]
 fn a_tag_lookup_asks_the_peers_unless_few_absent_groups_will_do() {
     run(async {
         for (links, is_stale, expected) in [
-            (&[ROUTING, ROUTING][..], true, Some(vec![1, 5, 6])),
-            (&[ROUTING, ROUTING], false, Some(vec![1, 6])),
-            (&[ROUTING], true, Some(vec![1, 6])),
+            (&[Link::Up, Link::Up][..], true, Some(vec![1, 5, 6])),
+            (&[Link::Up, Link::Up], false, Some(vec![1, 6])),
+            (&[Link::Up], true, Some(vec![1, 6])),
             (&[Link::OnlyIncoming], true, Some(vec![1, 5, 6])),
             (&[Link::OnlyIncoming], false, None),
         ] {
             let node = linked(responding(|_, _| answered(&vec![6])), links);
             node.directory.lock().absent = [id(5), id(6)].into();
             node.directory.lock().unindexed = [id(1)].into();
-            let found = node.groups_with(&[Tag::Alarm], is_stale, DEADLINE).await;
+            let found = node.internal().groups_with(&[Tag::Alarm], is_stale, DEADLINE).await;
             assert_eq!(found, expected.map(|it| it.into_iter().map(id).collect()), "{links:?}");
         }
     });
@@ -180,12 +177,18 @@ fn a_tag_lookup_asks_the_peers_unless_few_absent_groups_will_do() {
 fn a_peer_reports_its_replicas_and_their_tags() {
     run(async {
         let [host, peer] = host_and_peer("kv").await;
-        assert_eq!(peer.remote_member(id(1)).await.unwrap().service, "kv");
-        assert!(peer.remote_member(id(2)).await.is_none() && host.is_untagged(id(1)));
+        assert_eq!(peer.internal().remote_member(id(1)).await.unwrap().service, "kv");
+        assert!(
+            peer.internal().remote_member(id(2)).await.is_none()
+                && host.internal().is_untagged(id(1))
+        );
         let tags = host.directory.tags.register(id(7));
         tags.set(Tag::Lease(4_096), true);
         let leases = Vec::from_iter((0..=4_096).map(Tag::Lease));
-        assert_eq!(peer.groups_with(&leases, false, DEADLINE).await, Some([id(7)].into()));
+        assert_eq!(
+            peer.internal().groups_with(&leases, false, DEADLINE).await,
+            Some([id(7)].into())
+        );
         assert!(host.serve_tags(&postcard::to_allocvec(&leases).unwrap()).answer().is_err());
     });
 }

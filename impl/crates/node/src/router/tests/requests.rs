@@ -3,9 +3,6 @@
 use super::{links::linked, *};
 use crate::tests::{Clock, led_by, options, raft, responding, start, until};
 use futures_util::FutureExt;
-use roadstead_base::restore::{Message, Order};
-use roadstead_kv::NodeRequest;
-use roadstead_spec::wire::body::FEATURE_FORMAT_3;
 
 fn query(consistency: Consistency) -> Operation {
     Operation::Query { bytes: "".into(), consistency }
@@ -86,13 +83,13 @@ fn the_scope_decides_whether_a_peer_serves_a_stale_read() {
                 assert_eq!((hop, is_stale), (via, scope == Scope::Relay));
                 done()
             };
-            let node = linked(responding(respond), &[ROUTING]);
+            let node = linked(responding(respond), &[Link::Up]);
             node.set_condition(1, condition);
             let host = Host { peer: NodeId(2), path: Path::Detour };
             node.directory.lock().hosts.extend(condition.map(|_| (id(1), host)));
             let target =
                 Target { scope, as_node, ..Target::new(id(1), DEADLINE).without_waiting() };
-            let outcome = node.send(target, query(Consistency::Stale)).await;
+            let outcome = node.internal().send(target, query(Consistency::Stale)).await;
             assert_eq!(&outcome, via.map(|_| done()).as_ref().unwrap_or(local), "{target:?}");
         }
     });
@@ -117,11 +114,11 @@ fn a_peer_serves_a_relayed_request_while_a_new_replica_cannot() {
         ] {
             let (local, remote) = (local.clone(), remote.clone());
             let respond = move |hop: Option<Hop>, _| hop.map_or(&local, |_| &remote).clone();
-            let node = linked(responding(respond), &[ROUTING]);
+            let node = linked(responding(respond), &[Link::Up]);
             node.set_condition(1, Some(condition));
             let target = Target::new(id(1), DEADLINE).without_waiting();
             let target = Target { scope: Scope::Relay, as_node: true, ..target };
-            let outcome = node.send(target, query(Consistency::Linearizable)).await;
+            let outcome = node.internal().send(target, query(Consistency::Linearizable)).await;
             assert_eq!(&outcome, expected, "{row:?}");
         }
     });
@@ -139,7 +136,7 @@ fn a_probe_finds_a_member_that_reaches_the_leader() {
             }
             _ => {}
         });
-        let node = linked(node, &[Link::Down, ROUTING, ROUTING]);
+        let node = linked(node, &[Link::Down, Link::Up, Link::Up]);
         node.set_condition(1, Some(led_by(Some(2), None)));
         let (target, write) = (Target::new(id(1), DEADLINE), Operation::Write("".into()));
         let detour = async |timeout| node.detour(&target, &write, &Retry::within(timeout)).await;
@@ -150,7 +147,7 @@ fn a_probe_finds_a_member_that_reaches_the_leader() {
             assert_eq!((node.directory.lock().next_probe[&id(1)] - begun).as_millis(), due);
         }
         drop(clock);
-        until(async || node.has_detour(id(1))).await;
+        until(async || node.internal().has_detour(id(1))).await;
         assert_eq!(node.directory.lock().hosts[&id(1)].peer, NodeId(4));
         assert_eq!([detour(DEADLINE).await, detour(Duration::ZERO).await], [Some(done()), None]);
     });
@@ -165,11 +162,12 @@ fn a_search_returns_the_rejection_that_says_most_about_the_group() {
                 Rejection::ShuttingDown.into(),
                 waiting,
                 not_leader(Some(7)),
-                Rejection::Busy("full").into(),
             ];
-            for (a, b) in (0..5).flat_map(|a| (0..5).map(move |b| (a, b))) {
-                let script = vec![ascending[a].clone(), ascending[b].clone()];
-                let (node, _) = node(Link::Up { has_routing: false }, script);
+            for (a, b) in (0..4).flat_map(|a| (0..4).map(move |b| (a, b))) {
+                // A peer that names an unreachable leader is asked again, to forward the request.
+                let script =
+                    [a, b].map(|it| vec![ascending[it].clone(); 1 + usize::from(it == 3)]).concat();
+                let (node, _) = node(Link::Up, script);
                 assert_eq!(search(&node).await, (ascending[a.max(b)].clone(), a.max(b) == 3));
             }
         }
@@ -186,8 +184,8 @@ fn searches_follow_hints_and_avoid_a_slow_peer() {
             (vec![not_leader(None), not_leader(Some(2))], &[2, 3, 4, 4, 4]),
             (vec![full], &[2, 2, 2]),
         ] {
-            let (node, sent) = node(ROUTING, script);
-            let node = linked(node, &[ROUTING; 3]);
+            let (node, sent) = node(Link::Up, script);
+            let node = linked(node, &[Link::Up; 3]);
             for _ in 0..3 {
                 let _ = search(&node).await;
             }
@@ -202,11 +200,11 @@ fn searches_avoid_a_peer_on_which_a_caller_has_given_up() {
         let clock = Clock::stop();
         for (is_report, millis, first) in [(false, 49, 2), (false, 50, 3), (true, 50, 3)] {
             let mut unanswered = Vec::new();
-            let node = linked(scripted(move |it| unanswered.push(it)), &[ROUTING; 2]);
+            let node = linked(scripted(move |it| unanswered.push(it)), &[Link::Up; 2]);
             node.directory.lock().hosts.insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
             let mut call = Box::pin(async {
                 if is_report {
-                    _ = node.remote_member(id(1)).await
+                    _ = node.internal().remote_member(id(1)).await
                 } else {
                     _ = search(&node).await
                 }
@@ -215,23 +213,6 @@ fn searches_avoid_a_peer_on_which_a_caller_has_given_up() {
             clock.advance_ms(millis);
             drop(call);
             assert_eq!(node.directory.lock().candidates(id(1))[0].peer, NodeId(first));
-        }
-    });
-}
-
-#[test]
-fn only_writes_of_format_3_require_a_feature_of_the_host() {
-    run(async {
-        let order = Message::Order { order: Order::Undo { run: 1 }, founding: None };
-        for (command, features) in [
-            (order.encode(), FEATURE_FORMAT_3),
-            (<NodeRequest>::SetTokenKey([0; 32]).encode(), FEATURE_FORMAT_3),
-            (<NodeRequest>::Users.encode(), 0),
-        ] {
-            let (node, sent) = node(ROUTING, Vec::new());
-            let target = Target { scope: Scope::Proxy, ..Target::new(id(1), DEADLINE) };
-            assert_eq!(node.send(target, Operation::Write(command)).await, done());
-            assert_eq!(*sent.borrow(), [hop(2).requiring(features)]);
         }
     });
 }

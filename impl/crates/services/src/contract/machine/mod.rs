@@ -1,5 +1,6 @@
 //! The state machine of the service `contract`.
 
+mod before_upgrade;
 mod queries;
 
 use self::queries::View;
@@ -14,7 +15,7 @@ use super::{
     history::{History, Values},
     rpc::At,
     signed,
-    upgrade::Upgraded,
+    upgrade::{self, Upgraded},
 };
 use crate::initial::Initial;
 use alloy_consensus::Transaction;
@@ -28,7 +29,6 @@ use roadstead_base::{
         StateWrite, Timed,
     },
 };
-use roadstead_spec::wire::body::FEATURE_CONTRACTS;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ const NODE_COMMAND_BYTES_MAX: usize = 16;
 pub struct Contracts {
     rules: Rules,
     initial: Initial,
+    /// What queries read until the first command: the same, after the upgrade that precedes every write.
+    preview: Initial,
     head: Head,
     /// The latest block.
     latest: Place,
@@ -119,7 +121,8 @@ impl StateMachine for Contracts {
         let (hash, time) = (genesis.id().into(), self.rules.timestamp);
         let first = Block { number: 0, hash, parent: B256::ZERO, time, receipt: None };
         chain::put_block(&mut self.initial, Head::default(), &first);
-        Ok(())
+        self.preview = self.initial.clone();
+        upgrade::put_deployer(&mut self.preview).map_err(|error| error.to_string())
     }
 
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
@@ -140,8 +143,8 @@ impl StateMachine for Contracts {
         |bytes| matches!(short(bytes), Some(Request::Time(_) | Request::Upgrade | Request::Seal))
     }
 
-    fn required_features(&self) -> fn(&[u8]) -> u64 {
-        |bytes| if matches!(short(bytes), Some(Request::Upgrade)) { FEATURE_CONTRACTS } else { 0 }
+    fn prelude(&self) -> fn(&[u8], bool) -> Option<Bytes> {
+        |_, is_first| is_first.then(|| encode(FORMAT, &Request::Upgrade))
     }
 
     fn timed(&self) -> Option<Timed> {
@@ -183,6 +186,11 @@ impl StateMachine for Contracts {
                     answer(Ok(()))?
                 }
                 Ok(Request::Seal) if self.head.upgraded.is_some() => answer(Ok(self.seal(state)?))?,
+                Ok(Request::At(at, question))
+                    if command.awaited && self.head.upgraded.is_none() =>
+                {
+                    before_upgrade::read(self.view(state), at, question)?
+                }
                 other if command.awaited => self.view(state).read(other)?,
                 _ => Bytes::new(),
             });
@@ -191,10 +199,8 @@ impl StateMachine for Contracts {
     }
 
     fn query(&self, query: &[u8], state: &dyn StateRead) -> Result<Bytes, StateMachineError> {
-        let mut view = self.view(self.initial.or(state));
-        if self.head.upgraded.is_some() {
-            view.now = view.now.max(now());
-        }
+        let mut view = self.view(if self.initial.is_written() { state } else { &self.preview });
+        view.now = view.now.max(now());
         match request(query) {
             Ok(Request::Rpc(query)) => view.rpc(query),
             other => view.read(other),
@@ -206,16 +212,12 @@ impl StateMachine for Contracts {
     }
 
     fn has_background_work(&self) -> bool {
-        self.head.upgraded.is_some() && self.upgrades()
+        self.upgrades()
     }
 
     fn time_passed(&mut self, _: Duration) -> Vec<Bytes> {
         let now = now();
-        let needs_time = match self.head.upgraded {
-            // A member of release 0.2 puts no time before its clients' transactions.
-            None => now > self.head.time,
-            Some(_) => self.history.expiry().is_some_and(|at| at <= now),
-        };
+        let needs_time = self.history.expiry().is_some_and(|at| at <= now);
         let due =
             [needs_time.then_some(Request::Time(now)), self.upgrades().then_some(Request::Upgrade)];
         due.iter().flatten().map(|command| encode(FORMAT, command)).collect()

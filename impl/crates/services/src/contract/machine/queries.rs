@@ -30,7 +30,7 @@ pub(super) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    fn chain(self, at: Option<u64>) -> Result<Chain<'a>, Stop<Refusal>> {
+    pub(super) fn chain(self, at: Option<u64>) -> Result<Chain<'a>, Stop<Refusal>> {
         let Contracts { head, history, .. } = self.machine;
         match at.filter(|at| *at != head.number) {
             None => Ok(Chain::latest(self.state)),
@@ -49,11 +49,8 @@ impl<'a> View<'a> {
     pub(super) fn evm(self, at: At) -> Result<Evm<'a>, Stop<Refusal>> {
         let Contracts { rules, head, latest, .. } = self.machine;
         let place = match at {
-            // Without empty blocks the latest one's time would stand still.
-            At::Latest if self.machine.head.upgraded.is_some() => *latest,
-            At::Latest | At::Next => {
-                Place { number: head.number + 1, time: self.now, parent: head.hash }
-            }
+            At::Latest => *latest,
+            At::Next => Place { number: head.number + 1, time: self.now, parent: head.hash },
             At::Number(number) => Place::of(&self.block(number)?),
         };
         Ok(Evm { rules, place, chain: self.chain(at.state())? })
@@ -70,7 +67,7 @@ impl<'a> View<'a> {
         events::search(Chain::latest(self.state), filter, self.machine.head.number, indexed_from)
     }
 
-    /// These may also come through the log. So before the upgrade they get release 0.2's answers.
+    /// These may also come through the log.
     pub(super) fn read(
         self,
         request: Result<Request, Refusal>,
@@ -97,15 +94,14 @@ impl<'a> View<'a> {
     }
 
     fn of_state(self, at: Option<u64>, question: OfState) -> Result<Bytes, Stop<Refusal>> {
-        let (chain, is_upgraded) = (self.chain(at)?, self.machine.head.upgraded.is_some());
-        let evm = || self.evm(at.filter(|_| is_upgraded).map_or(At::Next, At::Number));
+        let chain = self.chain(at)?;
+        let evm = || self.evm(at.map_or(At::Next, At::Number));
         Ok(match question {
             OfState::Account(address) => answer(Ok(chain.account(address)?)),
             OfState::Code(address) => answer(Ok(chain.code(chain.account(address)?.code)?)),
             OfState::Storage(address, slot) => answer(Ok(chain.word(address, slot)?)),
             OfState::Call(message) => answer(evm()?.call(&message.into())),
-            OfState::Estimate(message) if is_upgraded => answer(evm()?.estimate(&message.into())),
-            OfState::Estimate(message) => answer(evm()?.estimate_of_0_2(&message.into())),
+            OfState::Estimate(message) => answer(evm()?.estimate(&message.into())),
         }?)
     }
 

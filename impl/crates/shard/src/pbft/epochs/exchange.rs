@@ -12,7 +12,7 @@ use roadstead_spec::{
     trace::EpochFact,
     wire::{
         Lane,
-        body::{Ballot, EpochBody, EpochInvitation, FEATURE_EPOCHS, Members, PbftBody, Resolution},
+        body::{Ballot, EpochBody, EpochInvitation, Members, PbftBody, Resolution},
     },
 };
 use std::{cmp::Ordering, collections::BTreeSet};
@@ -22,9 +22,7 @@ const CERTIFICATES_MAX: usize = 8;
 
 impl Replica {
     fn tell(&self, ctx: &mut Context, to: NodeId, body: EpochBody) {
-        if ctx.peers.features.has(to, FEATURE_EPOCHS) {
-            self.core.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
-        }
+        self.core.send(ctx, to, Lane::Control, &PbftBody::Epoch(body));
     }
 
     /// The other members and learners.
@@ -204,9 +202,7 @@ impl Replica {
         let all =
             self.core.others().filter(|it| epoch.number > 0 && is_unheard(it)).chain(newcomers);
         all.filter(|it| is_absent(it) || !self.epoch.handover.informed.contains(it))
-            .filter(|it| {
-                ctx.peers.links.contains(it) && ctx.peers.features.has(*it, FEATURE_EPOCHS)
-            })
+            .filter(|it| ctx.peers.links.contains(it))
             .filter(|_| self.core.has_seat())
             .collect()
     }

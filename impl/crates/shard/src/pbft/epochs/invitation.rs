@@ -105,7 +105,7 @@ impl Joining {
         let record = registry.plan_epoch(new, epoch)?;
         let salt = registry.boots().has_lost_data().then_some(self.salt);
         let members = Membership::new(epochs, true, salt).to_bytes();
-        let kept = Record { bars_0_2: true, ..Record::default() }.to_bytes();
+        let kept = Record::default().to_bytes();
         let hard = HardState::new(epoch::first(epoch, Default::default()).lock.view, None);
         let (base, runs, last, configs, history) = Default::default();
         let found =

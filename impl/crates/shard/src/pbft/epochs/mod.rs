@@ -101,9 +101,6 @@ impl Replica {
     }
 
     pub(super) fn save_membership(&mut self, ctx: &mut Context) {
-        if self.core.epoch().number > 0 || self.membership.salt.is_some() {
-            self.log.bar_0_2(ctx);
-        }
         let ticket = self.log.save_members(ctx, self.membership.to_bytes());
         let approved = &self.membership.approved;
         self.trace_epoch(ctx, || EpochFact::Saving { ticket, approved: approved.clone() });

@@ -11,7 +11,7 @@ use roadstead_base::{
 use roadstead_spec::{
     NodeId,
     pbft::epoch::{BadRoster, CHANGES_MAX, Roster, Seat, Stage},
-    wire::body::{Epochs, FEATURE_EPOCHS},
+    wire::body::Epochs,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,9 +70,6 @@ pub enum NotApproved {
          `--member-key {0}=…` (library: `Approval::keys`)"
     )]
     StrayKey(NodeId),
-    /// The node's release does not support PBFT membership changes.
-    #[error("node {0} runs a release that is too old for this change; upgrade it")]
-    TooOld(NodeId),
     /// The group has reached its lifetime limit of membership changes.
     #[error(
         "the group has reached the limit of {CHANGES_MAX} membership changes; restore a backup \
@@ -159,12 +156,7 @@ impl Replica {
         }
         Epoch::all(self.epochs()).try_for_each(|it| next.check_keys(&it.members))?;
         for node in next.nodes().into_iter().filter(|node| *node != self.core.state.id) {
-            if ctx.peers.features.may_lack(node, FEATURE_EPOCHS)
-                || ctx.peers.features.bars(node, &epoch.members.nodes())
-            {
-                return Err(NotApproved::TooOld(node));
-            } else if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node)
-            {
+            if !ctx.options.addresses.contains_key(&node) && !ctx.peers.links.contains(&node) {
                 return Err(NotApproved::NoAddress(node));
             }
         }

@@ -73,7 +73,6 @@ fn adding(approvers: &[u32]) -> (Context, Replica) {
         it.on_epoch_frame(&mut ctx, NodeId(*by), EpochBody::Ballots { epoch: 0, name, ballots });
     }
     ctx.peers.links.insert(NodeId(5));
-    ctx.peers.features.announced.extend((2..=5).map(|it| (NodeId(it), !0)));
     (ctx, it)
 }
 

@@ -8,11 +8,14 @@ use crate::{
         batch::BATCH_ENTRIES_MAX,
         catch_up::{NOTICE, PART_BYTES},
     },
-    tests::parts::{first_time, pbft_replica, receivers},
+    tests::parts::{first_time, pbft_replica, receivers, take_frames},
 };
 use roadstead_spec::{
     Index, NodeId, Term,
-    wire::body::{Entries, Standing},
+    wire::{
+        Header,
+        body::{Entries, PbftBody, Standing},
+    },
 };
 use roadstead_store::{Entry, EntryKind, space::Room};
 
@@ -30,9 +33,22 @@ fn behind(wanted: Option<u64>, committed: u64, holders: u32) -> (Context, Replic
     (ctx, it)
 }
 
+/// The members that are asked. All of them respond to a ping at once.
 fn fetch(ctx: &mut Context, it: &mut Replica, stalled: bool) -> Vec<u32> {
     it.epoch.catch_up.fetch(ctx, &it.core, (&it.peers, &it.laggards, &it.state_receiver), stalled);
-    receivers(ctx, "Fetch")
+    let (mut asked, mut has_pinged) = (Vec::new(), false);
+    for (to, _, frame) in take_frames(ctx) {
+        let Header::Extended(header) = frame.header else { panic!("a legacy frame") };
+        match PbftBody::decode(&header, &frame.body).unwrap().1 {
+            PbftBody::Fetch(_) => asked.push(to),
+            PbftBody::Ping(number) => {
+                it.epoch.catch_up.on_pong(&it.peers, NodeId(to), number);
+                has_pinged = true;
+            }
+            _ => {}
+        }
+    }
+    if has_pinged && asked.is_empty() { fetch(ctx, it, stalled) } else { asked }
 }
 
 fn reply(after: u64, entries: &[u8]) -> Entries<'_> {

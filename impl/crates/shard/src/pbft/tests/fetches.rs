@@ -20,17 +20,12 @@ use roadstead_spec::{
     pbft::{Log, Message, Position},
     wire::{
         Header, Lane,
-        body::{FEATURE_PBFT_CONTROL, Fetch, PbftBody, Standing},
+        body::{Fetch, PbftBody, Standing},
     },
 };
 use roadstead_store::{Entry, EntryKind};
 
 const PEER: NodeId = NodeId(4);
-
-fn upgrade(ctx: &mut Context, nodes: &[u32]) {
-    ctx.peers.features.announced =
-        nodes.iter().map(|it| (NodeId(*it), FEATURE_PBFT_CONTROL)).collect();
-}
 
 /// A member with four batches of two entries, of which three are committed.
 struct Server {
@@ -82,12 +77,18 @@ impl Server {
         }
         assert!(ctx.out.log_reads.is_empty());
         let mut frames = take_frames(ctx);
-        let (_, lane, frame) = frames.pop()?;
-        assert_eq!(frames.len(), usize::from(lane == Lane::Bulk), "large responses are announced");
-        let Header::Extended(header) = frame.header else { panic!("a legacy frame") };
-        let Ok((_, PbftBody::Entries(reply))) = PbftBody::decode(&header, &frame.body) else {
-            panic!("not a response")
-        };
+        let is_large = frames.last()?.1 == Lane::Bulk;
+        let notices = frames.extract_if(.., |it| is_large && it.1 == Lane::Control).count();
+        assert_eq!(notices, usize::from(is_large), "large responses are announced");
+        let parts = Vec::from_iter(frames.iter().map(|(_, _, frame)| {
+            let Header::Extended(header) = frame.header else { panic!("a legacy frame") };
+            match PbftBody::decode(&header, &frame.body) {
+                Ok((_, PbftBody::Entries(reply) | PbftBody::Part { reply, .. })) => reply,
+                _ => panic!("not a response"),
+            }
+        }));
+        let packed = Vec::from_iter(parts.iter().flat_map(|it| it.entries).copied());
+        let reply = roadstead_spec::wire::body::Entries { entries: &packed, ..parts[0] };
         let entries = unpack(&reply.entries.to_vec().into()).unwrap();
         assert!(stored.starts_with(&entries));
         Some((entries.len(), reply.committed.map(|it| it.0)))
@@ -171,7 +172,7 @@ fn an_announced_response_is_awaited_for_a_bounded_time() {
 #[test]
 fn pongs_distinguish_a_lost_response_from_a_congested_link() {
     // A pong: how far its number is off, and whether it is the source's.
-    for (upgraded, is_announced, pong, expected) in [
+    for (connected, is_announced, pong, expected) in [
         (&[3, 4][..], false, None, (true, true, 2)),
         (&[4], false, None, (true, false, 1)),
         (&[2, 3], false, None, (false, true, 2)),
@@ -181,7 +182,7 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
         (&[3, 4], false, Some((0, true)), (false, false, 0)),
     ] {
         let ((mut ctx, Replica { core, .. }), mut timer) = (pbft_replica(1), FetchTimer::default());
-        upgrade(&mut ctx, upgraded);
+        ctx.peers.links = connected.iter().copied().map(NodeId).collect();
         timer.is_announced = is_announced;
         let number = ctx.number() + 1;
         let mut pings = |timer: &mut FetchTimer, now| {
@@ -191,7 +192,7 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
         };
         assert_eq!(
             [0, 499, 500].map(|now| pings(&mut timer, now)),
-            [upgraded.len(), 0, upgraded.len()]
+            [connected.len(), 0, connected.len()]
         );
         [pong; 2]
             .into_iter()
@@ -200,7 +201,7 @@ fn pongs_distinguish_a_lost_response_from_a_congested_link() {
         let repeated = pings(&mut timer, 1_000);
         let found =
             (timer.is_delayed(&ctx, &core, PEER, 0), timer.is_congested(&ctx, &core, 0), repeated);
-        assert_eq!(found, expected, "{upgraded:?}, {pong:?}");
+        assert_eq!(found, expected, "{connected:?}, {pong:?}");
         ctx.now = Millis(10_000);
         assert!(!timer.is_congested(&ctx, &core, 0));
     }

@@ -12,7 +12,7 @@ use roadstead_base::api_types::Role;
 use roadstead_spec::{
     NodeId, Term,
     pbft::{Certificate, Event, Log, Message, Phase},
-    wire::body::{FEATURE_EPOCHS, FEATURE_PBFT_CONTROL, PbftBody, Signed, Standing},
+    wire::body::{PbftBody, Signed, Standing},
 };
 use roadstead_store::space::Room;
 
@@ -74,7 +74,6 @@ fn only_a_message_that_could_change_something_is_verified() {
 fn a_learner_may_only_ask_and_questions_do_not_count_towards_a_quorum() {
     for (from, body, expected) in [
         (2, PbftBody::Ping(1), (1, 0, false)),
-        (3, PbftBody::Ping(1), (0, 0, false)),
         (5, PbftBody::Ping(1), (1, 0, false)),
         (6, PbftBody::Ping(1), (0, 1, false)),
         (2, PbftBody::Pong(1), (0, 0, true)),
@@ -83,7 +82,6 @@ fn a_learner_may_only_ask_and_questions_do_not_count_towards_a_quorum() {
         let ((mut ctx, mut it), from) = (pbft_replica(1), NodeId(from));
         it.core.learners.push(NodeId(5));
         ctx.peers.links.insert(from);
-        ctx.peers.features.announced.extend([2, 5, 6].map(|it| (NodeId(it), FEATURE_PBFT_CONTROL)));
         it.receive(&mut ctx, from, body, &Bytes::new()).unwrap();
         ctx.now = Millis(7);
         it.hear_sleeper(&ctx, from);
@@ -138,26 +136,14 @@ fn only_members_count_as_lost_or_towards_a_quorum() {
 }
 
 #[test]
-fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_supports_it() {
-    for (room, upgraded, expected) in
+fn reads_bypass_the_log_only_if_space_is_short_and_a_quorum_is_connected() {
+    for (room, connected, expected) in
         [(Room::Full, 2, true), (Room::Full, 1, false), (Room::Enough, 3, false)]
     {
         let (mut ctx, it) = pbft_replica(1);
         ctx.space.set(ctx.now, room);
-        ctx.peers
-            .features
-            .announced
-            .extend((2..2 + upgraded).map(|it| (NodeId(it), FEATURE_PBFT_CONTROL)));
-        assert_eq!(read_index::is_used(&ctx, &it.core), expected, "{upgraded} upgraded");
-    }
-}
-
-#[test]
-fn clients_may_share_signatures_once_all_members_support_it() {
-    let (mut ctx, it) = pbft_replica(1);
-    for (peer, may_share) in [(2, false), (3, false), (4, true)] {
-        ctx.peers.features.announced.insert(NodeId(peer), FEATURE_EPOCHS);
-        assert_eq!(it.for_clients(&ctx), (it.core.epoch().number, may_share));
+        ctx.peers.links = (2..2 + connected).map(NodeId).collect();
+        assert_eq!(read_index::is_used(&ctx, &it.core), expected, "{connected} connected");
     }
 }
 
@@ -177,7 +163,6 @@ fn a_proposal_is_retransmitted_until_it_is_committed() {
 fn a_checkpoint_that_is_overdue_for_thirty_timeouts_blocks_transfers() {
     for (now, expected) in [(30_099, Ok(())), (30_100, Err(NotPassedOn::TooEarly))] {
         let (mut ctx, mut it) = pbft_replica(1);
-        ctx.peers.features.announced.extend([2, 3, 4].map(|it| (NodeId(it), !0)));
         it.peers.standings.insert(NodeId(2), it.standing());
         (ctx.now, it.checkpoints.overdue) = (Millis(now), Some(Millis(100)));
         assert_eq!(it.pass_on(&mut ctx, NodeId(2)), expected);

@@ -1,6 +1,6 @@
 //! The lifetime of offers, and the pauses between transfers.
 
-use super::{Backoff, FEATURE_QUIET, Millis, NodeId, Offer, Offers, Preference, Term, settled_at};
+use super::{Backoff, Millis, NodeId, Offer, Offers, Preference, Term, settled_at};
 use crate::{
     raft::tests::leader,
     tests::parts::{first_time, raft_replica},
@@ -62,7 +62,8 @@ fn an_outranked_leader_listens_first_and_waits_for_the_peer_to_settle_unless_its
     ] {
         let (mut ctx, mut it) = leader();
         ctx.leadership.priorities.own.set(None, own);
-        ctx.peers.features.announced = [(PEER, !FEATURE_QUIET)].into();
+        let epoch = ctx.peers.nodes.liveness.epoch();
+        ctx.peers.nodes.liveness.hear(PEER, epoch);
         (ctx.now, it.preference.elected) = (Millis(connected), Millis(elected));
         ctx.leadership.is_stopping = stops;
         ctx.leadership.targets.up(ctx.now, PEER, false);
@@ -96,7 +97,8 @@ fn a_peer_that_reconnects_does_not_end_a_backoff() {
     for backoff in backoffs {
         let (mut ctx, mut it) = leader();
         ctx.leadership.priorities.own.set(None, 0);
-        ctx.peers.features.announced = [(PEER, !FEATURE_QUIET)].into();
+        let epoch = ctx.peers.nodes.liveness.epoch();
+        ctx.peers.nodes.liveness.hear(PEER, epoch);
         it.on_offer(&mut ctx, PEER, OFFER);
         backoff(&mut it.preference).begin(0, 60_000);
         for (now, transfers) in [(59_999, false), (60_000, true)] {

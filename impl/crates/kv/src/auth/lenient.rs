@@ -1,0 +1,66 @@
+//! The permission rules of release 0.2, which a group applies to commands until it has a
+//! [`Provenance`], and the commands that end them.
+//!
+//! Logs hold such commands, so what they do never changes. A new group gets its provenance
+//! [before its first user](prelude), and a stored or restored one
+//! [as soon as it has a leader](Auth::upgrade).
+
+use super::{Auth, Origin, Provenance, Users, UsersVersion};
+use crate::{codec, command::Request, internal::NodeRequest, leases::LeaseRequest};
+use bytes::Bytes;
+
+/// By which rules a request is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// Every user may compact, and renew and list all leases.
+    Lenient,
+    Strict,
+}
+
+impl Rules {
+    /// Whether every user may send this request, whatever their roles.
+    pub(super) fn exempts(self, request: &Request<&[u8]>) -> bool {
+        self == Self::Lenient
+            && matches!(
+                request,
+                Request::Compact(_)
+                    | Request::Sweep
+                    | Request::Lease(LeaseRequest::Renew { .. } | LeaseRequest::List)
+            )
+    }
+}
+
+impl Auth {
+    /// The rules on which all members agree at this place of the log.
+    pub(crate) const fn rules_of_commands(&self) -> Rules {
+        if self.version().provenance.is_some() { Rules::Strict } else { Rules::Lenient }
+    }
+
+    /// Whether there are users, and their commands would be checked leniently.
+    pub(crate) const fn needs_upgrade(&self) -> bool {
+        self.version().provenance.is_none() && self.version().revision > 0
+    }
+
+    /// The command that ends this, and leaves the users as they are.
+    pub(crate) fn upgrade(&self) -> Option<Bytes> {
+        let users = self.needs_upgrade().then(|| self.users())??;
+        Some(make_strict(self.version(), users))
+    }
+}
+
+/// What precedes a command that may give a group its first users. It changes no other group.
+pub(crate) fn prelude(command: &[u8], _is_first: bool) -> Option<Bytes> {
+    // Most commands are not worth decoding.
+    if !codec::may_change_users(command) {
+        return None;
+    }
+    match codec::decode_request(command).ok()?.1 {
+        Request::Import(import) if import.users.is_none() => None,
+        _ => Some(make_strict(UsersVersion::default(), Box::default())),
+    }
+}
+
+fn make_strict(seen: UsersVersion, users: Box<Users>) -> Bytes {
+    let provenance = Provenance { origin: Origin::Unrouted, has_private_key: false };
+    NodeRequest::ReplaceUsers { seen, provenance, users }.encode()
+}
