@@ -6,7 +6,8 @@
 
 use super::{
     admin,
-    clients::to,
+    book::stored,
+    connections::to,
     visitor::{Member, Visitor},
 };
 use bytes::Bytes;
@@ -74,7 +75,7 @@ async fn change_and_look(
     group: i32,
     look: Look,
 ) -> Option<(i64, bool)> {
-    let mut kv = KvClient::new(member.channel.clone());
+    let mut kv = KvClient::new(member.connections.of(group));
     let revision = match look {
         Look::Compaction => compact(visitor, &mut kv, group).await?,
         _ => put(visitor, &mut kv, group).await?,
@@ -113,7 +114,7 @@ async fn change_and_look(
 
 async fn put(visitor: &Visitor, kv: &mut KvClient<Channel>, group: i32) -> Option<i64> {
     let value = visitor.book.lock().tick();
-    let put = pb::PutRequest { key: KEY, value: value.to_string().into(), ..Default::default() };
+    let put = pb::PutRequest { key: KEY, value: stored(group, value).into(), ..Default::default() };
     let revision = kv.put(to(group, put)).await.ok()?.into_inner().header?.revision;
     visitor.book.lock().revisions_of(group).note(revision, (KEY, Some(value)));
     Some(revision)

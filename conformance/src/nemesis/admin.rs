@@ -1,9 +1,14 @@
 //! The admin API of a node, asked as anybody may ask it.
 
-use roadstead::api::types::{
-    Approval, Approvals, GroupList, GroupSpec, GroupStatus, MembersChange, NextLeader, NodeStatus,
-    PeerStatus,
+use roadstead::{
+    api::types::{
+        Approval, Approvals, GroupList, GroupStatus, MembersChange, NextLeader, NodeStatus,
+        PeerStatus,
+    },
+    cluster::Request,
+    tenant::{TenantInfo, TenantResponse, TenantSettings},
 };
+use roadstead_base::catalog::Listing;
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -14,6 +19,9 @@ use tokio::{
 /// Lets others than the machine itself change something.
 pub(super) const TOKEN: &str = "of-the-nemesis-alone";
 
+/// The id of the group that a catalog's founders create.
+pub(super) const CATALOG: i32 = i32::MAX - 1;
+
 /// A node that stalls does not answer.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
@@ -21,6 +29,19 @@ const ANSWER_MAX: Duration = Duration::from_millis(500);
 pub(super) async fn groups(address: SocketAddr) -> io::Result<Vec<GroupStatus>> {
     let body = ask(address, "GET", "/groups", "").await?;
     Ok(serde_json::from_str::<GroupList>(&body).map_err(io::Error::other)?.groups)
+}
+
+/// The same with its replica of the catalog, which no list has. Empty if it does not respond.
+pub(super) async fn replicas(address: SocketAddr) -> Vec<GroupStatus> {
+    let Ok(mut replicas) = groups(address).await else { return Vec::new() };
+    replicas.extend(group(address, CATALOG).await);
+    replicas
+}
+
+/// What a node says of one group.
+pub(super) async fn group(address: SocketAddr, group: i32) -> io::Result<GroupStatus> {
+    let body = ask(address, "GET", &format!("/groups/{group}"), "").await?;
+    serde_json::from_str(&body).map_err(io::Error::other)
 }
 
 /// What a node says of the others.
@@ -39,15 +60,27 @@ pub(super) async fn is_ready(address: SocketAddr) -> bool {
     answer.is_ok_and(|text| text.starts_with("HTTP/1.1 200"))
 }
 
-/// Adds a group. A node that has the number already refuses.
-pub(super) async fn add(address: SocketAddr, group: &GroupSpec) -> io::Result<()> {
-    let spec = serde_json::to_string(group).map_err(io::Error::other)?;
-    ask(address, "POST", "/groups", &spec).await.map(drop)
+/// A node's copy of the catalog.
+pub(super) async fn catalog(address: SocketAddr) -> io::Result<Listing> {
+    serde_json::from_str(&ask(address, "GET", "/catalog", "").await?).map_err(io::Error::other)
 }
 
-/// Removes a group permanently.
-pub(super) async fn remove(address: SocketAddr, group: i64) -> io::Result<()> {
-    ask(address, "DELETE", &format!("/groups/{group}"), "").await.map(drop)
+/// Records a request in the catalog.
+pub(super) async fn request(address: SocketAddr, request: &Request) -> io::Result<()> {
+    let request = serde_json::to_string(request).map_err(io::Error::other)?;
+    ask(address, "POST", "/catalog", &request).await.map(drop)
+}
+
+/// Creates a tenant, or finds that it exists.
+pub(super) async fn create_tenant(
+    address: SocketAddr,
+    name: &str,
+    settings: &TenantSettings,
+) -> io::Result<TenantInfo> {
+    let settings = serde_json::to_string(settings).map_err(io::Error::other)?;
+    let body = ask(address, "PUT", &format!("/tenants/{name}"), &settings).await?;
+    let response = serde_json::from_str::<TenantResponse>(&body).ok();
+    response.and_then(|it| it.tenant).ok_or_else(|| io::Error::other(body))
 }
 
 /// Has another node lead a group, if this one leads it.

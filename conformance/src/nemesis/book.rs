@@ -4,6 +4,7 @@
 use super::{Failed, visitor::Tally, watchers::Revisions};
 use crate::linear::{self, Change, NotLinearizable, Operation, Value};
 use rand::{RngExt, rngs::StdRng};
+use roadstead_proto::mvccpb::KeyValue;
 use std::{
     collections::BTreeMap,
     fmt, fs,
@@ -21,9 +22,15 @@ const OPERATIONS_MAX: usize = 300;
 /// A key of a group.
 pub(super) type Place = (i32, u64);
 
+/// What clients store for a number. It names the group, so that a leak shows wherever it is read.
+pub(super) fn stored(group: i32, number: u64) -> String {
+    format!("{group}:{number}")
+}
+
 /// An answer, for the report.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answered {
+    pub(super) group: i32,
     /// Since the beginning.
     pub(super) at: Duration,
     pub(super) took: Duration,
@@ -47,7 +54,8 @@ pub struct Latencies {
 pub(super) struct Book {
     /// Counts calls and answers; also names values.
     moment: u64,
-    next_key: u64,
+    /// By group. All use the same keys, so that a request to the wrong one spoils a history.
+    next_key: BTreeMap<i32, u64>,
     /// Keys in use by group and size of their values, with the operations so far.
     keys: BTreeMap<(i32, usize), Vec<(u64, usize)>>,
     histories: BTreeMap<Place, Vec<Operation>>,
@@ -77,8 +85,9 @@ impl Book {
     pub(super) fn key(&mut self, rng: &mut StdRng, group: i32, value_bytes: usize) -> u64 {
         let keys = self.keys.entry((group, value_bytes)).or_default();
         if keys.len() < KEYS {
-            keys.push((self.next_key, 0));
-            self.next_key += 1;
+            let next = self.next_key.entry(group).or_default();
+            keys.push((*next, 0));
+            *next += 1;
         }
         let place = rng.random_range(0..keys.len());
         let (key, operations) = &mut keys[place];
@@ -88,6 +97,17 @@ impl Book {
             keys.swap_remove(place);
         }
         key
+    }
+
+    /// The number that a read or a watch has found in a group. It may be filled up with blanks.
+    pub(super) fn number(&mut self, group: i32, item: &KeyValue) -> u64 {
+        let text = String::from_utf8_lossy(item.value.trim_ascii_end());
+        let own = text.strip_prefix(&format!("{group}:")).and_then(|it| it.parse().ok());
+        own.unwrap_or_else(|| {
+            let case = format!("group {group} has {text:.40} under {:?}", item.key);
+            self.tally.note("a client sees a value that was not written to its group", case);
+            0
+        })
     }
 
     pub(super) fn revisions_of(&mut self, group: i32) -> &mut Revisions {

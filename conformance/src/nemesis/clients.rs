@@ -1,11 +1,13 @@
 //! Clients of etcd's interface that note what they asked, when, and what they were told.
 
-use super::book::{Answered, Place, Shared};
+use super::{
+    book::{Answered, Place, Shared, stored},
+    connections::{Connections, to},
+};
 use crate::linear::{Change, Operation, Value};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_proto::{
-    etcdserverpb::{self as pb, compare, kv_client::KvClient, request_op, response_op},
-    mvccpb,
+use roadstead_proto::etcdserverpb::{
+    self as pb, compare, kv_client::KvClient, request_op, response_op,
 };
 use std::{
     collections::BTreeSet,
@@ -13,16 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::{sync::watch, time::sleep};
-use tonic::{
-    Request, Status,
-    metadata::MetadataValue,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Status, transport::Channel};
 
-/// Names the group of a request.
-const GROUP: &str = "roadstead-group";
-const CONNECT_MAX: Duration = Duration::from_secs(1);
-const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// A client waits up to so long before it asks again.
 const THINK_MAX_MS: u64 = 20;
 /// A large value. Whoever writes such ones waits up to so long, and gives up what they superseded
@@ -36,7 +30,7 @@ const OVERSIZED: usize = 10;
 /// One client, who asks one thing after the other.
 pub(super) struct Client {
     rng: StdRng,
-    nodes: Vec<KvClient<Channel>>,
+    nodes: Vec<Connections>,
     groups: Vec<i32>,
     /// Who answered last.
     good: Option<usize>,
@@ -65,8 +59,7 @@ impl Client {
         begun: Instant,
         book: Shared,
     ) -> Self {
-        let nodes = nodes.iter().map(connect).map(KvClient::new);
-        let nodes = nodes.map(|kv| kv.max_decoding_message_size(usize::MAX)).collect();
+        let nodes = nodes.iter().map(|address| Connections::new(*address, groups)).collect();
         Self {
             rng: StdRng::seed_from_u64(seed),
             nodes,
@@ -129,9 +122,13 @@ impl Client {
         }
     }
 
+    fn kv(&self, node: usize, group: i32) -> KvClient<Channel> {
+        KvClient::new(self.nodes[node].of(group)).max_decoding_message_size(usize::MAX)
+    }
+
     /// Gives up all revisions but the newest.
-    async fn compact(&mut self, node: usize, group: i32) -> Result<(), Status> {
-        let kv = &mut self.nodes[node];
+    async fn compact(&self, node: usize, group: i32) -> Result<(), Status> {
+        let mut kv = self.kv(node, group);
         let look = pb::RangeRequest {
             key: bytes::Bytes::from_static(b"key-0"),
             count_only: true,
@@ -181,7 +178,8 @@ impl Client {
         let answer = book.tick();
         match outcome {
             Ok(found) => {
-                book.answered.push(Answered { at: self.begun.elapsed(), took: begun.elapsed() });
+                let (at, took) = (self.begun.elapsed(), begun.elapsed());
+                book.answered.push(Answered { group: place.0, at, took });
                 book.note(place, Operation { call, answer: Some((answer, found)), change });
                 true
             }
@@ -209,14 +207,14 @@ impl Client {
         (group, key): Place,
         change: Change,
     ) -> Result<Value, Status> {
-        let mut asked = encode(key, change, self.value_bytes, self.stale);
+        let mut asked = encode((group, key), change, self.value_bytes, self.stale);
         if let (Change::Read, Asked::Range(range)) = (change, &asked)
             && self.value_bytes > 0
             && self.rng.random_ratio(1, 4)
         {
             asked = Asked::Txn(oversized(range));
         }
-        let kv = &mut self.nodes[node];
+        let mut kv = self.kv(node, group);
         // With the header of an answer that says that something was changed.
         let (changed, item) = match asked {
             Asked::Put(put) => {
@@ -250,41 +248,18 @@ impl Client {
         if let Some(header) = changed {
             self.book.lock().revisions_of(group).note(header.revision, (name(key), change.put()));
         }
-        number(item)
+        Ok(item.map(|item| self.book.lock().number(group, &item)))
     }
-}
-
-pub(super) fn connect(address: &SocketAddr) -> Channel {
-    let parts = tonic::transport::Uri::builder()
-        .scheme("http")
-        .authority(address.to_string())
-        .path_and_query("/");
-    let endpoint = Endpoint::from(parts.build().unwrap_or_default());
-    endpoint.connect_timeout(CONNECT_MAX).timeout(ANSWER_MAX).connect_lazy()
 }
 
 fn name(key: u64) -> bytes::Bytes {
     format!("key-{key}").into()
 }
 
-pub(super) fn to<T>(group: i32, message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    request.metadata_mut().insert(GROUP, MetadataValue::from(group));
-    request
-}
-
-/// What is stored: the number in decimal, filled up with blanks.
-pub(super) fn number(item: Option<mvccpb::KeyValue>) -> Result<Value, Status> {
-    let Some(item) = item else { return Ok(None) };
-    let number =
-        std::str::from_utf8(&item.value).ok().and_then(|text| text.trim_end().parse().ok());
-    number.map(Some).ok_or_else(|| Status::data_loss("read a value that no client has written"))
-}
-
-fn encode(key: u64, change: Change, value_bytes: usize, stale: bool) -> Asked {
+fn encode((group, key): Place, change: Change, value_bytes: usize, stale: bool) -> Asked {
     let key = name(key);
     let bytes = |value: u64| {
-        let mut text = value.to_string().into_bytes();
+        let mut text = stored(group, value).into_bytes();
         text.resize(text.len().max(value_bytes), b' ');
         bytes::Bytes::from(text)
     };
@@ -348,7 +323,7 @@ pub(super) async fn hashes(
 ) -> Result<BTreeSet<(u32, i64)>, Status> {
     let mut told = BTreeSet::new();
     for address in nodes {
-        let channel = connect(address);
+        let channel = Connections::new(*address, &[group]).of(group);
         let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel);
         let answer =
             maintenance.hash_kv(to(group, pb::HashKvRequest { revision: 0 })).await?.into_inner();

@@ -12,11 +12,14 @@ use super::{
     process::{self, Common, Node, RESERVE_BYTES},
     regroup::Regroup,
     relay::Relay,
+    tenants,
 };
+use crate::liar::Liar;
 use rustix::process::Signal;
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -33,7 +36,9 @@ pub(super) struct Cluster {
     leads: Leads,
     pub(super) members: Members,
     pub(super) losses: Losses,
+    /// Those of the clients, and the catalog.
     pub(super) groups: Vec<i32>,
+    liar: Option<(u32, Arc<Mutex<Liar>>)>,
     pub(super) large: Large,
     /// Nodes whose disk ran full since they were started last: such a node may end, for its
     /// operator to make room.
@@ -74,8 +79,9 @@ impl Cluster {
         let faces = pairs.map(|way| (way, options.ground.face(way))).collect();
         let addresses = ids.map(|id| (id, options.ground.node(id))).collect::<BTreeMap<_, _>>();
         let liar = nodes.iter().find(|node| Some(node.id) == options.liar());
-        let liar = liar.map(|node| node.liar(options.seed)).transpose()?;
-        let relay = Relay::start(&faces, &addresses, liar)
+        let liar = liar.map(|node| node.liar(options.seed, Vec::new())).transpose()?;
+        let liar = liar.map(|liar| (liar.node.0, Arc::new(Mutex::new(liar))));
+        let relay = Relay::start(&faces, &addresses, liar.clone())
             .await
             .map_err(Failed::io("the relay between the nodes"))?;
         let names = NameServer::default();
@@ -93,17 +99,24 @@ impl Cluster {
             cut: BTreeSet::new(),
             regroup: Regroup::default(),
             leads: Leads::default(),
-            members: if options.liar().is_some() {
-                let all = (1..=options.nodes).map(|id| options.ground.node(id)).collect();
-                Members::of_pbft(loses_data, all, options.groups.clone())
-            } else {
-                Members::new(loses_data)
-            },
+            members: Members::new(options, loses_data),
             losses: Losses::new(must_meet.collect()),
-            groups: options.groups.clone(),
+            groups: options.replicated(),
+            liar,
             large,
             ran_full: BTreeSet::new(),
         })
+    }
+
+    /// Creates the tenants, and has the liar lie in their groups, too.
+    pub(super) async fn add_tenants(&self, options: &Options) -> Result<(), Failed> {
+        tenants::create(options).await.map_err(Failed::NeverServed)?;
+        let Some((node, liar)) = &self.liar else { return Ok(()) };
+        let node = &self.nodes[*node as usize - 1];
+        let founded = tenants::as_founded(options, node.config()?.cluster.0).await;
+        let informed = node.liar(options.seed, founded.map_err(Failed::io("the catalog"))?)?;
+        *liar.lock().unwrap_or_else(PoisonError::into_inner) = informed;
+        Ok(())
     }
 
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
@@ -150,9 +163,7 @@ impl Cluster {
                 self.large.begin();
             }
             Fault::Lead => self.leads.begin(self.addresses(), self.groups.clone()),
-            Fault::Members(seed) => {
-                self.members.begin(self.addresses(), self.groups.clone(), *seed)
-            }
+            Fault::Members(seed) => self.members.begin(*seed),
             Fault::Stop(id) => self.node(*id).ask_to_end(),
             Fault::OldCopy(id) => self.copy(*id).await?,
             Fault::Wipe(id) => self.wipe(*id).await?,
@@ -190,7 +201,7 @@ impl Cluster {
                 self.large.end();
             }
             Fault::Lead => self.leads.end(),
-            Fault::Members(_) => self.members.end(self.addresses(), self.groups.clone()),
+            Fault::Members(_) => self.members.end(),
             Fault::Stop(id) => {
                 let node = self.node(*id);
                 node.kill(); // it may have waited for a quorum until now

@@ -2,7 +2,7 @@
 //! again whenever its answer is lost, and it must count once (I-O1). Those of a PBFT group verify,
 //! and ask the liar as they ask the others.
 
-use super::{Options, process::secret};
+use super::{Options, book::stored, process::secret};
 use roadstead::{
     GroupId,
     client::{Client, ClientOptions, KvClient, KvFailure, Members, VerifyingClient},
@@ -42,12 +42,19 @@ pub(super) fn client(options: &Options) -> Option<KvClient> {
 }
 
 /// Counts until it is told to stop, or finds a version that its puts do not explain.
-pub(super) async fn run(kv: KvClient, stop: watch::Receiver<bool>) -> Result<Counted, String> {
+pub(super) async fn run(
+    kv: KvClient,
+    group: i32,
+    stop: watch::Receiver<bool>,
+) -> Result<Counted, String> {
     let mut counted = Counted::default();
     // Puts without an outcome that are known to have happened.
     let mut happened = 0;
     while !*stop.borrow() {
-        match kv.put(PutRequest { prev_kv: true, ..PutRequest::new("counter", "0") }).await {
+        match kv
+            .put(PutRequest { prev_kv: true, ..PutRequest::new("counter", stored(group, 0)) })
+            .await
+        {
             Ok(put) => {
                 let version = put.prev_kv.map_or(0, |item| item.version);
                 if !(happened..=counted.unknown).contains(&(version - counted.done)) {

@@ -41,7 +41,7 @@ pub enum Kind {
     Names,
     /// A wall clock is wrong.
     Clock,
-    /// A group that the clients do not use is removed and recreated, one node at a time.
+    /// A group that the clients do not use is removed and recreated through the catalog.
     Regroup,
     /// A data directory is replaced by an older copy of itself.
     OldCopy,
@@ -56,7 +56,8 @@ pub enum Kind {
     Stop,
     /// Leadership is transferred repeatedly.
     Lead,
-    /// Members are removed, demoted and added again; removed ones delete their data.
+    /// Members are removed, demoted and added again, by hand and through the catalog; removed ones
+    /// delete their data.
     Members,
     /// A node starts with an empty data directory, and later with another one and `--replaces`.
     Wipe,
@@ -340,7 +341,7 @@ impl fmt::Display for Fault {
             Self::LogGrowth => write!(f, "values of 1 MB fill all disks"),
             Self::Names => write!(f, "the name server hangs, and all nodes reconnect"),
             Self::Clock(node, ahead) => write!(f, "the clock of node {node} is {ahead} s ahead"),
-            Self::Regroup => write!(f, "a group is removed and added again, one node at a time"),
+            Self::Regroup => write!(f, "a group is removed and added again"),
             Self::OldCopy(node) => write!(
                 f,
                 "the data directory of node {node} is copied, and later replaced by the copy"

@@ -7,7 +7,7 @@
 //! | `slow commit 50` | takes 50 ms longer |
 //! | `fail commit` | fails, and with it everything after it, as after a failed sync |
 
-use roadstead::store::{
+use roadstead_store::{
     engine::{Batch, Durability, Engine, EngineError, Read, Space, Visit},
     open::Engines,
 };

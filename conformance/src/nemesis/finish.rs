@@ -6,6 +6,7 @@ use super::{
     clients::{self, Client},
     cluster::Cluster,
     process::Node,
+    survey::Survey,
 };
 use roadstead::api::types::GroupStatus;
 use std::{
@@ -21,7 +22,7 @@ const LOOK: Duration = Duration::from_millis(50);
 /// Every group takes a write in, through every node.
 pub(super) async fn serve(client: &mut Client, options: &Options) -> Result<(), String> {
     let begun = Instant::now();
-    for group in &options.groups {
+    for group in &options.served() {
         for (node, (id, _)) in options.honest().iter().enumerate() {
             while !client.write(node, *group).await {
                 if begun.elapsed() > DEADLINE {
@@ -67,7 +68,7 @@ pub(super) async fn settle(
         }
     }
     violations.extend(delivered(book).await.err());
-    for group in &options.groups {
+    for group in &options.served() {
         match clients::hashes(&addresses, *group).await {
             Ok(hashes) if hashes.len() == 1 => {}
             Ok(hashes) => violations.push(format!(
@@ -108,30 +109,26 @@ async fn delivered(book: &Shared) -> Result<(), String> {
     Ok(())
 }
 
-/// All members have applied what any of them knows to be committed.
-async fn level(options: &Options) -> Result<(), String> {
+/// Every group and the catalog have their number of voters, and all members have applied what any of
+/// them knows to be committed.
+pub(super) async fn level(options: &Options) -> Result<(), String> {
     let begun = Instant::now();
     loop {
-        let mut told = Vec::new();
-        for (_, address) in options.honest() {
-            told.push(admin::groups(address).await.unwrap_or_default());
-        }
-        // Of each member: what it knows to be committed, and what it has applied; equal everywhere.
-        let is_level = |group: &i32| {
-            let of = |node: &Vec<GroupStatus>| {
-                node.iter()
-                    .find(|status| status.id == *group)
-                    .map(|status| [status.commit, status.applied])
-            };
-            let marks: BTreeSet<_> = told.iter().map(of).collect();
-            marks.len() == 1 && marks.iter().flatten().all(|[commit, applied]| commit == applied)
+        let survey = Survey::of(&options.addresses()).await;
+        let is_level = |group: i32| {
+            let commit = survey.newest(group).map(|it| it.commit);
+            let has_all = |it: &GroupStatus| Some(it.applied) == commit && it.applied == it.commit;
+            survey.has_members((group, options.voters(group)), options.liar(), has_all)
         };
-        if options.groups.iter().all(is_level) {
+        let Some(group) = options.replicated().into_iter().find(|it| !is_level(*it)) else {
             return Ok(());
-        }
+        };
         if begun.elapsed() > DEADLINE {
             return Err(format!(
-                "applied indices still differ {DEADLINE:?} after the last write: {told:?}"
+                "group {group} still lacks its {} voters, or their applied indices differ, \
+                 {DEADLINE:?} after the last write: {:?}",
+                options.voters(group),
+                Vec::from_iter(survey.replicas(group))
             ));
         }
         sleep(LOOK).await;

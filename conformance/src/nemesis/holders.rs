@@ -2,7 +2,7 @@
 //! while. A holder is first in the lock's queue for as long as its lease lives.
 
 use super::{
-    clients::to,
+    connections::to,
     renewals::{Renewals, TTL},
     visitor::Visitor,
 };
@@ -43,7 +43,7 @@ pub(super) async fn run(
         if *stop.borrow() {
             return;
         }
-        let mut leases = LeaseClient::new(visitor.follower(group, turn).channel.clone());
+        let mut leases = LeaseClient::new(visitor.follower(group, turn).connections.of(group));
         let (asked, ttl) = (Instant::now(), TTL.as_secs() as i64);
         let Ok(granted) = leases.lease_grant(to(group, pb::LeaseGrantRequest { ttl, id: 0 })).await
         else {
@@ -68,7 +68,7 @@ pub(super) async fn run(
 /// Takes the lock and holds it. Whether its key has lasted.
 async fn hold(visitor: &Visitor, group: i32, lease: i64, mut turn: usize) -> bool {
     let key = loop {
-        let mut locks = LockClient::new(visitor.follower(group, turn).channel.clone());
+        let mut locks = LockClient::new(visitor.follower(group, turn).connections.of(group));
         if let Ok(locked) = locks.lock(to(group, LockRequest { name: NAME.into(), lease })).await {
             break locked.into_inner().key;
         }
@@ -76,7 +76,7 @@ async fn hold(visitor: &Visitor, group: i32, lease: i64, mut turn: usize) -> boo
         sleep(PAUSE).await;
     };
     for _ in 0..LOOKS {
-        let mut kv = KvClient::new(visitor.follower(group, turn).channel.clone());
+        let mut kv = KvClient::new(visitor.follower(group, turn).connections.of(group));
         match kv.txn(to(group, first_while_there_is(&key))).await.map(|it| it.into_inner()) {
             Ok(answer) if !answer.succeeded => return false,
             Ok(answer) => match first(answer) {
@@ -124,7 +124,7 @@ fn first(mut answer: pb::TxnResponse) -> Option<Bytes> {
 
 async fn revoke(visitor: &Visitor, group: i32, id: i64, turn: usize) {
     for member in visitor.members.iter().cycle().skip(turn % visitor.members.len()) {
-        let mut leases = LeaseClient::new(member.channel.clone());
+        let mut leases = LeaseClient::new(member.connections.of(group));
         match leases.lease_revoke(to(group, pb::LeaseRevokeRequest { id })).await {
             // A node that lacks the group may answer with the same code.
             Err(status)

@@ -2,13 +2,8 @@
 
 use super::faulty_disk;
 use clap::Args;
-use roadstead::{
-    api::types::PeerState,
-    config::NodeConfig,
-    launcher::Launcher,
-    node::NodeOptions,
-    store::{Expected, Store},
-};
+use roadstead::{api::types::PeerState, config::NodeConfig, launcher::Launcher, node::NodeOptions};
+use roadstead_store::{Expected, Store};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use std::{
     error::Error,
@@ -51,15 +46,18 @@ pub async fn run(host: &Host) -> Result<(), Box<dyn Error>> {
         let expected = Expected { cluster: config.cluster.0, node: config.node };
         Store::replace(&config.data, expected, store)?;
     }
-    let options = || NodeOptions {
-        trace: Some(host.trace.clone()),
-        engines: faulty_disk::governed_by(host.fault_file.clone()),
-        ..NodeOptions::from(config.clone())
+    let builder = || {
+        let options = NodeOptions {
+            trace: Some(host.trace.clone()),
+            engines: faulty_disk::governed_by(host.fault_file.clone()),
+            ..NodeOptions::from(config.clone())
+        };
+        Launcher::builder(options)
     };
     if host.wiped {
         // A wiped founder cannot know better than to serve, until a peer refuses it. So far it runs
         // where no client finds it. What it has learned then must outlive a restart.
-        let hidden = Launcher::bind(SocketAddr::new(listen.ip(), 0), options()).await?;
+        let hidden = builder().bind(SocketAddr::new(listen.ip(), 0)).await?;
         while !is_refused(&hidden).await {
             sleep(LOOK).await;
         }
@@ -67,7 +65,7 @@ pub async fn run(host: &Host) -> Result<(), Box<dyn Error>> {
     }
     // None, one or two, so that faults meet each way of serving clients on any machine.
     let threads = config.node.0 as usize % 3;
-    let mut launcher = Launcher::builder(options()).threads(threads).bind(listen).await?;
+    let mut launcher = builder().threads(threads).bind(listen).await?;
     select! {
         ended = launcher.ended() => return Ok(ended?),
         _ = end_of_stdin() => {}

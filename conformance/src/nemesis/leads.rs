@@ -1,4 +1,4 @@
-//! Leadership of the clients' groups is transferred, again and again, to each node in turn.
+//! Leadership of the clients' groups and of the catalog is transferred, again and again, to each node in turn.
 
 use super::admin;
 use std::{net::SocketAddr, time::Duration};

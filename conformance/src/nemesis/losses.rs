@@ -9,9 +9,10 @@ use super::{
     Failed, admin,
     cluster::Cluster,
     fault::{CRAWL_MAX, Fault, Kind},
+    survey::Survey,
 };
 use roadstead::api::types::{GroupState, GroupStatus, PeerState};
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{sleep, timeout},
@@ -112,7 +113,7 @@ impl Cluster {
     }
 
     fn bring_back(&mut self, id: u32) -> Result<(), Failed> {
-        let back = is_back(self.address(id), self.addresses(), self.groups.clone());
+        let back = is_back(id, self.addresses(), self.groups.clone());
         self.losses.wait(format!("the replicas of node {id} to recover"), back);
         self.node(id).start()
     }
@@ -133,22 +134,24 @@ async fn is_met(node: SocketAddr) {
     }
 }
 
-/// Ends when a node follows a leader in all groups, and has applied what was committed at first.
-async fn is_back(node: SocketAddr, all: Vec<SocketAddr>, groups: Vec<i32>) {
-    let mut committed: BTreeMap<i32, u64> = groups.into_iter().map(|group| (group, 0)).collect();
-    for address in all {
-        for status in admin::groups(address).await.unwrap_or_default() {
-            committed.entry(status.id).and_modify(|known| *known = status.commit.max(*known));
-        }
-    }
-    let has_all = |status: &&GroupStatus| {
-        let holds = committed.get(&status.id).is_some_and(|commit| status.applied >= *commit);
-        holds && status.state == GroupState::Running && status.leader.is_some()
+/// Ends when a node follows a leader in all groups of which it is a member, and has applied what was
+/// committed at first.
+async fn is_back(node: u32, all: Vec<SocketAddr>, groups: Vec<i32>) {
+    let first = Survey::of(&all).await;
+    let is_back_in = |now: &Survey, group: i32| {
+        let committed = first.newest(group).map_or(0, |it| it.commit);
+        let has_all = |it: &GroupStatus| {
+            it.applied >= committed && it.state == GroupState::Running && it.leader.is_some()
+        };
+        let has_left =
+            |it: &GroupStatus| has_all(it) && it.is_settled() && !it.everybody().contains(&node);
+        now.replica(group, node).is_some_and(has_all) || now.newest(group).is_some_and(has_left)
     };
-    while admin::groups(node).await.unwrap_or_default().iter().filter(has_all).count()
-        < committed.len()
-    {
-        sleep(LOOK).await;
+    loop {
+        let now = Survey::of(&all).await;
+        if groups.iter().all(|group| is_back_in(&now, *group)) {
+            return is_met(all[node as usize - 1]).await;
+        }
+        sleep(LOOK * 4).await;
     }
-    is_met(node).await;
 }

@@ -1,10 +1,15 @@
-//! The members of the clients' groups change, again and again. Who is removed deletes its data a
-//! second later. Afterwards all nodes are made voters again, as soon as other faults allow it.
+//! The members of the clients' groups change, again and again: an operator names them, or asks the
+//! controller for a number of them. Who is removed deletes its data a second later. Afterwards the
+//! controller is asked for the first number again, and has to get there once other faults allow it.
 
-use super::{admin, epochs};
+use super::{Options, admin, epochs, survey::Survey};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead::api::types::{GroupStatus, MembersChange, Role};
-use std::{net::SocketAddr, time::Duration};
+use roadstead::{
+    GroupId,
+    api::types::{GroupStatus, MembersChange, Role},
+    cluster::Request,
+};
+use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -13,13 +18,16 @@ use tokio::{
 
 /// Long enough for data to be deleted between two changes.
 const PAUSE_MS_MAX: u64 = 1_500;
-const LOOK: Duration = Duration::from_millis(100);
+const LOOK: Duration = Duration::from_millis(250);
 /// What a cluster without faults has not done by then it does not do.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Changes them.
 #[derive(Debug)]
 pub(super) struct Members {
+    addresses: Vec<SocketAddr>,
+    /// The number of voters that each group has between the faults.
+    voters: BTreeMap<i32, usize>,
     task: JoinSet<()>,
     voters_min: usize,
     /// Of PBFT groups: what their operators want, and their task.
@@ -28,61 +36,69 @@ pub(super) struct Members {
 
 impl Members {
     /// Where nodes lose data, a quorum must be left that has not.
-    pub(super) fn new(nodes_lose_data: bool) -> Self {
+    pub(super) fn new(options: &Options, nodes_lose_data: bool) -> Self {
+        let operators = options.liar().map(|_| {
+            let (goal, goals) = watch::channel(None);
+            let (addresses, groups) = (options.addresses(), options.served());
+            (goal, JoinSet::from_iter([epochs::operate(addresses, groups, nodes_lose_data, goals)]))
+        });
         Self {
+            addresses: options.addresses(),
+            voters: options.served().into_iter().map(|it| (it, options.voters(it))).collect(),
             task: JoinSet::new(),
             voters_min: if nodes_lose_data { 3 } else { 0 },
-            operators: None,
+            operators,
         }
     }
 
-    /// The same for PBFT groups.
-    pub(super) fn of_pbft(
-        nodes_lose_data: bool,
-        addresses: Vec<SocketAddr>,
-        groups: Vec<i32>,
-    ) -> Self {
-        let (goal, goals) = watch::channel(None);
-        let task = JoinSet::from_iter([epochs::operate(addresses, groups, nodes_lose_data, goals)]);
-        Self { operators: Some((goal, task)), ..Self::new(nodes_lose_data) }
-    }
-
     /// From now on.
-    pub(super) fn begin(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>, seed: u64) {
+    pub(super) fn begin(&mut self, seed: u64) {
         if let Some((goal, _)) = &self.operators {
             goal.send_replace(Some(seed));
             return self.task.abort_all();
         }
+        let (addresses, groups) = (self.addresses.clone(), self.voters.keys().copied().collect());
         self.task = JoinSet::from_iter([shuffle(addresses, groups, self.voters_min, seed)]);
     }
 
     /// Until now.
-    pub(super) fn end(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>) {
+    pub(super) fn end(&mut self) {
+        let (addresses, voters) = (self.addresses.clone(), self.voters.clone());
         if let Some((goal, _)) = &self.operators {
             goal.send_replace(None);
-            self.task = JoinSet::from_iter([epochs::are_seated(addresses, groups)]);
+            self.task =
+                JoinSet::from_iter([epochs::are_seated(addresses, voters.into_keys().collect())]);
             return;
         }
-        self.task = JoinSet::from_iter([restore(addresses, groups)]);
+        self.task = JoinSet::from_iter([restore(addresses, voters)]);
     }
 
-    /// Waits until every node is a voter of every group (I-V4). What is wrong, if that does not
+    /// Waits until every group has its number of voters (I-V4). What is wrong, if that does not
     /// come.
     pub(super) async fn restored(&mut self) -> Option<String> {
         let late = timeout(DEADLINE, self.task.join_next()).await.is_err();
-        late.then(|| format!("I-V4 is violated: not all nodes are voters again after {DEADLINE:?}"))
+        late.then(|| {
+            format!("I-V4 is violated: not all groups have their voters after {DEADLINE:?}")
+        })
     }
 }
 
 async fn shuffle(addresses: Vec<SocketAddr>, groups: Vec<i32>, voters_min: usize, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     loop {
-        for (address, status) in leaders(&addresses, &groups).await {
-            let Some(now) = status.configuration else { continue };
+        let survey = Survey::of(&addresses).await;
+        let replicas = Vec::from_iter(groups.iter().flat_map(|group| survey.replicas(*group)));
+        for (node, status) in replicas.into_iter().filter(|(_, it)| it.role == Role::Leader) {
+            let Some(now) = &status.configuration else { continue };
             let change = draw(&mut rng, now.unchanged(), addresses.len() as u32);
-            if change.goal().voters.len() >= voters_min {
-                let _ = admin::change(address, status.id, &change).await; // many goals are refused
-            }
+            let (address, voters) = (addresses[node as usize - 1], change.goal().voters.len());
+            // Many goals are refused.
+            let _ = match rng.random_range(0..6) {
+                _ if voters < voters_min => continue,
+                0 => admin::request(address, &Request::Balance { leaders_only: false }).await,
+                1 | 2 => set_replicas(address, status.id, voters).await,
+                _ => admin::change(address, status.id, &change).await,
+            };
         }
         sleep(Duration::from_millis(rng.random_range(0..PAUSE_MS_MAX))).await;
     }
@@ -97,38 +113,39 @@ pub(crate) fn draw(rng: &mut StdRng, change: MembersChange, nodes: u32) -> Membe
     })
 }
 
-async fn restore(addresses: Vec<SocketAddr>, groups: Vec<i32>) {
-    let all = (1..).take(addresses.len());
-    // A node goes on with a request for some seconds; and only what all nodes show is not stale.
+async fn restore(addresses: Vec<SocketAddr>, voters: BTreeMap<i32, usize>) {
+    // A node goes on with a request for some seconds; and only what all members show is not stale.
     let mut whole_since = tokio::time::Instant::now();
-    while whole_since.elapsed() < Duration::from_secs(5) {
-        let is_whole = |it: &GroupStatus| it.is_settled() && it.members.len() == addresses.len();
-        let views = views(&addresses, &groups).await;
-        if views.iter().filter(|(_, it)| is_whole(it)).count() < groups.len() * addresses.len() {
-            whole_since = tokio::time::Instant::now();
+    for address in addresses.iter().cycle() {
+        let survey = Survey::of(&addresses).await;
+        for (&group, &voters) in &voters {
+            let is_whole = |it: &GroupStatus| it.is_settled() && it.everybody().len() == voters;
+            if !survey.has_members((group, voters), None, is_whole) {
+                whole_since = tokio::time::Instant::now();
+                // Both are repeated until they have had their effect.
+                let _ = promote_learners(&addresses, &survey, group).await;
+                let _ = set_replicas(*address, group, voters).await;
+            }
         }
-        for (address, status) in views.iter().filter(|(_, it)| it.role == Role::Leader) {
-            let Some(now) = status.configuration.as_ref().filter(|_| !is_whole(status)) else {
-                continue;
-            };
-            let change = all.clone().fold(now.unchanged(), MembersChange::with_voter);
-            let _ = admin::change(*address, status.id, &change).await;
+        if whole_since.elapsed() > Duration::from_secs(5) {
+            return;
         }
         sleep(LOOK).await;
     }
 }
 
-async fn leaders(addresses: &[SocketAddr], groups: &[i32]) -> Vec<(SocketAddr, GroupStatus)> {
-    let mut views = views(addresses, groups).await;
-    views.retain(|(_, status)| status.role == Role::Leader);
-    views
+/// The controller leaves learners as they are, and puts no voter on their nodes.
+async fn promote_learners(addresses: &[SocketAddr], survey: &Survey, group: i32) -> Option<()> {
+    let (node, leader) = survey.replicas(group).find(|(_, it)| it.role == Role::Leader)?;
+    let now = leader.configuration.as_ref().filter(|it| !it.learners.is_empty())?;
+    let change = now.learners.iter().copied().fold(now.unchanged(), MembersChange::with_voter);
+    admin::change(addresses[node as usize - 1], group, &change).await.ok()
 }
 
-async fn views(addresses: &[SocketAddr], groups: &[i32]) -> Vec<(SocketAddr, GroupStatus)> {
-    let mut views = Vec::new();
-    for address in addresses {
-        let all = admin::groups(*address).await.unwrap_or_default().into_iter();
-        views.extend(all.filter(|it| groups.contains(&it.id)).map(|status| (*address, status)));
-    }
-    views
+/// As `roadstead group set GROUP --replicas N`.
+async fn set_replicas(address: SocketAddr, group: i32, replicas: usize) -> io::Result<()> {
+    let id = GroupId::new(group).ok_or(io::ErrorKind::InvalidInput)?;
+    let (replicas, is_pinned, is_public) = (Some(replicas), None, None);
+    let request = Request::SetGroups { first: id, last: id, replicas, is_pinned, is_public };
+    admin::request(address, &request).await
 }

@@ -1,6 +1,6 @@
 //! Real processes under faults: several nodes, each a process with sockets and disks of its own,
 //! are killed, stopped, cut off, slowed down and set wrong while clients of etcd's interface use
-//! them.
+//! them. The cluster has a catalog, and some of the clients are those of its tenants.
 //!
 //! In a run the history of every key must be linearizable ([`crate::linear`]); watchers get every
 //! change once and in order; a member shows what it has acknowledged, and serves while it says that
@@ -18,6 +18,7 @@ mod admin;
 mod book;
 mod clients;
 mod cluster;
+mod connections;
 mod counter;
 mod epochs;
 mod fault;
@@ -39,6 +40,8 @@ mod regroup;
 mod relay;
 mod renewals;
 mod silences;
+mod survey;
+mod tenants;
 mod visitor;
 mod watch;
 mod watchers;
@@ -92,11 +95,13 @@ pub struct Options {
     pub ground: Ground,
     /// How many, at least three.
     pub nodes: u32,
-    /// Their groups.
+    /// The groups in their configurations.
     pub groups: Vec<i32>,
-    /// How they are replicated. With PBFT node 1 lies, from the start to the end.
+    /// How many tenants they have.
+    pub tenants: usize,
+    /// How groups and tenants are replicated. With PBFT node 1 lies, from the start to the end.
     pub protocol: Protocol,
-    /// Node 1 founds them alone, and they grow to all nodes before the faults begin.
+    /// Node 1 founds the groups and the catalog alone, and they grow before the faults begin.
     pub founder: bool,
     /// All nodes also have a PBFT group, without clients.
     pub beside_pbft: bool,
@@ -116,6 +121,36 @@ pub struct Options {
 impl Options {
     fn liar(&self) -> Option<u32> {
         (self.protocol == Protocol::Pbft).then_some(1)
+    }
+
+    /// The groups that have clients: the configured ones, and those of the tenants.
+    fn served(&self) -> Vec<i32> {
+        self.groups.iter().copied().chain(tenants::groups(self.tenants)).collect()
+    }
+
+    /// The same, and the catalog.
+    fn replicated(&self) -> Vec<i32> {
+        self.served().into_iter().chain([admin::CATALOG]).collect()
+    }
+
+    /// How many voters one of them has while there is no fault.
+    fn voters(&self, group: i32) -> usize {
+        match (group, self.protocol) {
+            (admin::CATALOG, _) => {
+                if self.nodes < 5 {
+                    3
+                } else {
+                    5
+                }
+            }
+            (_, Protocol::Raft) if tenants::name(group).is_some() => tenants::REPLICAS,
+            _ => self.nodes as usize,
+        }
+    }
+
+    /// Of all nodes, in the order of their ids.
+    fn addresses(&self) -> Vec<SocketAddr> {
+        (1..=self.nodes).map(|id| self.ground.node(id)).collect()
     }
 
     /// The nodes that clients of etcd may trust.
@@ -145,6 +180,8 @@ pub struct Outcome {
     pub faults: Vec<Span>,
     /// Requests that were answered.
     pub answered: usize,
+    /// Those of them that tenants' clients made while faults were injected.
+    pub tenant_operations: usize,
     /// Changes that may have happened.
     pub unknown: u64,
     /// Operations whose histories were checked.
@@ -227,19 +264,21 @@ pub async fn run(
     let (begun, book, seen) = (Instant::now(), Shared::default(), Seen::default());
     let addresses: Vec<_> = options.honest().into_iter().map(|(_, address)| address).collect();
     let counter = counter::client(options).ok_or(Failed::TooFew)?;
-    let client = |seed| {
-        Client::new(seed, &addresses, &options.groups, options.stale_reads, begun, book.clone())
-    };
+    let groups = options.served();
+    let client =
+        |seed| Client::new(seed, &addresses, &groups, options.stale_reads, begun, book.clone());
     let mut cluster = Cluster::start(options, Large::new(client(options.seed))).await?;
     let mut last = client(options.seed);
+    cluster.add_tenants(options).await?;
     if options.founder {
-        cluster.members.end(cluster.addresses(), options.groups.clone());
+        cluster.members.end();
     }
     finish::serve(&mut last, options).await.map_err(Failed::NeverServed)?;
     cluster.members.restored().await.map_or(Ok(()), |late| Err(Failed::NeverServed(late)))?;
+    finish::level(options).await.map_err(Failed::NeverServed)?;
     cluster.losses.ready().await.map_or(Ok(()), |late| Err(Failed::NeverServed(late)))?;
     let (stop, stopped) = tokio::sync::watch::channel(false);
-    let counter = tokio::spawn(counter::run(counter, stopped.clone()));
+    let counter = tokio::spawn(counter::run(counter, groups[0], stopped.clone()));
     let mut asking = JoinSet::new();
     for number in 1..=options.clients as u64 {
         asking.spawn(
@@ -250,24 +289,32 @@ pub async fn run(
     for node in 1..=options.nodes {
         watching.spawn(watch::watch(node, options.ground.node(node), begun, seen.clone()));
     }
-    for group in &options.groups {
+    for group in &groups {
         for watcher in 0..watchers::STAYS.len() {
             watching.spawn(watchers::run(watcher, *group, addresses.clone(), book.clone()));
         }
     }
     let visitor = || Visitor::new(options, &book, &seen, begun);
     let mut holding = JoinSet::new();
-    for group in &options.groups {
+    for group in &groups {
         asking.spawn(acknowledged::run(visitor(), *group, stopped.clone()));
         for turn in 0..holders::COUNT {
             holding.spawn(holders::run(visitor(), *group, turn, stopped.clone()));
         }
     }
-    let probe = |member| readiness::run(visitor(), member, options.groups.clone());
+    let probe = |member| readiness::run(visitor(), member, groups.clone());
     let probing: JoinSet<()> = (0..addresses.len()).map(probe).collect();
     let mut violations = Vec::new();
+    let answered_before = book.lock().answered.len();
     let faults = disturb(options, &mut cluster, begun, &seen, &mut violations, &mut tell).await?;
     stop.send_replace(true);
+    let is_tenants = |it: &&book::Answered| tenants::name(it.group).is_some();
+    let tenant_operations =
+        book.lock().answered[answered_before..].iter().filter(is_tenants).count();
+    if tenant_operations == 0 {
+        violations
+            .push("no operation of a tenant succeeded, so tenants were not tested".to_owned());
+    }
     asking.join_all().await;
     if timeout(RELEASE_MAX, holding.join_all()).await.is_err() {
         violations
@@ -292,6 +339,11 @@ pub async fn run(
     );
     let verdict = crate::replay(&options.folder.join("trace"), &crate::Options::default())?;
     violations.extend(verdict.rejection.as_ref().map(ToString::to_string));
+    let is_missing = |id: &i32| !verdict.groups.iter().any(|it| it.get() == *id);
+    let missing = Vec::from_iter(options.replicated().into_iter().filter(is_missing));
+    if verdict.conforms && !missing.is_empty() {
+        violations.push(format!("the traces have no step of the groups {missing:?}"));
+    }
     let checked = match book.lock().check() {
         Ok(checked) => checked,
         Err(broken) => {
@@ -330,6 +382,7 @@ pub async fn run(
         violations,
         faults,
         answered: book.answered.len(),
+        tenant_operations,
         unknown: book.unknown,
         checked,
         held_queries: cluster.names.held(),

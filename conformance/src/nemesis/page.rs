@@ -1,7 +1,7 @@
 //! One page that reports a run: the verdict, the faults over time, who led, and how long answers
 //! took.
 
-use super::{Options, Outcome};
+use super::{Options, Outcome, admin::CATALOG, tenants};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use std::time::Duration;
 
@@ -57,11 +57,12 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
     let (latencies, verdict) = (&outcome.latencies, &outcome.verdict.figures);
     let rows = [
         (
-            "nodes, groups, clients",
+            "nodes, groups, tenants, clients",
             format!(
-                "{}, {}, {} on {:?}",
+                "{}, {}, {}, {} on {:?}",
                 options.nodes,
                 options.groups.len(),
+                options.tenants,
                 options.clients,
                 options.ground
             ),
@@ -78,8 +79,8 @@ fn figures(options: &Options, outcome: &Outcome) -> Markup {
         (
             "requests",
             format!(
-                "{} completed; {} writes with unknown outcome",
-                outcome.answered, outcome.unknown
+                "{} completed, {} of them by tenants; {} writes with unknown outcome",
+                outcome.answered, outcome.tenant_operations, outcome.unknown
             ),
         ),
         ("watches", format!("{} events checked", outcome.events)),
@@ -159,15 +160,19 @@ fn faults(outcome: &Outcome) -> Markup {
 
 fn leaders(options: &Options, outcome: &Outcome) -> Markup {
     let colour = |node: u32| COLOURS[node as usize % COLOURS.len()];
-    let lane =
-        |group: i32| options.groups.iter().position(|other| *other == group).unwrap_or_default();
+    let groups = options.replicated();
+    let lane = |group: i32| groups.iter().position(|other| *other == group);
+    let name = |group: &i32| match *group {
+        CATALOG => "catalog".to_owned(),
+        group => tenants::name(group).unwrap_or_else(|| format!("group {group}")),
+    };
     let says = |lead: &super::Lead| {
         format!("node {} in term {}, {:.1?} to {:.1?}", lead.node, lead.epoch, lead.from, lead.to)
     };
     let bars: Vec<Bar> = outcome
         .leads
         .iter()
-        .map(|lead| (lane(lead.group), lead.from, lead.to, colour(lead.node), says(lead)))
+        .filter_map(|it| Some((lane(it.group)?, it.from, it.to, colour(it.node), says(it))))
         .collect();
     html! {
         p {
@@ -177,7 +182,7 @@ fn leaders(options: &Options, outcome: &Outcome) -> Markup {
         }
         (lanes(
             outcome,
-            &options.groups.iter().map(|group| format!("group {group}")).collect::<Vec<_>>(),
+            &groups.iter().map(name).collect::<Vec<_>>(),
             &bars
         ))
     }

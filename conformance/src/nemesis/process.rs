@@ -1,9 +1,10 @@
 //! One node: its process, its files, and what can be done to them.
 
-use super::{Failed, admin::TOKEN, ground::Ground, names};
+use super::{Failed, admin::TOKEN, ground::Ground, names, tenants::DOMAIN};
 use crate::{files, liar::Liar};
 use roadstead::{
-    config::{NodeConfig, Protocol},
+    GroupOptions,
+    config::{CatalogOptions, ConfigError, NodeConfig, Protocol},
     keys::SecretKey,
 };
 use rustix::{
@@ -53,7 +54,7 @@ pub(super) struct Common<'a> {
     pub(super) nodes: u32,
     pub(super) groups: &'a [i32],
     pub(super) protocol: Protocol,
-    /// The only node whose file names the groups.
+    /// The only node whose file names the groups, and the only founder of the catalog.
     pub(super) founder: Option<u32>,
     pub(super) beside_pbft: bool,
     pub(super) liar: Option<u32>,
@@ -89,13 +90,18 @@ impl Node {
         Ok(node)
     }
 
-    /// What lies in its name.
-    pub(super) fn liar(&self, seed: u64) -> Result<Liar, Failed> {
+    pub(super) fn config(&self) -> Result<NodeConfig, Failed> {
         let file = self.folder.join("node.toml");
-        let failed = |why: String| Failed::io(&file)(io::Error::other(why));
-        let config = NodeConfig::load(&file).map_err(|error| failed(error.to_string()))?;
-        let keys = config.keys.ok_or_else(|| failed("it has no key".to_owned()))?;
-        let groups = config.groups.into_iter().map(Into::into).collect();
+        let failed = |error: ConfigError| Failed::io(&file)(io::Error::other(error.to_string()));
+        NodeConfig::load(&file).map_err(failed)
+    }
+
+    /// What lies in its name, in its configured groups and in these.
+    pub(super) fn liar(&self, seed: u64, more: Vec<GroupOptions>) -> Result<Liar, Failed> {
+        let config = self.config()?;
+        let keys =
+            config.keys.ok_or_else(|| Failed::io(&self.folder)(io::Error::other("no key")))?;
+        let groups = config.groups.into_iter().map(Into::into).chain(more).collect();
         Ok(Liar::new(config.node, &keys, groups, seed))
     }
 
@@ -329,6 +335,9 @@ fn copy(from: &Path, to: &Path) -> Result<(), Failed> {
 const LIMITS: &str =
     "[limits]\nsnapshot_entries = 1000\nsnapshot_keep_entries = 200\nsnapshot_bytes = 8388608\n";
 
+/// Shorter than many faults, so that the controller rebuilds replicas while they last.
+const REPLACE_AFTER: &str = "replace_after = \"3s\"\n";
+
 /// The key of a node; it is no secret.
 pub(super) fn secret(id: u32) -> SecretKey {
     SecretKey::from_bytes([id as u8; 32])
@@ -342,6 +351,9 @@ fn config(id: u32, common: &Common<'_>) -> String {
          token = \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
         common.ground.node(id)
     );
+    text += &format!("\n[tenants]\ndomain = \"{DOMAIN}\"\n");
+    text += &CatalogOptions::table_for(common.founder.map_or(members.len(), |_| 1));
+    text += REPLACE_AFTER;
     for peer in members.iter().filter(|peer| **peer != id) {
         let face = common.ground.face((id, *peer));
         let address = if common.by_name { names::name_of(face) } else { face.to_string() };

@@ -7,7 +7,7 @@
 
 use super::{
     admin,
-    clients::to,
+    connections::to,
     visitor::{Member, Visitor},
 };
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
@@ -46,7 +46,7 @@ pub(super) async fn run(visitor: Visitor, member: usize, groups: Vec<i32>) {
 }
 
 async fn served(member: Member, group: i32, revision: i64) {
-    let mut kv = KvClient::new(member.channel.clone());
+    let mut kv = KvClient::new(member.connections.of(group));
     let read = pb::RangeRequest { key: "nothing".into(), ..Default::default() };
     let reads = async {
         while kv.range(to(group, read.clone())).await.is_err() {

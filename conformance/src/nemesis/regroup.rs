@@ -1,8 +1,12 @@
-//! A group beside those of the clients, which is removed and added anew, node after node: frames of
-//! one life meet nodes that have another life of it, or none.
+//! A group beside those of the clients, which is removed and added anew through the catalog. The
+//! controller reaches the nodes at different times, so frames of one incarnation meet nodes that
+//! have another one, or none.
 
 use super::admin;
-use roadstead::api::types::GroupSpec;
+use roadstead::{
+    GroupId,
+    cluster::{NewGroups, Request},
+};
 use std::{
     net::SocketAddr,
     sync::{
@@ -14,10 +18,10 @@ use std::{
 use tokio::{task::JoinSet, time::sleep};
 
 /// Its number; those of the clients' groups count up from 1.
-pub(super) const GROUP: i64 = 1_000;
+pub(super) const GROUP: GroupId = GroupId::new(1_000).unwrap();
 
-/// Long enough for members of the new life to ask those of the old one for votes.
-const PAUSE: Duration = Duration::from_millis(250);
+/// Long enough for the members to elect a leader.
+const PAUSE: Duration = Duration::from_millis(750);
 
 /// Lets the group come and go.
 #[derive(Debug, Default)]
@@ -32,31 +36,21 @@ impl Regroup {
         self.running.spawn(come_and_go(addresses, Arc::clone(&self.generation)));
     }
 
-    /// Until now. The nodes keep whatever life of it they have.
+    /// Until now. The last request stays in the catalog.
     pub(super) fn end(&mut self) {
         self.running.abort_all();
     }
 }
 
 async fn come_and_go(addresses: Vec<SocketAddr>, generation: Arc<AtomicU64>) {
-    let members: Vec<u32> = (1..).take(addresses.len()).collect();
-    loop {
-        let generation = generation.fetch_add(1, Ordering::Relaxed) + 1;
-        let (service, protocol) = (None, Some("raft".to_owned()));
-        let spec = GroupSpec {
-            id: GROUP,
-            generation: Some(generation),
-            service,
-            members: members.clone(),
-            consensus_protocol: protocol,
-            genesis: String::new(),
-            is_new: false,
-        };
-        for address in &addresses {
-            // A node that is down, stalls or has no room is asked in the next round again.
-            let _ = admin::remove(*address, GROUP).await;
-            let _ = admin::add(*address, &spec).await;
-            sleep(PAUSE).await;
-        }
+    let mut new = NewGroups::default();
+    (new.first, new.last, new.service, new.replicas) = (GROUP, GROUP, "kv".to_owned(), 3);
+    for address in addresses.iter().cycle() {
+        new.generation = generation.fetch_add(1, Ordering::Relaxed) + 1;
+        // Without a quorum of the catalog they fail, and the next round tries another node.
+        let _ =
+            admin::request(*address, &Request::RemoveGroups { first: GROUP, last: GROUP }).await;
+        let _ = admin::request(*address, &Request::AddGroups(new.clone())).await;
+        sleep(PAUSE).await;
     }
 }

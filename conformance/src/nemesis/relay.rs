@@ -72,9 +72,8 @@ impl Relay {
     pub(super) async fn start(
         faces: &BTreeMap<Way, SocketAddr>,
         nodes: &BTreeMap<u32, SocketAddr>,
-        liar: Option<Liar>,
+        liar: Option<(u32, Arc<Mutex<Liar>>)>,
     ) -> io::Result<Self> {
-        let liar = liar.map(|liar| (liar.node.0, Arc::new(Mutex::new(liar))));
         let (wires, watched) = watch::channel(Wires::default());
         for ((dialer, target), face) in faces {
             let listener = TcpListener::bind(face).await?;

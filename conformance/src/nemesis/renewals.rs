@@ -5,7 +5,7 @@
 //! no fault excuses a loss. Only a client that was late itself does.
 
 use super::{
-    clients::to,
+    connections::to,
     visitor::{MESSAGE_MAX, Visitor},
 };
 use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
@@ -82,7 +82,7 @@ impl<'a> Renewals<'a> {
             self.turn += 1;
             &self.visitor.members[..]
         };
-        for channel in asked.iter().map(|member| member.channel.clone()) {
+        for channel in asked.iter().map(|member| member.connections.of(group)) {
             self.under_way.spawn(async move { (now, renew(channel, group, lease).await) });
         }
         self.sent.push(now);

@@ -1,6 +1,12 @@
 //! What the clients that check single members have in common: connections, and a tally.
 
-use super::{Options, book::Shared, clients::connect, silences::Silence, watch::Seen};
+use super::{
+    Options,
+    book::Shared,
+    connections::{Connections, to},
+    silences::Silence,
+    watch::Seen,
+};
 use roadstead_proto::etcdserverpb::{
     self as pb, watch_client::WatchClient, watch_request::RequestUnion,
 };
@@ -12,7 +18,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::time::timeout;
-use tonic::{codegen::tokio_stream, transport::Channel};
+use tonic::codegen::tokio_stream;
 
 /// How long the first message of a stream is waited for.
 pub(super) const MESSAGE_MAX: Duration = Duration::from_secs(3);
@@ -60,17 +66,22 @@ pub(super) struct Tally {
 }
 
 impl Tally {
+    /// Notes a violation. The verdict names only the first of each kind.
+    pub(super) fn note(&mut self, what: &'static str, case: String) {
+        self.broken.entry(what).or_insert((case, 0)).1 += 1;
+    }
+
     pub(super) fn violations(&self) -> impl Iterator<Item = String> {
         self.broken.iter().map(|(what, (first, count))| format!("{what} ({count} times): {first}"))
     }
 }
 
-/// A node, and a connection to it.
+/// A node, and connections to it.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) id: u32,
     pub(super) address: SocketAddr,
-    pub(super) channel: Channel,
+    pub(super) connections: Connections,
 }
 
 impl Member {
@@ -78,8 +89,8 @@ impl Member {
     pub(super) async fn watch_from_now(&self, group: i32) -> Option<i64> {
         let create = pb::WatchCreateRequest { key: "nothing".into(), ..Default::default() };
         let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let request = super::clients::to(group, tokio_stream::once(request));
-        let mut client = WatchClient::new(self.channel.clone());
+        let request = to(group, tokio_stream::once(request));
+        let mut client = WatchClient::new(self.connections.of(group));
         let mut responses = client.watch(request).await.ok()?.into_inner();
         let first = timeout(MESSAGE_MAX, responses.message()).await.ok()?.ok()??;
         first.header.filter(|_| !first.canceled).map(|header| header.revision)
@@ -96,7 +107,9 @@ pub(super) struct Visitor {
 
 impl Visitor {
     pub(super) fn new(options: &Options, book: &Shared, seen: &Seen, begun: Instant) -> Self {
-        let member = |(id, address)| Member { id, address, channel: connect(&address) };
+        let groups = options.served();
+        let member =
+            |(id, address)| Member { id, address, connections: Connections::new(address, &groups) };
         let members = options.honest().into_iter().map(member).collect();
         Self { members, book: book.clone(), seen: seen.clone(), begun }
     }
@@ -122,11 +135,10 @@ impl Visitor {
         });
     }
 
-    /// Notes a violation with its time, by which its faults are found. The verdict names only the
-    /// first of each kind.
+    /// Notes a violation with its time, by which its faults are found.
     pub(super) fn report(&self, what: &'static str, case: &str) {
         let case = format!("at {:.1} s {case}", self.begun.elapsed().as_secs_f64());
         eprintln!("{what}: {case}");
-        self.book.lock().tally.broken.entry(what).or_insert((case, 0)).1 += 1;
+        self.book.lock().tally.note(what, case);
     }
 }

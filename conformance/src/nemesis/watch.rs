@@ -71,9 +71,9 @@ pub(super) async fn watch(node: u32, address: SocketAddr, begun: Instant, seen: 
     loop {
         // Terms begin anew with each life of the group that comes and goes.
         let counts = |status: &&GroupStatus| {
-            status.role == Role::Leader && i64::from(status.id) != regroup::GROUP
+            status.role == Role::Leader && status.id != regroup::GROUP.get()
         };
-        for status in admin::groups(address).await.unwrap_or_default().iter().filter(counts) {
+        for status in admin::replicas(address).await.iter().filter(counts) {
             seen.note(node, status, begun.elapsed());
         }
         sleep(LOOK).await;

@@ -5,7 +5,7 @@
 
 use super::{
     book::Shared,
-    clients::{connect, number, to},
+    connections::{Connections, to},
     holders,
 };
 use crate::linear::Value;
@@ -113,11 +113,10 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
         ..Default::default()
     };
     let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let mut client = WatchClient::new(connect(node));
+    let mut client = WatchClient::new(Connections::new(*node, &[group]).of(group));
     let mut responses = client.watch(to(group, tokio_stream::once(request))).await?.into_inner();
     while let Some(response) = responses.message().await? {
         let mut book = book.lock();
-        let revisions = book.revisions_of(group);
         let mut events = response.events;
         events.dedup_by(|one, other| expire_together(one, other));
         for event in events {
@@ -128,14 +127,18 @@ async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> 
             let value = if key.starts_with(holders::QUEUE.as_bytes()) {
                 is_put.then_some(0)
             } else {
-                number(is_put.then_some(kv))?
+                is_put.then(|| book.number(group, &kv))
             };
-            revisions.event(watcher, revision, (key, value));
+            book.revisions_of(group).event(watcher, revision, (key, value));
         }
         if response.canceled {
             // A busy node may refuse a new watch.
             if !response.created {
-                revisions.canceled(watcher, response.compact_revision, &response.cancel_reason);
+                book.revisions_of(group).canceled(
+                    watcher,
+                    response.compact_revision,
+                    &response.cancel_reason,
+                );
             }
             break;
         }

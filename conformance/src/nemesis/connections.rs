@@ -1,0 +1,56 @@
+//! How a client of etcd's API reaches a group: a header names a plain one, and a connection's host
+//! name a tenant.
+
+use super::tenants::{self, DOMAIN};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use tonic::{
+    Request,
+    metadata::MetadataValue,
+    transport::{Channel, Endpoint, Uri},
+};
+
+/// Names the group of a request.
+const GROUP: &str = "roadstead-group";
+const CONNECT_MAX: Duration = Duration::from_secs(1);
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// A client's connections to one node: one for each tenant, and one that all other groups share.
+#[derive(Clone, Debug)]
+pub(super) struct Connections {
+    shared: Channel,
+    tenants: BTreeMap<i32, Channel>,
+}
+
+impl Connections {
+    /// Each is opened at its first request.
+    pub(super) fn new(address: SocketAddr, groups: &[i32]) -> Self {
+        let endpoint = Endpoint::from(uri(address.to_string()));
+        let endpoint = endpoint.connect_timeout(CONNECT_MAX).timeout(ANSWER_MAX);
+        let of_tenant = |group: &i32| {
+            let host = format!("{}.{DOMAIN}", tenants::name(*group)?);
+            Some((*group, endpoint.clone().origin(uri(host)).connect_lazy()))
+        };
+        Self {
+            shared: endpoint.connect_lazy(),
+            tenants: groups.iter().filter_map(of_tenant).collect(),
+        }
+    }
+
+    pub(super) fn of(&self, group: i32) -> Channel {
+        self.tenants.get(&group).unwrap_or(&self.shared).clone()
+    }
+}
+
+fn uri(authority: String) -> Uri {
+    let parts = Uri::builder().scheme("http").authority(authority).path_and_query("/");
+    parts.build().unwrap_or_default()
+}
+
+/// A request for the connection of this group.
+pub(super) fn to<T>(group: i32, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    if tenants::name(group).is_none() {
+        request.metadata_mut().insert(GROUP, MetadataValue::from(group));
+    }
+    request
+}
