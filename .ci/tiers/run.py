@@ -1,6 +1,6 @@
 """Runs the checks, in one of two tiers.
 
-  .ci/run                   the short tier: its own steps, and as much of the long tier as fits into 22 minutes
+  .ci/run                   the short tier: the same steps on every machine
   .ci/run --full            the long tier: everything
   .ci/run --full PART...    these parts of it
   .ci/run STEP...           these steps, after those that they need
@@ -10,28 +10,18 @@ A missing program is installed where that is possible, and a failure where it is
 """
 
 import os
-import random
 import re
 import shutil
 import signal
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Iterable
 
 from process import Result, Running
-from steps import ALWAYS, IF_TIME, PARTS, ROOT, UNLESS_LATE, Step, lines
+from steps import PARTS, ROOT, SHORT, Step
 
 STEPS = {step.name: step for part in PARTS.values() for step in part}
-SHORT_MINUTES = 22
-# No step of UNLESS_LATE begins after this time.
-LATE_MINUTES = 27
-# The short tier runs one piece each of so many steps of the long tier.
-SHARE = 4
-PIECE_MINUTES = 6
-# It begins none after this time, so that it ends in time.
-SHARE_UNTIL_MINUTES = 18
 # One step beside would leave a core idle whenever it has a single thread.
 BESIDE_MAX = 2
 # A node keeps 1 GiB as its reserve, and tests write beside it.
@@ -101,27 +91,6 @@ class Run:
                 self.running.remove(running)
                 self.results.append(result)
 
-    def short_tier(self) -> Iterator[Step]:
-        yield from ALWAYS
-        latest_starts = [(step, 60 * LATE_MINUTES) for step in UNLESS_LATE]
-        latest_starts += [(step, 60 * SHORT_MINUTES - seconds) for step, seconds in IF_TIME]
-        for step, latest_start in latest_starts:
-            if self.seconds() < latest_start:
-                yield step
-            else:
-                self.results.append(Result(step.name, "no time left"))
-        (commit,) = lines("git rev-parse HEAD 2>/dev/null || echo 0")
-        chance = random.Random(commit)
-        chosen = chance.sample([step for step in STEPS.values() if step.pieces], SHARE)
-        print(f"\n== commit {commit[:12]} chooses a piece of: {', '.join(step.name for step in chosen)}")
-        for step in chosen:
-            name = f"{step.name} (piece)"
-            if step.pieces and self.seconds() < 60 * SHARE_UNTIL_MINUTES:
-                piece = chance.choice(step.pieces())
-                yield replace(step, name=name, about=piece, command=piece, minutes=PIECE_MINUTES, beside=False)
-            else:
-                self.results.append(Result(name, "no time left"))
-
     def report(self) -> None:
         print(f"\n{'step':24}{'time':>8}{'CPU':>9}")
         for it in self.results:
@@ -172,7 +141,7 @@ def main(words: list[str]) -> int:
                 print(part, *(f"  {step.name:18}{step.minutes:3} min  {step.about}" for step in steps), sep="\n")
             return 0
         case []:
-            run.all(run.short_tier())
+            run.all(SHORT)
         case ["--full", *parts]:
             run.parts([it.name for it in PARTS[part]] for part in known(parts, "part", PARTS) or PARTS)
         case names:

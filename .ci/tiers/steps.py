@@ -1,13 +1,8 @@
 """What is checked, and in which tier. Commands run in bash, at the root of the tree."""
 
-import json
 import re
-import shlex
-import subprocess
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from selection import ignored, timed
 
@@ -28,28 +23,12 @@ class Step:
     needs: tuple[str, ...] = ()
     # It computes and needs no answer in time, so it runs on the cores that other steps leave idle.
     beside: bool = False
-    # Commands that check a piece of it on the debug build, in about a minute at most.
-    pieces: Callable[[], list[str]] | None = None
 
 
 def readme_tests() -> str:
     """The README's test command, to the letter."""
     (command,) = re.findall(r"^(cargo test[^#\n]*?) *(?:#.*)?$", (ROOT / "README.md").read_text(), re.MULTILINE)
     return str(command)
-
-
-def lines(command: str) -> list[str]:
-    return subprocess.check_output(["bash", "-o", "pipefail", "-c", command], cwd=ROOT, text=True).splitlines()
-
-
-def each(template: str, listing: str) -> Callable[[], list[str]]:
-    """One piece for each line that a command prints."""
-    return lambda: [template.format(shlex.quote(line)) for line in lines(listing)]
-
-
-def light(name: str, about: str, command: str, needs: tuple[str, ...] = (), beside: bool = False) -> Step:
-    """A step that is its own only piece."""
-    return Step(name, about, command, 45 if beside else 15, needs, beside, lambda: [command])
 
 
 def simulate(programs: str, options: str, first: int, last: int) -> str:
@@ -59,7 +38,11 @@ def simulate(programs: str, options: str, first: int, last: int) -> str:
 SIMULATIONS = {
     "--controller": 60,
     "--controller --liveness": 60,
+    "--controller --lose wipe,replace,old-copy,live-copy": 20,
     "--tenants": 100,
+    "--tenants --etcd": 20,
+    "--tenants --restore": 20,
+    "--tenants --lose wipe,replace,old-copy,live-copy": 20,
     "--tenants --liveness": 60,
     "--protocol raft": 300,
     "--protocol pbft": 100,
@@ -79,6 +62,11 @@ SIMULATIONS = {
     "--bounds": 100,
     "--vary --lose wipe,replace,old-copy,live-copy": 100,
 }
+SHORT_SIMULATIONS = {
+    "--protocol raft": 4,
+    "--protocol pbft": 2,
+    **dict.fromkeys(["--etcd", "--library", "--restore", "--admin", "--controller", "--tenants"], 1),
+}
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
 SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
 NEMESES = [
@@ -91,7 +79,7 @@ NEMESES = [
     f"1 --nodes 3 {SICK_DISKS}",
     f"1 --protocol pbft --nodes 4 {SICK_DISKS}",
 ]
-# It takes too long for a piece, so it has a step of its own.
+# It takes most of an hour, so it has a step of its own.
 RANDOM_REQUESTS = "a_hundred_thousand_random_requests"
 # Each keeps two cores busy for minutes, and has deadlines, so no other test runs meanwhile.
 HEAVY_TESTS = ("many_keys_give_memory", "a_thousand_groups_go")
@@ -105,36 +93,13 @@ CARGO_TEST = "cargo test --workspace --tests --no-fail-fast --"
 
 
 def ignored_tests(name: str, about: str, selection: str) -> Step:
-    listing = f"{CARGO_TEST} --ignored {selection} --list --format terse 2>/dev/null | sed -n 's/: test$//p'"
-    pieces = each(f"{CARGO_TEST} --ignored --exact {{}}", listing)
-    return Step(name, about, f"{CARGO_TEST} --ignored --test-threads 2 {selection}", 35, BUILT, pieces=pieces)
+    return Step(name, about, f"{CARGO_TEST} --ignored --test-threads 2 {selection}", 35, BUILT)
 
 
 def tests_on_raft(name: str, about: str, tests: list[str]) -> Step:
     return Step(
         name, about, f"{CARGO_TEST} --ignored --test-threads 4 --skip {PBFT_TESTS} {' '.join(tests)}", 15, BUILT
     )
-
-
-def simulation_pieces() -> list[str]:
-    return [
-        simulate(DEBUG, options, first, first + 3)
-        for options, seeds in SIMULATIONS.items()
-        for first in range(1, seeds, 4)
-    ]
-
-
-def listed(kind: str) -> list[dict[str, Any]]:
-    """The configurations or the mutants of all models."""
-    return [it for line in lines(f"{DEBUG}/roadstead-model list --json") for it in json.loads(line)[kind]]
-
-
-def model_pieces() -> list[str]:
-    return [f"{DEBUG}/roadstead-model check {it['name']}" for it in listed("configurations") if it["tier"] == "ci"]
-
-
-def model_mutant_pieces() -> list[str]:
-    return [f"{DEBUG}/roadstead-model mutants {it['id']}" for it in listed("mutants")]
 
 
 def nemesis(programs: str, options: str) -> str:
@@ -144,7 +109,7 @@ def nemesis(programs: str, options: str) -> str:
 def sessions(name: str, layout: str, where: str) -> Step:
     run = f"LAYOUT={layout} ROADSTEAD={DEBUG}/roadstead conformance/programs/run"
     about = f"programs that live on etcd see the same {where}"
-    return Step(name, about, run, 15, BUILT, pieces=each(f"{run} {{}}", f"{run} --list"))
+    return Step(name, about, run, 15, BUILT)
 
 
 def tie(programs: str) -> str:
@@ -170,8 +135,8 @@ COMPARE = f"ROADSTEAD=$PWD/{CHECKED}/roadstead ROUNDS=1 SECONDS_EACH=1 WARMUP=0 
 AS_BUILT = f"ROADSTEAD={DEBUG}/roadstead"
 BUILT, OPTIMIZED = ("tools", "build"), ("tools", "optimized")
 
-# Every run has these, in this order.
-ALWAYS = [
+# The short tier, in this order, on every machine.
+SHORT = [
     Step("tools", "etcd, Java, TLC, z3, and what tests of faults need", ".ci/tools", 10),
     Step(
         "format",
@@ -181,7 +146,7 @@ ALWAYS = [
     ),
     Step("scripts", "ruff, mypy, shellcheck and actionlint find nothing", ".ci/lint", 5),
     Step("book", "the manual builds as a site, and its links work", ".ci/book", 3, ("tools",)),
-    Step("frozen", "the records of what was released have only grown", ".ci/frozen", 1),
+    Step("frozen", "the data that releases wrote is unchanged", ".ci/frozen", 1),
     Step("pure-rust", "the library needs no C compiler", ".ci/pure-rust", 2),
     Step("proof", "the protocols are proved", "model/proof/check", 10, ("tools",), beside=True),
     Step(
@@ -195,14 +160,10 @@ ALWAYS = [
     Step("build", "the README's two commands build, and share their dependencies", ".ci/build", 35),
     Step("lints", "clippy finds nothing", ".ci/warnings", 20, ("build",)),
     Step("tests", "the README's test command", readme_tests(), 20, BUILT),
-]
-
-# These follow, except on a machine so slow that they would take the run past half an hour.
-UNLESS_LATE = [
     Step(
         "sim-short",
-        "some seeds of the simulation",
-        f"{simulate(DEBUG, '--protocol raft', 1, 6)}; {simulate(DEBUG, '--protocol pbft', 1, 2)}",
+        "some seeds of each workload of the simulation",
+        "; ".join(simulate(DEBUG, it, 1, seeds) for it, seeds in SHORT_SIMULATIONS.items()),
         10,
         BUILT,
         beside=True,
@@ -221,52 +182,20 @@ UNLESS_LATE = [
         5,
         BUILT,
     ),
-]
-
-# Steps of the long tier that the short tier runs, too, if they fit; with the seconds that each takes on two slow cores.
-IF_TIME = [
-    (
-        Step(
-            "model-quick",
-            "the model's quick configuration holds",
-            f"{DEBUG}/roadstead-model check --config quick",
-            10,
-            BUILT,
-            beside=True,
-        ),
-        60,
+    Step(
+        "model-quick",
+        "the model's quick configuration holds",
+        f"{DEBUG}/roadstead-model check --config quick",
+        10,
+        BUILT,
+        beside=True,
     ),
-    (
-        Step(
-            "sim-workloads",
-            "one seed of each other workload of the simulation",
-            "; ".join(
-                simulate(DEBUG, it, 1, 1)
-                for it in ("--etcd", "--library", "--restore", "--admin", "--controller", "--tenants")
-            ),
-            10,
-            BUILT,
-            beside=True,
-        ),
-        90,
-    ),
-    (tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS), 110),
-    (tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS), 220),
-    (
-        Step(
-            "program",
-            "Traefik sees the same from a follower as from etcd",
-            f"ROADSTEAD={DEBUG}/roadstead conformance/programs/run traefik",
-            5,
-            BUILT,
-        ),
-        45,
-    ),
+    tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
 ]
 
 # The long tier, in parts that run side by side. On two slow cores `seeds` takes 85 minutes from a clean clone.
 PARTS = {
-    "short": [*ALWAYS, *UNLESS_LATE, *(step for step, _ in IF_TIME)],
+    "short": SHORT,
     "systems": [
         Step(
             "tla",
@@ -275,7 +204,6 @@ PARTS = {
             45,
             ("tools",),
             beside=True,
-            pieces=each("tla/check small {}", "cd tla && ls *.small*.cfg"),
         ),
         Step(
             "tla-mutants",
@@ -284,25 +212,30 @@ PARTS = {
             45,
             ("tools",),
             beside=True,
-            pieces=each("tla/check mutants {}", "sed -n 's/^== //p' tla/mutants"),
         ),
-        light("no-std", "the protocol core brings no std", f"cargo build {APART} spec/no-std/Cargo.toml"),
-        light(
+        Step("no-std", "the protocol core brings no std", f"cargo build {APART} spec/no-std/Cargo.toml", 15),
+        Step(
             "generated",
             "the code of etcd's API is what its .proto files say",
             f"cargo test {APART} impl/proto/generate/Cargo.toml",
+            15,
         ),
-        light(
-            "loom", "what threads share, in every order", f"cargo test --release {APART} conformance/loom/Cargo.toml"
+        Step(
+            "loom",
+            "what threads share, in every order",
+            f"cargo test --release {APART} conformance/loom/Cargo.toml",
+            15,
         ),
-        light("library", "the library alone brings neither HTTP nor command line", ".ci/slim"),
-        light(
+        Step("library", "the library alone brings neither HTTP nor command line", ".ci/slim", 15),
+        Step(
             "docs",
             "rustdoc finds nothing, private items included; every type in the API has a page",
             "export RUSTDOCFLAGS='-D warnings'; cargo doc --workspace --no-deps --document-private-items; "
             "cargo doc --package roadstead --lib --no-deps; python3 .ci/tiers/api_pages.py",
+            15,
         ),
-        light("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", BUILT),
+        Step("benchmarks", "each benchmark runs once", "cargo test --workspace --bench '*'", 15, BUILT),
+        tests_on_raft("slow-tests", "the tests that take too long for the README's command", SLOW_TESTS),
         ignored_tests("sim-tests", "the simulation's regressions and injected bugs", " ".join(SIM_TESTS)),
         ignored_tests(
             "fault-tests", "fault injection detects what it should; PBFT replaces all members", " ".join(FAULT_TESTS)
@@ -322,9 +255,6 @@ PARTS = {
             f"PROGRAMS=$PWD/{DEBUG} conformance/services/run",
             15,
             BUILT,
-            pieces=each(
-                f"PROGRAMS=$PWD/{DEBUG} conformance/services/run {{}}", r"printf '%s\n' kv contract utxo ledger"
-            ),
         ),
         Step(
             "ethereum",
@@ -346,7 +276,6 @@ PARTS = {
             f"ROADSTEAD=$PWD/{DEBUG}/roadstead conformance/monitoring/run",
             15,
             BUILT,
-            pieces=lambda: ["conformance/monitoring/run rules"],
         ),
     ],
     "timing": [
@@ -372,20 +301,24 @@ PARTS = {
         sessions("programs-guarded", "guarded", "with TLS, users and routes"),
     ],
     "installs": [
-        light(
+        Step(
             "move",
             "Kubernetes moves from etcd and back by the manual",
             f"{AS_BUILT} conformance/kubernetes/move",
+            15,
             BUILT,
         ),
-        light(
+        Step(
             "runbooks",
             "the steps that installers take against etcd work",
             f"{AS_BUILT} conformance/kubernetes/runbooks",
+            15,
             BUILT,
         ),
-        light("chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", BUILT),
-        light("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", BUILT),
+        Step(
+            "chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", 15, BUILT
+        ),
+        Step("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", 15, BUILT),
         Step(
             "hosting",
             "two Kubernetes API servers and Patroni run beside 1,000 idle tenants",
@@ -418,7 +351,6 @@ PARTS = {
             45,
             OPTIMIZED,
             beside=True,
-            pieces=model_pieces,
         ),
         Step(
             "model-mutants",
@@ -427,12 +359,12 @@ PARTS = {
             45,
             OPTIMIZED,
             beside=True,
-            pieces=model_mutant_pieces,
         ),
-        light(
+        Step(
             "proof-mutants",
             "bugs of the protocols break the proofs",
             "model/proof/check mutants",
+            45,
             ("tools",),
             beside=True,
         ),
@@ -445,7 +377,6 @@ PARTS = {
             45,
             OPTIMIZED,
             beside=True,
-            pieces=lambda: [f"{DEBUG}/roadstead-model {it}" for it in REFUSED],
         ),
         Step(
             "simulation",
@@ -459,7 +390,6 @@ PARTS = {
             45,
             OPTIMIZED,
             beside=True,
-            pieces=simulation_pieces,
         ),
         Step(
             "nemesis",
@@ -467,7 +397,6 @@ PARTS = {
             "; ".join(nemesis(CHECKED, f"--minutes {it}") for it in NEMESES),
             20,
             OPTIMIZED,
-            pieces=lambda: [nemesis(DEBUG, "--minutes 0.3 --protocol pbft --nodes 4")],
         ),
         Step(
             "tie",
@@ -475,7 +404,6 @@ PARTS = {
             tie(CHECKED),
             10,
             OPTIMIZED,
-            pieces=lambda: [tie(DEBUG)],
         ),
         Step(
             "comparisons",
@@ -503,9 +431,8 @@ PARTS = {
     "upgrades": [
         Step(
             "upgrade",
-            "clusters of each release are upgraded under load",
-            f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead; "
-            f"python3 conformance/releases/routes.py {DEBUG}/roadstead",
+            "the previous release is upgraded under load, and older ones are refused",
+            f"python3 conformance/releases/upgrade.py {DEBUG}/roadstead",
             35,
             BUILT,
         ),

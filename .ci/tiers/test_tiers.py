@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from run import STEPS, Run, with_needs
 from selection import ignored_in, timed_in
-from steps import ALWAYS, PARTS, ROOT, UNLESS_LATE, Step
+from steps import PARTS, ROOT, Step
 
 
 def run(*steps, ends_at_failure=False):
@@ -52,19 +52,6 @@ class Tiers(unittest.TestCase):
     def test_the_short_tier_ends_at_the_first_failure(self):
         verdicts, _ = run(Step("bad", "", "false", 1), Step("next", "", "true", 1), ends_at_failure=True)
         self.assertEqual(verdicts, {"bad": "FAILED"})
-
-    def test_the_short_tier_adds_only_steps_that_fit_and_reports_the_others(self):
-        runner = Run(ends_at_failure=True)
-        with patch.object(runner, "seconds", return_value=19 * 60), redirect_stdout(io.StringIO()):
-            added = [it.name for it in runner.short_tier() if it not in ALWAYS + UNLESS_LATE]
-        self.assertEqual(added, ["model-quick", "sim-workloads", "tool-tests", "program"])
-        self.assertEqual((runner.results[0].name, runner.results[0].verdict), ("slow-tests", "no time left"))
-
-    def test_a_late_run_ends_after_the_tests(self):
-        for minutes, steps in [(26, ALWAYS + UNLESS_LATE), (28, ALWAYS)]:
-            runner = Run(ends_at_failure=True)
-            with patch.object(runner, "seconds", return_value=minutes * 60), redirect_stdout(io.StringIO()):
-                self.assertEqual(list(runner.short_tier()), steps)
 
     def test_a_part_ends_before_the_next_begins_and_no_step_runs_twice(self):
         steps = [Step("tool", "", "true", 1), Step("slow", "", "sleep 1", 1, ("tool",), beside=True)]
