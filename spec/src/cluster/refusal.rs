@@ -36,15 +36,15 @@ pub enum Refusal {
     Replicas { id: GroupId, least: usize, most: usize },
     #[error(
         "--replicas {replicas} needs as many nodes, but only {nodes} are reachable, connected to \
-         the others and have capacity (and for pbft, each other's keys); add nodes, or request \
-         fewer replicas (pbft needs 4)"
+         the others and have capacity (and for pbft, each other's keys); add nodes, promote a \
+         learner, or request fewer replicas (pbft needs 4)"
     )]
     TooFewNodes { replicas: usize, nodes: usize },
     #[error(
         "group {id} has {voters} voters, and no other node can host the replica on node {node}; \
          nothing has moved; add a node (for pbft, with a `key`), or shrink the group with \
-         `roadstead group members {id} remove {node}` (in the library, lower `replicas` with \
-         `Request::SetGroups`)"
+         `roadstead group members {id} remove {node}` (pbft needs 4 voters; in the library, lower \
+         `replicas` with `Request::SetGroups`)"
     )]
     NoReplacement { id: GroupId, voters: usize, node: NodeId },
     #[error("node {0} is the last node of the cluster; add another one first")]

@@ -198,7 +198,11 @@ impl Cluster<'_> {
         replicas: usize,
     ) -> Result<(), Refusal> {
         check_replicas(id, group.is_pbft, replicas)?;
-        let nodes = self.intent.nodes().keys().filter(|it| !self.intent.is_leaving(**it)).count();
+        // The controller promotes no learner that an operator has added.
+        let may_vote = |it: &&NodeId| {
+            !self.intent.is_leaving(**it) && !group.planned().learners.contains(**it)
+        };
+        let nodes = self.intent.nodes().keys().filter(may_vote).count();
         if replicas > nodes {
             return Err(Refusal::TooFewNodes { replicas, nodes });
         }

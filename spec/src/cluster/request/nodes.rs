@@ -43,7 +43,7 @@ impl Cluster<'_> {
         }
         successor.map_or(Ok(()), |it| self.check_up(it))?;
         let mut planner = Planner::new::<Production>(intent, observed);
-        planner.targets.retain(|it| *it != node && successor.is_none_or(|new| new == *it));
+        planner.targets.retain(|it| *it != node);
         let mut records = Vec::new();
         for (&id, group) in intent.groups().iter().filter(|(_, it)| it.is_listed()) {
             let mut goal = group.planned().clone();
@@ -57,17 +57,20 @@ impl Cluster<'_> {
             }
             let (votes, learns) = (goal.voters.contains(node), goal.learners.contains(node));
             goal.learners = without(&goal.learners, node);
+            // Balancing may have given the successor a replica already. Then any node will do.
+            let voter = successor.filter(|new| goal.voters.contains(*new));
+            let taken = voter.map(|new| Refusal::AlreadyVoter { id, old: node, new });
+            let successor = successor.filter(|_| voter.is_none());
             match successor.filter(|_| votes || learns) {
-                Some(new) if goal.voters.contains(new) => {
-                    return Err(Refusal::AlreadyVoter { id, old: node, new });
-                }
                 Some(new) if learns => _ = goal.learners.insert(new),
                 Some(new) => goal.learners = without(&goal.learners, new),
                 None => {}
             }
             let mut draft = planner.draft(id, group, goal);
+            draft.allowed.retain(|it| successor.is_none_or(|new| new == *it));
             if votes && !planner.evacuate(&mut draft, node) {
-                return Err(Refusal::NoReplacement { id, voters: draft.goal.voters.len(), node });
+                let voters = draft.goal.voters.len();
+                return Err(taken.unwrap_or(Refusal::NoReplacement { id, voters, node }));
             }
             if draft.goal != *group.planned() {
                 records

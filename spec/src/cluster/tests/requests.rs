@@ -4,9 +4,10 @@ use super::{
 };
 use crate::{
     NodeId,
-    cluster::{GROUPS_MAX, NewGroups, Refusal, Request},
+    cluster::{GROUPS_MAX, NewGroups, Record, Refusal, Request},
     raft::VOTERS_MAX,
 };
+use alloc::{vec, vec::Vec};
 
 fn add(first: i32, last: i32, change: impl FnOnce(&mut NewGroups)) -> Request {
     let mut new = new_groups(first, last);
@@ -65,6 +66,25 @@ fn requests_that_need_a_stopped_node_are_refused() {
     ] {
         assert_eq!(fake.decide(&request), Err(refusal));
     }
+}
+
+#[test]
+fn a_successor_that_is_a_voter_already_leaves_the_replica_to_another_node() {
+    let mut fake = Fake::new(4, 1);
+    let [old, new, _] = Vec::from_iter(fake.voters(1).iter())[..] else { panic!("three voters") };
+    fake.request(&remove_node(old.0, Some(new.0)));
+    let voters = &fake.intent.groups()[&id(1)].planned().voters;
+    assert_eq!((voters.len(), voters.contains(old)), (3, false));
+}
+
+#[test]
+fn a_learner_does_not_count_as_a_place_for_a_voter() {
+    let mut fake = Fake::new(4, 1);
+    let mut group = fake.intent.groups()[&id(1)].clone();
+    let free = (1..=4).filter(|it| !group.members.voters.contains(NodeId(*it)));
+    group.members.learners = free.map(NodeId).collect();
+    fake.commit(vec![Record::Group(id(1), group)]);
+    assert_eq!(fake.decide(&resize(1, 1, 4)), Err(Refusal::TooFewNodes { replicas: 4, nodes: 3 }));
 }
 
 #[test]
