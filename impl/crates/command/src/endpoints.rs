@@ -270,7 +270,7 @@ impl Endpoints {
         Failure::unavailable(
             error,
             "start a node (roadstead dev, roadstead node --config FILE) if none is running, or \
-             check --endpoints and the TLS options",
+             check --endpoints and the TLS options; a node that rejects a certificate logs why",
         )
     }
 }
