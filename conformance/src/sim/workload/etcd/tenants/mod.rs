@@ -132,7 +132,9 @@ impl Group<'_> {
 
     /// Once its clients have stopped.
     async fn serve_everywhere(&self) {
-        for node in healthy().into_iter().filter(|node| !self.lacks_key(*node)) {
+        // A node with a replica relays nothing, since a member must not believe a single other one.
+        let has_replica = |node| with_cluster(|it| it.status(node, self.options.group).is_some());
+        for node in healthy().into_iter().filter(|it| !(self.lacks_key(*it) && has_replica(*it))) {
             let mut session = self.session_at(node);
             let write = retry(async || self.write(&mut session).await);
             self.step(&format!("last write through node {node}"), write).await;
@@ -152,13 +154,10 @@ impl Group<'_> {
         healthy().into_iter().filter(|it| members.contains(&it.0) && !self.lacks_key(*it)).collect()
     }
 
-    /// A PBFT member that has lost its disk is faulty until operators approve its new key. Its node
-    /// relays nothing meanwhile, since a member must not believe a single other one.
+    /// A PBFT member that has lost its disk is faulty until operators approve its new key.
     fn lacks_key(&self, node: NodeId) -> bool {
         self.tenant.as_ref().is_some_and(|it| it.is_pbft)
-            && with_cluster(|it| {
-                it.plan.forgets(node) && it.status(node, self.options.group).is_some()
-            })
+            && with_cluster(|it| it.plan.forgets(node))
     }
 }
 
