@@ -129,8 +129,11 @@ class Upgrade:
         file.write_text(hold * holds_version + file.read_text().replace(hold, ""))
         self.keep_writing()
         committed = self.indexes(min(self.cluster.processes), "commit")
-        # So that the node gets snapshots from the other release, and not only entries.
-        for other, group in product(self.cluster.processes, committed):
+        # So that the node gets snapshots from the other release, and not only entries. A PBFT member of
+        # the old release fails the writes that it takes before its snapshot.
+        groups = self.cluster.http(min(self.cluster.processes), "/v1/groups")["groups"]
+        cut = [it["id"] for it in groups if release == self.new or it["consensus_protocol"] == "raft"]
+        for other, group in product(self.cluster.processes, cut):
             self.cluster.http(other, f"/v1/groups/{group}/snapshot", {})
         self.cluster.start(node, release)
         self.programs[node] = release

@@ -6,6 +6,7 @@ use super::{
     batcher::Batcher,
     bundles::{Answered, PendingBundle, PendingBundles, Waiter},
     core::{Core, delay_ms_max},
+    peers::Peers,
     read_index,
     send::retransmit_to,
     time::{self, Expiries},
@@ -133,12 +134,21 @@ impl Clients {
 
     /// Puts the admitted writes into bundles, and submits those. Even an empty bundle confirms the
     /// reads that wait: every write that was answered before it was made precedes it in the log.
-    pub(super) fn flush(&mut self, ctx: &mut Context, core: &Core, batcher: &mut Batcher) {
+    ///
+    /// Requests wait while a snapshot may come: it would skip their entries, and so their results.
+    pub(super) fn flush(
+        &mut self,
+        ctx: &mut Context,
+        core: &Core,
+        peers: &Peers,
+        batcher: &mut Batcher,
+    ) {
         let (node, boot, since) = (core.state.id, ctx.options.boot, ctx.now);
         while self.bundles.has_room()
             && self.is_current(core)
             && (!self.intake.arrived.is_empty()
                 || (self.intake.reads.has_arrived() && !read_index::is_used(ctx, core)))
+            && !peers.may_send_snapshot(core)
         {
             let (arrived, mut bytes) = (&mut self.intake.arrived, 0);
             let fitting =

@@ -43,7 +43,7 @@ impl Member for Replica {
     }
 
     fn flush_arrived(&mut self, ctx: &mut Context) {
-        self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
+        self.clients.flush(ctx, &self.core, &self.peers, &mut self.epoch.batcher);
         self.settle(ctx);
     }
 
@@ -95,7 +95,7 @@ impl Member for Replica {
                 }
                 self.clients.on_applied(ctx, core, &self.log.tail, through, answers);
                 self.clients.intake.run_reads(ctx, self.apply.given);
-                self.clients.flush(ctx, core, &mut self.epoch.batcher);
+                self.clients.flush(ctx, core, &self.peers, &mut self.epoch.batcher);
                 self.log.evict(ctx, self.apply.applied.index, self.is_busy());
             }
             // Of the commands that time brings about, only the primary's are proposed.
@@ -108,7 +108,7 @@ impl Member for Replica {
                         self.request(ctx, Origin::Node, request);
                     }
                 }
-                self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
+                self.clients.flush(ctx, &self.core, &self.peers, &mut self.epoch.batcher);
                 self.clients.order_expiries(
                     ctx,
                     &self.core,
@@ -202,7 +202,7 @@ impl Member for Replica {
         }
         self.clients.expire(ctx);
         self.clients.drop_future_times(ctx, core);
-        self.clients.flush(ctx, core, &mut self.epoch.batcher);
+        self.clients.flush(ctx, core, &self.peers, &mut self.epoch.batcher);
 
         let needs_state = !self.is_removed()
             && self.epoch.timer.is_stalled()

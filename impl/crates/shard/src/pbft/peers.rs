@@ -12,12 +12,27 @@ pub(super) struct Peers {
     pub(super) last_heard: BTreeMap<NodeId, Millis>,
     /// Members that have answered that they do not have this group.
     pub(super) absent: BTreeSet<NodeId>,
+    /// This member was down earlier in this epoch, so the others may be far ahead.
+    was_down: bool,
 }
 
 impl Peers {
+    pub(super) fn at_start(core: &Core) -> Self {
+        Self { was_down: core.committed() > Index(0), ..Self::default() }
+    }
+
+    /// Whether a snapshot may be about to replace this member's log. The faulty members alone can
+    /// neither make this true, nor keep it so.
+    pub(super) fn may_send_snapshot(&self, core: &Core) -> bool {
+        let discarded = self.standings.values().filter(|it| it.first > core.committed().next());
+        (self.was_down && self.standings.len() < core.weak_quorum())
+            || discarded.count() >= core.weak_quorum()
+    }
+
     /// Drops the reports of the previous epoch, and the nodes that are no longer members.
     pub(super) fn end_epoch(&mut self, core: &Core) {
         self.standings.clear();
+        self.was_down = false;
         self.last_heard.retain(|node, _| core.params.members().contains(*node));
     }
 

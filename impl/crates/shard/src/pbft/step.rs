@@ -37,7 +37,7 @@ impl Replica {
         while self.broken.is_none() {
             self.hand_over(ctx);
             if self.clients.enter_epoch(&self.core, self.apply.applied.index) {
-                self.clients.flush(ctx, &self.core, &mut self.epoch.batcher);
+                self.clients.flush(ctx, &self.core, &self.peers, &mut self.epoch.batcher);
             }
             if !self.core.votes() {
                 self.learn(ctx);

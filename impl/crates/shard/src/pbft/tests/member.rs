@@ -3,14 +3,15 @@
 use super::{at, signed};
 use crate::{
     Millis, NotPassedOn,
+    intake::machine_request,
     member::Member,
-    pbft::read_index,
+    pbft::{peers::Peers, read_index},
     tests::parts::{pbft_replica, receivers},
 };
 use bytes::Bytes;
 use roadstead_base::api_types::Role;
 use roadstead_spec::{
-    NodeId, Term,
+    Index, NodeId, Term,
     pbft::{Certificate, Event, Log, Message, Phase},
     wire::body::{PbftBody, Signed, Standing},
 };
@@ -166,5 +167,24 @@ fn a_checkpoint_that_is_overdue_for_thirty_timeouts_blocks_transfers() {
         it.peers.standings.insert(NodeId(2), it.standing());
         (ctx.now, it.checkpoints.overdue) = (Millis(now), Some(Millis(100)));
         assert_eq!(it.pass_on(&mut ctx, NodeId(2)), expected);
+    }
+}
+
+#[test]
+fn a_restarted_member_sends_no_write_that_a_snapshot_would_skip() {
+    // The first entry in the log of each member that has reported. This one needs entry 5.
+    for (firsts, is_sent) in
+        [(&[][..], false), (&[5], false), (&[6, 6], false), (&[5, 6], true), (&[5, 5, 5], true)]
+    {
+        let (mut ctx, mut it) = pbft_replica(2);
+        it.core.state.log = Log::new(at(4, 1), Vec::new());
+        it.peers = Peers::at_start(&it.core);
+        for (node, first) in [1, 3, 4].into_iter().zip(firsts) {
+            let standing = Standing { first: Index(*first), ..it.standing() };
+            it.peers.standings.insert(NodeId(node), standing);
+        }
+        it.clients.intake.arrived.push(machine_request(&ctx, Bytes::from_static(b"write")));
+        it.clients.flush(&mut ctx, &it.core, &it.peers, &mut it.epoch.batcher);
+        assert_eq!(it.clients.intake.arrived.is_empty(), is_sent, "{firsts:?}");
     }
 }
