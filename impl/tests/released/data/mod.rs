@@ -241,7 +241,7 @@ impl Fixture {
     }
 
     fn start(&mut self) {
-        self.cluster.start_all();
+        self.cluster.start_without_tenant();
         self.cluster.nodes.iter_mut().for_each(|node| node.wait_until_up());
     }
 
