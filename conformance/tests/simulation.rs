@@ -437,6 +437,13 @@ fn a_deposed_leader_sends_no_snapshot() {
     assert_eq!(sim::run(&Plan::new(3360), None).violation, None);
 }
 
+/// Node 4 hosts a tenant, and is unreachable while a client adds it to another group.
+#[test]
+#[ignore = "step sim-tests"]
+fn adding_a_member_removes_no_node_that_hosts_other_groups() {
+    assert_eq!(sim::run(&typed("--etcd --tenants").plan(84), None).violation, None);
+}
+
 /// Goal: each bug is noticed, and as what it is. Method: some of the table;
 /// `roadstead-conformance mutants` runs all, in CI too.
 #[test]

@@ -238,9 +238,17 @@ impl Etcd {
     /// Whether a node has had a data folder, does not run, and is in no group. Whoever is added at
     /// its address begins with an empty folder, which would be refused under its id.
     async fn is_gone(&self, seen: &Seen, id: u32) -> bool {
-        seen.remembered.taken.contains(&NodeId(id))
-            && !seen.runs(id)
-            && !self.0.handle.groups().await.iter().any(|group| group.everybody().contains(&id))
+        if !seen.remembered.taken.contains(&NodeId(id)) || seen.runs(id) {
+            return false;
+        }
+        let local = self.0.handle.groups().await;
+        // A local replica knows of a removal before the catalog does.
+        let is_local = |group: GroupId| local.iter().any(|it| it.id == group.get());
+        let is_member_elsewhere = self.0.handle.internal().with_catalog(|catalog| {
+            let mut groups = catalog.intent.groups().iter();
+            groups.any(|(group, it)| it.is_listed() && it.involves(NodeId(id)) && !is_local(*group))
+        });
+        is_member_elsewhere != Some(true) && !local.iter().any(|it| it.everybody().contains(&id))
     }
 
     /// Waits until no group lists a node any more, so that its address can be added again.
