@@ -126,7 +126,8 @@ fn survives_the_loss_of(mut fixture: Fixture, options: &str, is_offline: bool) {
                 .does(&format!("backup restore all.backup --config {}", node.config().display()));
         }
     }
-    fixture.cluster.start_all();
+    fixture.cluster.nodes.iter_mut().for_each(|node| node.start());
+    fixture.cluster.wait_for_leaders();
     fixture.cluster.nodes.iter().for_each(|node| fixture.wait_until_ready(node.id));
     if !is_offline {
         fixture.does("backup restore all.backup --timeout 30");

@@ -49,6 +49,10 @@ fn restores_cluster(file: &str) {
         fs::remove_dir_all(node.data()).unwrap();
         fixture.succeeds(&format!("backup restore {file} --config n{}/node.toml", node.id));
     }
+    // A restore cancels purges, since their dates may have passed.
+    for tenant in fixture.recorded["tenants"].as_array_mut().unwrap() {
+        tenant["purge_at"].take();
+    }
     fixture.start();
     fixture.has_its_tenants();
     fixture.serves_its_tenants();
