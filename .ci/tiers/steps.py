@@ -71,6 +71,7 @@ FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
 SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"
 NEMESES = [
     "1.5",
+    "0.5 --plaintext",
     "0.5 --protocol pbft --nodes 4",
     "1 --protocol pbft --nodes 7 --faults members,wipe,replace,old-copy,kill,partition",
     f"1 {FORGETTING},members",

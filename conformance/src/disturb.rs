@@ -5,7 +5,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rand::{RngExt, rngs::StdRng};
 use roadstead::config::Protocol;
 use roadstead_conformance::{
-    nemesis::{self, Failed, Ground, Kind, Options, Outcome, host},
+    nemesis::{self, Certificates, Failed, Ground, Kind, Options, Outcome, host},
     sim::mix,
 };
 use serde_json::json;
@@ -46,6 +46,9 @@ pub(crate) struct Told {
     /// Run a PBFT group on all nodes in addition to the Raft groups
     #[arg(long, conflicts_with = "protocol")]
     beside_pbft: bool,
+    /// Run without TLS, with public tenants; implied by --protocol pbft, whose lies alter messages
+    #[arg(long)]
+    plaintext: bool,
     /// Number of concurrent clients
     #[arg(long, default_value_t = 8)]
     clients: usize,
@@ -115,6 +118,10 @@ fn execute(told: &Told) -> Result<ExitCode, Box<dyn std::error::Error>> {
         .into());
     }
     options.folder = told.dir.canonicalize()?;
+    if !told.plaintext && told.protocol == Protocol::Raft {
+        // A process makes one run, and all of its tasks share them.
+        options.certificates = Some(Box::leak(Box::new(Certificates::create(&options)?)));
+    }
     let progress = progress(&options);
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let outcome = runtime.block_on(nemesis::run(&options, |at, what| tell(&progress, at, &what)));
@@ -158,6 +165,7 @@ fn options(told: &Told, ground: Ground) -> io::Result<Options> {
         protocol: told.protocol,
         founder: told.founder,
         beside_pbft: told.beside_pbft,
+        certificates: None,
         clients: told.clients,
         duration: Duration::try_from_secs_f64(told.minutes * 60.0)
             .map_err(|_| io::Error::other("--minutes must be a non-negative number"))?,

@@ -203,7 +203,7 @@ async fn interfere(dir: &Path) -> Result<(), Box<dyn Error>> {
 async fn lost_leases_and_locks_and_leaked_values_are_noticed() {
     let folder = TempDir::new().unwrap();
     let dir = folder.path().join("run");
-    let args = ["--ground", "loopback", "--minutes", "0.15", "--faults", "delay"];
+    let args = ["--ground", "loopback", "--minutes", "0.15", "--faults", "delay", "--plaintext"];
     let run = std::thread::spawn({
         let dir = dir.clone();
         move || nemesis_in(&dir, &args)

@@ -133,7 +133,7 @@ async fn has_run_since(member: &Member, moment: Instant) -> bool {
     const TIMEOUT: Duration = Duration::from_secs(20);
     while moment.elapsed() < TIMEOUT {
         let passed = moment.elapsed();
-        if let Ok(status) = admin::status(member.address).await {
+        if let Ok(status) = admin::status(member.target).await {
             return status.uptime_seconds > passed.as_secs_f64();
         }
         sleep(PAUSE).await;

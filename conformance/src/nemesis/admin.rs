@@ -1,5 +1,6 @@
 //! The admin API of a node, asked as anybody may ask it.
 
+use super::target::Target;
 use roadstead::{
     api::types::{
         Approval, Approvals, GroupList, GroupStatus, MembersChange, NextLeader, NodeStatus,
@@ -9,10 +10,9 @@ use roadstead::{
     tenant::{TenantInfo, TenantResponse, TenantSettings},
 };
 use roadstead_base::catalog::Listing;
-use std::{io, net::SocketAddr, time::Duration};
+use std::{io, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     time::timeout,
 };
 
@@ -26,108 +26,105 @@ pub(super) const CATALOG: i32 = i32::MAX - 1;
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// What a node says of its groups.
-pub(super) async fn groups(address: SocketAddr) -> io::Result<Vec<GroupStatus>> {
-    let body = ask(address, "GET", "/groups", "").await?;
+pub(super) async fn groups(target: Target) -> io::Result<Vec<GroupStatus>> {
+    let body = ask(target, "GET", "/groups", "").await?;
     Ok(serde_json::from_str::<GroupList>(&body).map_err(io::Error::other)?.groups)
 }
 
 /// The same with its replica of the catalog, which no list has. Empty if it does not respond.
-pub(super) async fn replicas(address: SocketAddr) -> Vec<GroupStatus> {
-    let Ok(mut replicas) = groups(address).await else { return Vec::new() };
-    replicas.extend(group(address, CATALOG).await);
+pub(super) async fn replicas(target: Target) -> Vec<GroupStatus> {
+    let Ok(mut replicas) = groups(target).await else { return Vec::new() };
+    replicas.extend(group(target, CATALOG).await);
     replicas
 }
 
 /// What a node says of one group.
-pub(super) async fn group(address: SocketAddr, group: i32) -> io::Result<GroupStatus> {
-    let body = ask(address, "GET", &format!("/groups/{group}"), "").await?;
+pub(super) async fn group(target: Target, group: i32) -> io::Result<GroupStatus> {
+    let body = ask(target, "GET", &format!("/groups/{group}"), "").await?;
     serde_json::from_str(&body).map_err(io::Error::other)
 }
 
 /// What a node says of the others.
-pub(super) async fn peers(address: SocketAddr) -> io::Result<Vec<PeerStatus>> {
-    Ok(status(address).await?.peers)
+pub(super) async fn peers(target: Target) -> io::Result<Vec<PeerStatus>> {
+    Ok(status(target).await?.peers)
 }
 
 /// What a node says of itself.
-pub(super) async fn status(address: SocketAddr) -> io::Result<NodeStatus> {
-    serde_json::from_str(&ask(address, "GET", "/status", "").await?).map_err(io::Error::other)
+pub(super) async fn status(target: Target) -> io::Result<NodeStatus> {
+    serde_json::from_str(&ask(target, "GET", "/status", "").await?).map_err(io::Error::other)
 }
 
 /// Whether a node says that it is ready.
-pub(super) async fn is_ready(address: SocketAddr) -> bool {
-    let answer = exchange(address, "GET", "/readyz", "").await;
+pub(super) async fn is_ready(target: Target) -> bool {
+    let answer = exchange(target, "GET", "/readyz", "").await;
     answer.is_ok_and(|text| text.starts_with("HTTP/1.1 200"))
 }
 
 /// A node's copy of the catalog.
-pub(super) async fn catalog(address: SocketAddr) -> io::Result<Listing> {
-    serde_json::from_str(&ask(address, "GET", "/catalog", "").await?).map_err(io::Error::other)
+pub(super) async fn catalog(target: Target) -> io::Result<Listing> {
+    serde_json::from_str(&ask(target, "GET", "/catalog", "").await?).map_err(io::Error::other)
 }
 
 /// Records a request in the catalog.
-pub(super) async fn request(address: SocketAddr, request: &Request) -> io::Result<()> {
+pub(super) async fn request(target: Target, request: &Request) -> io::Result<()> {
     let request = serde_json::to_string(request).map_err(io::Error::other)?;
-    ask(address, "POST", "/catalog", &request).await.map(drop)
+    ask(target, "POST", "/catalog", &request).await.map(drop)
 }
 
 /// Creates a tenant, or finds that it exists.
 pub(super) async fn create_tenant(
-    address: SocketAddr,
+    target: Target,
     name: &str,
     settings: &TenantSettings,
 ) -> io::Result<TenantInfo> {
     let settings = serde_json::to_string(settings).map_err(io::Error::other)?;
-    let body = ask(address, "PUT", &format!("/tenants/{name}"), &settings).await?;
+    let body = ask(target, "PUT", &format!("/tenants/{name}"), &settings).await?;
     let response = serde_json::from_str::<TenantResponse>(&body).ok();
     response.and_then(|it| it.tenant).ok_or_else(|| io::Error::other(body))
 }
 
 /// Has another node lead a group, if this one leads it.
-pub(super) async fn lead(address: SocketAddr, group: i32, to: u32) -> io::Result<()> {
+pub(super) async fn lead(target: Target, group: i32, to: u32) -> io::Result<()> {
     let next = serde_json::to_string(&NextLeader { to }).map_err(io::Error::other)?;
-    ask(address, "POST", &format!("/groups/{group}/lead"), &next).await.map(drop)
+    ask(target, "POST", &format!("/groups/{group}/lead"), &next).await.map(drop)
 }
 
 /// Asks for other members.
-pub(super) async fn change(
-    address: SocketAddr,
-    group: i32,
-    change: &MembersChange,
-) -> io::Result<()> {
+pub(super) async fn change(target: Target, group: i32, change: &MembersChange) -> io::Result<()> {
     let change = serde_json::to_string(change).map_err(io::Error::other)?;
-    ask(address, "POST", &format!("/groups/{group}/members"), &change).await.map(drop)
+    ask(target, "POST", &format!("/groups/{group}/members"), &change).await.map(drop)
 }
 
 /// What a node says of a PBFT group's members.
-pub(super) async fn approvals(address: SocketAddr, group: i32) -> io::Result<Approvals> {
-    let body = ask(address, "GET", &format!("/groups/{group}/approvals"), "").await?;
+pub(super) async fn approvals(target: Target, group: i32) -> io::Result<Approvals> {
+    let body = ask(target, "GET", &format!("/groups/{group}/approvals"), "").await?;
     serde_json::from_str(&body).map_err(io::Error::other)
 }
 
 /// Has a node approve others.
-pub(super) async fn approve(address: SocketAddr, group: i32, it: &Approval) -> io::Result<()> {
+pub(super) async fn approve(target: Target, group: i32, it: &Approval) -> io::Result<()> {
     let approval = serde_json::to_string(it).map_err(io::Error::other)?;
-    ask(address, "POST", &format!("/groups/{group}/approvals"), &approval).await.map(drop)
+    ask(target, "POST", &format!("/groups/{group}/approvals"), &approval).await.map(drop)
 }
 
 /// The body of the answer.
-async fn ask(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<String> {
-    let text = exchange(address, method, &format!("/v1{path}"), body).await?;
+async fn ask(target: Target, method: &str, path: &str, body: &str) -> io::Result<String> {
+    let text = exchange(target, method, &format!("/v1{path}"), body).await?;
     Ok(text.split_once("\r\n\r\n").map_or_else(String::new, |(_, body)| body.to_owned()))
 }
 
 /// The whole answer.
-async fn exchange(address: SocketAddr, method: &str, path: &str, body: &str) -> io::Result<String> {
-    let length = body.len();
+async fn exchange(target: Target, method: &str, path: &str, body: &str) -> io::Result<String> {
+    let (host, length) = (target.address, body.len());
     let request = format!(
-        "{method} {path} HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\n\
+        "{method} {path} HTTP/1.1\r\nhost: {host}\r\nauthorization: Bearer {TOKEN}\r\n\
          content-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n\
          {body}"
     );
     let exchange = async {
-        let mut socket = TcpStream::connect(address).await?;
+        let mut socket = target.connect(b"http/1.1", None).await?;
         socket.write_all(request.as_bytes()).await?;
+        socket.flush().await?;
         let mut text = String::new();
         socket.read_to_string(&mut text).await?;
         Ok(text)

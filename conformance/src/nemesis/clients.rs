@@ -3,6 +3,7 @@
 use super::{
     book::{Answered, Place, Shared, stored},
     connections::{Connections, to},
+    target::Target,
 };
 use crate::linear::{Change, Operation, Value};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
@@ -11,7 +12,6 @@ use roadstead_proto::etcdserverpb::{
 };
 use std::{
     collections::BTreeSet,
-    net::SocketAddr,
     time::{Duration, Instant},
 };
 use tokio::{sync::watch, time::sleep};
@@ -53,13 +53,13 @@ enum Asked {
 impl Client {
     pub(super) fn new(
         seed: u64,
-        nodes: &[SocketAddr],
+        nodes: &[Target],
         groups: &[i32],
         stale: bool,
         begun: Instant,
         book: Shared,
     ) -> Self {
-        let nodes = nodes.iter().map(|address| Connections::new(*address, groups)).collect();
+        let nodes = nodes.iter().map(|target| Connections::new(*target, groups)).collect();
         Self {
             rng: StdRng::seed_from_u64(seed),
             nodes,
@@ -317,13 +317,10 @@ fn oversized(range: &pb::RangeRequest) -> pb::TxnRequest {
 }
 
 /// The hash of a group's data as each node tells it.
-pub(super) async fn hashes(
-    nodes: &[SocketAddr],
-    group: i32,
-) -> Result<BTreeSet<(u32, i64)>, Status> {
+pub(super) async fn hashes(nodes: &[Target], group: i32) -> Result<BTreeSet<(u32, i64)>, Status> {
     let mut told = BTreeSet::new();
-    for address in nodes {
-        let channel = Connections::new(*address, &[group]).of(group);
+    for target in nodes {
+        let channel = Connections::new(*target, &[group]).of(group);
         let mut maintenance = pb::maintenance_client::MaintenanceClient::new(channel);
         let answer =
             maintenance.hash_kv(to(group, pb::HashKvRequest { revision: 0 })).await?.into_inner();

@@ -12,13 +12,13 @@ use super::{
     process::{self, Common, Node, RESERVE_BYTES},
     regroup::Regroup,
     relay::Relay,
+    target::Target,
     tenants,
 };
 use crate::liar::Liar;
 use rustix::process::Signal;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -28,6 +28,7 @@ const LAST_ROOM_BYTES: u64 = 4 << 20;
 
 pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
+    pub(super) targets: Vec<Target>,
     ground: Ground,
     relay: Relay,
     pub(super) names: NameServer,
@@ -59,6 +60,7 @@ impl Cluster {
             founder: options.founder.then_some(1),
             beside_pbft: options.beside_pbft,
             liar: options.liar(),
+            has_tls: options.certificates.is_some(),
             by_name: options.faults.contains(&super::Kind::Names),
             // Its look at a file for every reading of the clock costs time, so only those have it
             // who need it.
@@ -90,9 +92,10 @@ impl Cluster {
         }
         nodes.iter_mut().try_for_each(Node::start)?;
         let loses_data = options.faults.iter().any(|kind| kind.loses_data());
-        let must_meet = addresses.into_values().filter(|_| loses_data);
+        let must_meet = options.targets().into_iter().filter(|_| loses_data);
         Ok(Self {
             nodes,
+            targets: options.targets(),
             ground: options.ground,
             relay,
             names,
@@ -117,14 +120,6 @@ impl Cluster {
         let informed = node.liar(options.seed, founded.map_err(Failed::io("the catalog"))?)?;
         *liar.lock().unwrap_or_else(PoisonError::into_inner) = informed;
         Ok(())
-    }
-
-    pub(super) fn addresses(&self) -> Vec<SocketAddr> {
-        self.nodes.iter().map(|node| self.address(node.id)).collect()
-    }
-
-    pub(super) fn address(&self, node: u32) -> SocketAddr {
-        self.ground.node(node)
     }
 
     /// What happens when a fault begins.
@@ -156,13 +151,13 @@ impl Cluster {
             Fault::Clock(id, ahead) => self.node(*id).set_clock(*ahead)?,
             Fault::Reset => self.relay.reset(),
             Fault::Silent => self.relay.silence(),
-            Fault::Regroup => self.regroup.begin(self.addresses()),
+            Fault::Regroup => self.regroup.begin(self.targets.clone()),
             Fault::Large => self.large.begin(),
             Fault::SlowLinks(mbit) => {
                 self.relay.limit(Some(*mbit));
                 self.large.begin();
             }
-            Fault::Lead => self.leads.begin(self.addresses(), self.groups.clone()),
+            Fault::Lead => self.leads.begin(self.targets.clone(), self.groups.clone()),
             Fault::Members(seed) => self.members.begin(*seed),
             Fault::Stop(id) => self.node(*id).ask_to_end(),
             Fault::OldCopy(id) => self.copy(*id).await?,

@@ -29,8 +29,9 @@ pub(super) fn client(options: &Options) -> Option<KvClient> {
     let group = GroupId::new(*options.groups.first()?)?;
     let nodes =
         (1..=options.nodes).map(|id| (options.ground.node(id).to_string(), secret(id).public()));
+    let tls = options.certificates.map(|it| it.of(None).clone());
     let client =
-        ClientOptions { timeout: PATIENCE, ..ClientOptions::of(nodes.clone().map(|it| it.0)) };
+        ClientOptions { timeout: PATIENCE, tls, ..ClientOptions::of(nodes.clone().map(|it| it.0)) };
     Some(match options.protocol {
         Protocol::Raft => KvClient::new(Client::new(client).group(group)),
         Protocol::Pbft => KvClient::verifying(VerifyingClient::new(

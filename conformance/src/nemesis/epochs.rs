@@ -1,11 +1,11 @@
 //! The operators of PBFT groups: they approve the new key of a node that has lost data, and the
 //! members that a fault draws.
 
-use super::admin;
+use super::{admin, target::Target};
 use crate::operator;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::api::types::Approvals;
-use std::{net::SocketAddr, time::Duration};
+use std::time::Duration;
 use tokio::{sync::watch, time::sleep};
 
 const LOOK: Duration = Duration::from_millis(300);
@@ -13,12 +13,12 @@ const LOOK: Duration = Duration::from_millis(300);
 /// `goals`: the seed of the members that are wanted; `None`: all nodes. Fewer than seven members
 /// tolerate one fault, so where nodes lose data they are drawn without the liar, node 1.
 pub(super) async fn operate(
-    addresses: Vec<SocketAddr>,
+    targets: Vec<Target>,
     groups: Vec<i32>,
     nodes_lose_data: bool,
     goals: watch::Receiver<Option<u64>>,
 ) {
-    let all = Vec::from_iter(1..=addresses.len() as u32);
+    let all = Vec::from_iter(1..=targets.len() as u32);
     let (mut rng, mut round) = (StdRng::seed_from_u64(0), 0);
     loop {
         round += u64::from(rng.random_ratio(1, 6));
@@ -26,8 +26,8 @@ pub(super) async fn operate(
         for group in &groups {
             let draw = |rng| operator::draw(rng, all[usize::from(nodes_lose_data)..].to_vec());
             let voters = drawn.as_mut().map_or_else(|| all.clone(), draw);
-            for (node, approval) in operator::requests(&seen(&addresses, *group).await, &voters) {
-                let _ = admin::approve(addresses[node as usize - 1], *group, &approval).await;
+            for (node, approval) in operator::requests(&seen(&targets, *group).await, &voters) {
+                let _ = admin::approve(targets[node as usize - 1], *group, &approval).await;
             }
         }
         sleep(LOOK).await;
@@ -35,14 +35,14 @@ pub(super) async fn operate(
 }
 
 /// Ends when all nodes vote in all groups.
-pub(super) async fn are_seated(addresses: Vec<SocketAddr>, groups: Vec<i32>) {
+pub(super) async fn are_seated(targets: Vec<Target>, groups: Vec<i32>) {
     // A request for other members may still be under way.
     let mut settled_looks = 0;
     while settled_looks < 10 {
         settled_looks += 1;
         for group in &groups {
-            let seen = seen(&addresses, *group).await;
-            if seen.len() < addresses.len() || !operator::is_settled(&seen, addresses.len()) {
+            let seen = seen(&targets, *group).await;
+            if seen.len() < targets.len() || !operator::is_settled(&seen, targets.len()) {
                 settled_looks = 0;
             }
         }
@@ -50,10 +50,10 @@ pub(super) async fn are_seated(addresses: Vec<SocketAddr>, groups: Vec<i32>) {
     }
 }
 
-async fn seen(addresses: &[SocketAddr], group: i32) -> Vec<Approvals> {
+async fn seen(targets: &[Target], group: i32) -> Vec<Approvals> {
     let mut seen = Vec::new();
-    for address in addresses {
-        seen.extend(admin::approvals(*address, group).await);
+    for target in targets {
+        seen.extend(admin::approvals(*target, group).await);
     }
     seen
 }

@@ -55,7 +55,7 @@ pub(super) async fn settle(
     }
     // A member passes writes on while it still waits for a snapshot, but cannot read.
     violations.extend(level(options).await.err());
-    let (ids, addresses): (Vec<_>, Vec<_>) = options.honest().into_iter().unzip();
+    let (ids, targets): (Vec<_>, Vec<_>) = options.honest().into_iter().unzip();
     let in_use = book.lock().in_use();
     for (place, node) in
         in_use.into_iter().flat_map(|place| (0..ids.len()).map(move |node| (place, node)))
@@ -69,7 +69,7 @@ pub(super) async fn settle(
     }
     violations.extend(delivered(book).await.err());
     for group in &options.served() {
-        match clients::hashes(&addresses, *group).await {
+        match clients::hashes(&targets, *group).await {
             Ok(hashes) if hashes.len() == 1 => {}
             Ok(hashes) => violations.push(format!(
                 "members of group {group} report different hashes and revisions of their data: \
@@ -88,8 +88,8 @@ pub(super) async fn settle(
 /// Those against whom members have evidence.
 pub(super) async fn accused(options: &Options) -> BTreeSet<u32> {
     let mut accused = BTreeSet::new();
-    for (_, address) in options.honest() {
-        let groups = admin::groups(address).await.unwrap_or_default();
+    for (_, target) in options.honest() {
+        let groups = admin::groups(target).await.unwrap_or_default();
         accused.extend(groups.iter().flat_map(|it| &it.equivocations).map(|it| it.member));
     }
     accused
@@ -114,7 +114,7 @@ async fn delivered(book: &Shared) -> Result<(), String> {
 pub(super) async fn level(options: &Options) -> Result<(), String> {
     let begun = Instant::now();
     loop {
-        let survey = Survey::of(&options.addresses()).await;
+        let survey = Survey::of(&options.targets()).await;
         let is_level = |group: i32| {
             let commit = survey.newest(group).map(|it| it.commit);
             let has_all = |it: &GroupStatus| Some(it.applied) == commit && it.applied == it.commit;

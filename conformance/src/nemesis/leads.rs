@@ -1,7 +1,7 @@
 //! Leadership of the clients' groups and of the catalog is transferred, again and again, to each node in turn.
 
-use super::admin;
-use std::{net::SocketAddr, time::Duration};
+use super::{admin, target::Target};
+use std::time::Duration;
 use tokio::{task::JoinSet, time::sleep};
 
 /// Time for some requests between two transfers of a group.
@@ -13,8 +13,8 @@ pub(super) struct Leads(JoinSet<()>);
 
 impl Leads {
     /// From now on.
-    pub(super) fn begin(&mut self, addresses: Vec<SocketAddr>, groups: Vec<i32>) {
-        self.0.spawn(pass_on(addresses, groups));
+    pub(super) fn begin(&mut self, targets: Vec<Target>, groups: Vec<i32>) {
+        self.0.spawn(pass_on(targets, groups));
     }
 
     /// Until now.
@@ -23,13 +23,13 @@ impl Leads {
     }
 }
 
-async fn pass_on(addresses: Vec<SocketAddr>, groups: Vec<i32>) {
+async fn pass_on(targets: Vec<Target>, groups: Vec<i32>) {
     loop {
-        for next in (1..).take(addresses.len()) {
+        for next in (1..).take(targets.len()) {
             for group in &groups {
                 // Only the leader can do it; the others refuse.
-                for address in &addresses {
-                    let _ = admin::lead(*address, *group, next).await;
+                for target in &targets {
+                    let _ = admin::lead(*target, *group, next).await;
                 }
             }
             sleep(PAUSE).await;

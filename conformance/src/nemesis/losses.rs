@@ -10,9 +10,10 @@ use super::{
     cluster::Cluster,
     fault::{CRAWL_MAX, Fault, Kind},
     survey::Survey,
+    target::Target,
 };
 use roadstead::api::types::{GroupState, GroupStatus, PeerState};
-use std::{net::SocketAddr, time::Duration};
+use std::time::Duration;
 use tokio::{
     task::JoinSet,
     time::{sleep, timeout},
@@ -34,9 +35,9 @@ pub(super) struct Losses {
 
 impl Losses {
     /// Of a cluster that has just started.
-    pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
+    pub(super) fn new(targets: Vec<Target>) -> Self {
         Self {
-            waits: addresses.into_iter().map(is_met).collect(),
+            waits: targets.into_iter().map(is_met).collect(),
             what: "all nodes to connect".into(),
         }
     }
@@ -82,7 +83,8 @@ impl Cluster {
         node.kill();
         node.copy_data().await?;
         node.start()?;
-        self.losses.wait(format!("node {id} to reach all others"), is_met(self.address(id)));
+        self.losses
+            .wait(format!("node {id} to reach all others"), is_met(self.targets[id as usize - 1]));
         Ok(())
     }
 
@@ -113,14 +115,14 @@ impl Cluster {
     }
 
     fn bring_back(&mut self, id: u32) -> Result<(), Failed> {
-        let back = is_back(id, self.addresses(), self.groups.clone());
+        let back = is_back(id, self.targets.clone(), self.groups.clone());
         self.losses.wait(format!("the replicas of node {id} to recover"), back);
         self.node(id).start()
     }
 }
 
 /// Ends when all peers of a node have stored the start that it is in.
-async fn is_met(node: SocketAddr) {
+async fn is_met(node: Target) {
     let reaches_all = async || {
         let peers = admin::peers(node).await.unwrap_or_default();
         !peers.is_empty() && peers.iter().all(|peer| peer.state == PeerState::Connected)
@@ -136,7 +138,7 @@ async fn is_met(node: SocketAddr) {
 
 /// Ends when a node follows a leader in all groups of which it is a member, and has applied what was
 /// committed at first.
-async fn is_back(node: u32, all: Vec<SocketAddr>, groups: Vec<i32>) {
+async fn is_back(node: u32, all: Vec<Target>, groups: Vec<i32>) {
     let first = Survey::of(&all).await;
     let is_back_in = |now: &Survey, group: i32| {
         let committed = first.newest(group).map_or(0, |it| it.commit);

@@ -16,6 +16,7 @@
 mod acknowledged;
 mod admin;
 mod book;
+mod certificates;
 mod clients;
 mod cluster;
 mod connections;
@@ -41,12 +42,14 @@ mod relay;
 mod renewals;
 mod silences;
 mod survey;
+mod target;
 mod tenants;
 mod visitor;
 mod watch;
 mod watchers;
 
 pub use book::Latencies;
+pub use certificates::Certificates;
 pub use counter::Counted;
 pub use fault::{Fault, Kind};
 pub use ground::Ground;
@@ -66,10 +69,10 @@ use silences::Silence;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    net::SocketAddr,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
+use target::Target;
 use tokio::{
     task::JoinSet,
     time::{sleep, timeout},
@@ -105,6 +108,8 @@ pub struct Options {
     pub founder: bool,
     /// All nodes also have a PBFT group, without clients.
     pub beside_pbft: bool,
+    /// With these, every connection has mutual TLS. The relay then cannot lie for a node.
+    pub certificates: Option<&'static Certificates>,
     /// Clients at the same time.
     pub clients: usize,
     /// How long there are faults.
@@ -148,15 +153,18 @@ impl Options {
         }
     }
 
-    /// Of all nodes, in the order of their ids.
-    fn addresses(&self) -> Vec<SocketAddr> {
-        (1..=self.nodes).map(|id| self.ground.node(id)).collect()
+    fn target(&self, node: u32) -> Target {
+        Target { address: self.ground.node(node), certificates: self.certificates }
+    }
+
+    /// All nodes, in the order of their ids.
+    fn targets(&self) -> Vec<Target> {
+        (1..=self.nodes).map(|id| self.target(id)).collect()
     }
 
     /// The nodes that clients of etcd may trust.
-    fn honest(&self) -> Vec<(u32, SocketAddr)> {
-        let ids = (1..=self.nodes).filter(|id| Some(*id) != self.liar());
-        ids.map(|id| (id, self.ground.node(id))).collect()
+    fn honest(&self) -> Vec<(u32, Target)> {
+        (1..).zip(self.targets()).filter(|(id, _)| Some(*id) != self.liar()).collect()
     }
 }
 
@@ -262,11 +270,11 @@ pub async fn run(
 ) -> Result<Outcome, Failed> {
     check(options)?;
     let (begun, book, seen) = (Instant::now(), Shared::default(), Seen::default());
-    let addresses: Vec<_> = options.honest().into_iter().map(|(_, address)| address).collect();
+    let targets: Vec<_> = options.honest().into_iter().map(|(_, target)| target).collect();
     let counter = counter::client(options).ok_or(Failed::TooFew)?;
     let groups = options.served();
     let client =
-        |seed| Client::new(seed, &addresses, &groups, options.stale_reads, begun, book.clone());
+        |seed| Client::new(seed, &targets, &groups, options.stale_reads, begun, book.clone());
     let mut cluster = Cluster::start(options, Large::new(client(options.seed))).await?;
     let mut last = client(options.seed);
     cluster.add_tenants(options).await?;
@@ -287,11 +295,11 @@ pub async fn run(
     }
     let mut watching = JoinSet::new();
     for node in 1..=options.nodes {
-        watching.spawn(watch::watch(node, options.ground.node(node), begun, seen.clone()));
+        watching.spawn(watch::watch(node, options.target(node), begun, seen.clone()));
     }
     for group in &groups {
         for watcher in 0..watchers::STAYS.len() {
-            watching.spawn(watchers::run(watcher, *group, addresses.clone(), book.clone()));
+            watching.spawn(watchers::run(watcher, *group, targets.clone(), book.clone()));
         }
     }
     let visitor = || Visitor::new(options, &book, &seen, begun);
@@ -303,7 +311,7 @@ pub async fn run(
         }
     }
     let probe = |member| readiness::run(visitor(), member, groups.clone());
-    let probing: JoinSet<()> = (0..addresses.len()).map(probe).collect();
+    let probing: JoinSet<()> = (0..targets.len()).map(probe).collect();
     let mut violations = Vec::new();
     let answered_before = book.lock().answered.len();
     let faults = disturb(options, &mut cluster, begun, &seen, &mut violations, &mut tell).await?;
@@ -460,13 +468,15 @@ async fn disturb(
             over.push(Span { to: begun.elapsed(), ..span });
         } else if now >= next && active.len() < ACTIVE_MAX && !options.faults.is_empty() {
             let kind = options.faults[rng.random_range(0..options.faults.len())];
-            let (fault, lasts) = Fault::draw(&mut rng, kind, options.nodes, seen.leader());
+            let (mut fault, lasts) = Fault::draw(&mut rng, kind, options.nodes, seen.leader());
+            if let (Fault::Clock(_, ahead), Some(_)) = (&mut fault, options.certificates) {
+                *ahead %= certificates::CLOCK_ERROR_MAX;
+            }
             next = now + Duration::from_millis(rng.random_range(200..2_500));
             let fits = active.iter().all(|span| span.fault.goes_with(&fault));
-            if fits && cluster.losses.may_begin(&fault)
-// Under a new key the liar could not sign its lies.
-&& !(fault.kind().loses_data() && fault.node() == options.liar())
-            {
+            // Under a new key the liar could not sign its lies.
+            let rekeys_liar = fault.kind().loses_data() && fault.node() == options.liar();
+            if fits && !rekeys_liar && cluster.losses.may_begin(&fault) {
                 tell(now, fault.to_string());
                 cluster.apply(&fault).await?;
                 active.push(Span { fault, from: now, to: begun.elapsed() + lasts });

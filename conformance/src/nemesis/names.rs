@@ -21,7 +21,11 @@ const NSSWITCH_CONF: &str = "/etc/nsswitch.conf";
 
 /// `HOST:PORT` for an address, with a name that only this server knows.
 pub(super) fn name_of(address: SocketAddr) -> String {
-    format!("{}{DOMAIN}:{}", address.ip().to_string().replace('.', "-"), address.port())
+    format!("{}:{}", host_of(address), address.port())
+}
+
+pub(super) fn host_of(address: SocketAddr) -> String {
+    address.ip().to_string().replace('.', "-") + DOMAIN
 }
 
 /// Answers at once, or when it hangs no more.

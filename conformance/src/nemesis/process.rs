@@ -1,6 +1,6 @@
 //! One node: its process, its files, and what can be done to them.
 
-use super::{Failed, admin::TOKEN, ground::Ground, names, tenants::DOMAIN};
+use super::{Failed, admin::TOKEN, certificates, ground::Ground, names, tenants::DOMAIN};
 use crate::{files, liar::Liar};
 use roadstead::{
     GroupOptions,
@@ -58,6 +58,7 @@ pub(super) struct Common<'a> {
     pub(super) founder: Option<u32>,
     pub(super) beside_pbft: bool,
     pub(super) liar: Option<u32>,
+    pub(super) has_tls: bool,
     /// Peers are known by name.
     pub(super) by_name: bool,
     pub(super) fake_time: Option<String>,
@@ -351,6 +352,9 @@ fn config(id: u32, common: &Common<'_>) -> String {
          token = \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
         common.ground.node(id)
     );
+    if common.has_tls {
+        text += &certificates::table(id);
+    }
     text += &format!("\n[tenants]\ndomain = \"{DOMAIN}\"\n");
     text += &CatalogOptions::table_for(common.founder.map_or(members.len(), |_| 1));
     text += REPLACE_AFTER;

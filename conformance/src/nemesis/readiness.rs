@@ -69,7 +69,7 @@ async fn served_beside(member: Member, of_clients: Vec<i32>) {
     let first = sleep(POLL * (POLLS / 2));
     let (mut asked, mut probes) = (of_clients, JoinSet::new());
     while probes.try_join_next().is_none() {
-        for group in admin::groups(member.address).await.unwrap_or_default() {
+        for group in admin::groups(member.target).await.unwrap_or_default() {
             if !asked.contains(&group.id) {
                 asked.push(group.id);
                 probes.spawn(served(member.clone(), group.id, 0));
@@ -86,8 +86,8 @@ async fn stays_ready(member: &Member) -> Option<Vec<Vec<i32>>> {
     let mut led = Vec::new();
     for _ in 0..POLLS {
         sleep(POLL).await;
-        let present = admin::groups(member.address).await.ok()?;
-        if present.is_empty() || !admin::is_ready(member.address).await {
+        let present = admin::groups(member.target).await.ok()?;
+        if present.is_empty() || !admin::is_ready(member.target).await {
             return None;
         }
         led.push(present.iter().filter(|it| it.leader.is_some()).map(|it| it.id).collect());

@@ -2,13 +2,12 @@
 //! controller reaches the nodes at different times, so frames of one incarnation meet nodes that
 //! have another one, or none.
 
-use super::admin;
+use super::{admin, target::Target};
 use roadstead::{
     GroupId,
     cluster::{NewGroups, Request},
 };
 use std::{
-    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -32,8 +31,8 @@ pub(super) struct Regroup {
 
 impl Regroup {
     /// From now on.
-    pub(super) fn begin(&mut self, addresses: Vec<SocketAddr>) {
-        self.running.spawn(come_and_go(addresses, Arc::clone(&self.generation)));
+    pub(super) fn begin(&mut self, targets: Vec<Target>) {
+        self.running.spawn(come_and_go(targets, Arc::clone(&self.generation)));
     }
 
     /// Until now. The last request stays in the catalog.
@@ -42,15 +41,14 @@ impl Regroup {
     }
 }
 
-async fn come_and_go(addresses: Vec<SocketAddr>, generation: Arc<AtomicU64>) {
+async fn come_and_go(targets: Vec<Target>, generation: Arc<AtomicU64>) {
     let mut new = NewGroups::default();
     (new.first, new.last, new.service, new.replicas) = (GROUP, GROUP, "kv".to_owned(), 3);
-    for address in addresses.iter().cycle() {
+    for target in targets.iter().cycle() {
         new.generation = generation.fetch_add(1, Ordering::Relaxed) + 1;
         // Without a quorum of the catalog they fail, and the next round tries another node.
-        let _ =
-            admin::request(*address, &Request::RemoveGroups { first: GROUP, last: GROUP }).await;
-        let _ = admin::request(*address, &Request::AddGroups(new.clone())).await;
+        let _ = admin::request(*target, &Request::RemoveGroups { first: GROUP, last: GROUP }).await;
+        let _ = admin::request(*target, &Request::AddGroups(new.clone())).await;
         sleep(PAUSE).await;
     }
 }

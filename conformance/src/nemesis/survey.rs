@@ -1,20 +1,19 @@
 //! What all nodes say of their replicas. The controller moves these, so only a group itself can tell
 //! where they should be.
 
-use super::admin;
+use super::{admin, target::Target};
 use roadstead::api::types::GroupStatus;
-use std::net::SocketAddr;
 
 /// The replicas of each node that responded, with its id.
 #[derive(Debug)]
 pub(super) struct Survey(Vec<(u32, GroupStatus)>);
 
 impl Survey {
-    /// `addresses` are those of all nodes, in the order of their ids.
-    pub(super) async fn of(addresses: &[SocketAddr]) -> Self {
+    /// `targets` are those of all nodes, in the order of their ids.
+    pub(super) async fn of(targets: &[Target]) -> Self {
         let mut all = Vec::new();
-        for (node, address) in (1..).zip(addresses) {
-            all.extend(admin::replicas(*address).await.into_iter().map(|status| (node, status)));
+        for (node, target) in (1..).zip(targets) {
+            all.extend(admin::replicas(*target).await.into_iter().map(|status| (node, status)));
         }
         Self(all)
     }

@@ -1,4 +1,4 @@
-//! The tenants of a run. They are public, and their clients select them by host name.
+//! The tenants of a run. With TLS each has a certificate. Without, they are public.
 
 use super::{Options, admin};
 use roadstead::{GroupOptions, config::Protocol, tenant::TenantSettings};
@@ -28,17 +28,24 @@ pub(super) fn name(group: i32) -> Option<String> {
     (first..admin::CATALOG).contains(&group).then(|| format!("tenant-{}", group - first + 1))
 }
 
+/// The groups and names of so many.
+pub(super) fn all(tenants: usize) -> impl Iterator<Item = (i32, String)> {
+    groups(tenants).filter_map(|group| Some((group, name(group)?)))
+}
+
 /// Creates them one after the other, as soon as the catalog allows it.
 pub(super) async fn create(options: &Options) -> Result<(), String> {
-    let (begun, node) = (Instant::now(), options.ground.node(options.nodes));
+    let (begun, node) = (Instant::now(), options.target(options.nodes));
     let mut settings = TenantSettings::default();
-    settings.is_public = Some(true);
+    settings.is_public = Some(options.certificates.is_none());
     if options.protocol == Protocol::Pbft {
         // Fewer members would not tolerate a loss of data beside the liar.
         settings.replicas = Some(options.nodes as usize);
         settings.protocol = Some(options.protocol.name().to_owned());
     }
-    for (group, name) in groups(options.tenants).filter_map(|it| Some((it, name(it)?))) {
+    for (group, name) in all(options.tenants) {
+        settings.certificates =
+            Vec::from_iter(options.certificates.and_then(|it| it.pinned(group)));
         let tenant = loop {
             match admin::create_tenant(node, &name, &settings).await {
                 Ok(tenant) => break tenant,
@@ -58,7 +65,7 @@ pub(super) async fn create(options: &Options) -> Result<(), String> {
 /// The groups of PBFT tenants that have not changed since [`create`]. Signatures cover all of this.
 pub(super) async fn as_founded(options: &Options, cluster: u128) -> io::Result<Vec<GroupOptions>> {
     let mut founded = Vec::new();
-    for record in admin::catalog(options.ground.node(options.nodes)).await?.records {
+    for record in admin::catalog(options.target(options.nodes)).await?.records {
         let Record::Group(id, group) = record else { continue };
         let Some(tenant) = &group.tenant else { continue };
         let members = Vec::from_iter(group.members.voters.iter());

@@ -5,6 +5,7 @@ use super::{
     book::Shared,
     connections::{Connections, to},
     silences::Silence,
+    target::Target,
     watch::Seen,
 };
 use roadstead_proto::etcdserverpb::{
@@ -14,7 +15,6 @@ use serde::Serialize;
 use std::{
     collections::BTreeMap,
     fmt,
-    net::SocketAddr,
     time::{Duration, Instant},
 };
 use tokio::time::timeout;
@@ -80,7 +80,7 @@ impl Tally {
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) id: u32,
-    pub(super) address: SocketAddr,
+    pub(super) target: Target,
     pub(super) connections: Connections,
 }
 
@@ -109,7 +109,7 @@ impl Visitor {
     pub(super) fn new(options: &Options, book: &Shared, seen: &Seen, begun: Instant) -> Self {
         let groups = options.served();
         let member =
-            |(id, address)| Member { id, address, connections: Connections::new(address, &groups) };
+            |(id, target)| Member { id, target, connections: Connections::new(target, &groups) };
         let members = options.honest().into_iter().map(member).collect();
         Self { members, book: book.clone(), seen: seen.clone(), begun }
     }

@@ -1,10 +1,9 @@
 //! Who leads, as the nodes say it, over time.
 
-use super::{admin, regroup};
+use super::{admin, regroup, target::Target};
 use roadstead::api::types::{GroupStatus, Role};
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -67,13 +66,13 @@ impl Seen {
 }
 
 /// Asks a node again and again, until it is dropped.
-pub(super) async fn watch(node: u32, address: SocketAddr, begun: Instant, seen: Seen) {
+pub(super) async fn watch(node: u32, target: Target, begun: Instant, seen: Seen) {
     loop {
         // Terms begin anew with each life of the group that comes and goes.
         let counts = |status: &&GroupStatus| {
             status.role == Role::Leader && status.id != regroup::GROUP.get()
         };
-        for status in admin::replicas(address).await.iter().filter(counts) {
+        for status in admin::replicas(target).await.iter().filter(counts) {
             seen.note(node, status, begun.elapsed());
         }
         sleep(LOOK).await;

@@ -7,6 +7,7 @@ use super::{
     book::Shared,
     connections::{Connections, to},
     holders,
+    target::Target,
 };
 use crate::linear::Value;
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use roadstead_proto::{
     etcdserverpb::{self as pb, watch_client::WatchClient, watch_request::RequestUnion},
     mvccpb::{Event, event::EventType},
 };
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{sleep, timeout};
 use tonic::{Status, codegen::tokio_stream};
 
@@ -99,14 +100,14 @@ impl Revisions {
 }
 
 /// Watches until it is dropped.
-pub(super) async fn run(watcher: usize, group: i32, nodes: Vec<SocketAddr>, book: Shared) {
+pub(super) async fn run(watcher: usize, group: i32, nodes: Vec<Target>, book: Shared) {
     for node in nodes.iter().cycle().skip(watcher) {
         let _ = timeout(STAYS[watcher], watch(watcher, group, node, &book)).await;
         sleep(PAUSE).await;
     }
 }
 
-async fn watch(watcher: usize, group: i32, node: &SocketAddr, book: &Shared) -> Result<(), Status> {
+async fn watch(watcher: usize, group: i32, node: &Target, book: &Shared) -> Result<(), Status> {
     let create = pb::WatchCreateRequest {
         range_end: Bytes::from_static(&[0]),
         start_revision: book.lock().revisions_of(group).next(watcher),
