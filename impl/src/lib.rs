@@ -116,8 +116,8 @@ pub mod tenant {
                 health::{Health, TenantData, TenantLoad, TenantUsage},
             },
             tenant::{
-                Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName, Limits, TenantId,
-                TenantName, TenantState,
+                Caller, Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName, Limits,
+                TenantId, TenantName, TenantState,
             },
         },
     };

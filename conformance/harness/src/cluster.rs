@@ -49,7 +49,7 @@ pub struct Around {
     open_files: Option<&'static str>,
 }
 
-/// Three nodes, or four with pbft groups. They have a [catalog](crate::catalog).
+/// Three nodes, or four with pbft groups. They have a [catalog].
 pub struct Cluster {
     /// In the order of their ids.
     pub nodes: Vec<Node>,

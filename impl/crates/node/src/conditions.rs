@@ -104,7 +104,7 @@ pub fn explain(group: GroupId, trouble: Trouble) -> String {
     format!("this node's replica of group {group} is not applying new entries: {trouble}")
 }
 
-/// Written by the event loop, and read through each [`Handle`].
+/// Written by the event loop, and read through each [`Handle`](crate::Handle).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Published {
     current: Arc<Mutex<Conditions>>,

@@ -115,7 +115,7 @@ impl Handle {
 }
 
 impl<'a> Internal<'a> {
-    /// Enables the gates. The caller must [release](Handle::release_gate) every ticket.
+    /// Enables the gates. The caller must [release](Self::release_gate) every ticket.
     pub fn gate_tickets(self) -> mpsc::UnboundedReceiver<GateTicket> {
         let (tickets, receiver) = mpsc::unbounded_channel();
         let (mut users, catalog) = (self.0.gates.users.subscribe(), self.watch_catalog());

@@ -29,7 +29,7 @@ use roadstead_base::{
 };
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
-    Handlers, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
+    Entrances, Handlers, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
@@ -82,7 +82,7 @@ pub async fn open_probed(
     options.limits = options.limits.bounded();
     options.limits.max_connections =
         files::connections_max(options.limits.max_connections, options.peers.len())?;
-    let (tls, entrances) = options.listeners.open(options.tls.as_ref(), options.node)?;
+    let (tls, entrances) = Entrances::open(&options.listeners, options.tls.as_ref(), options.node)?;
     let certificates = tls.iter().cloned().chain(entrances.tls()).collect();
     let mut surveyed = Surveyed::new(options.zone.clone(), certificates);
     surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());

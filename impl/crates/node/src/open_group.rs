@@ -43,7 +43,7 @@ pub enum Opened {
     Joining(Group),
     /// This node was removed from the group. The members can add it again.
     Removed(Group),
-    /// The group was permanently deleted from this node, as by [`Handle::remove_group`].
+    /// The group was permanently deleted from this node, as by [`crate::Handle::remove_group`].
     Deleted(GroupId),
 }
 

@@ -14,7 +14,7 @@ use roadstead_command::connector::Connector;
 use roadstead_config::{EtcdConfig, LogConfig, LogFormat, LogLevel, NodeConfig};
 use roadstead_kv::{Published, RequestLimits};
 use roadstead_net::{
-    port::{BindAddress, Listener, Listeners, Terms},
+    port::{BindAddress, Entrances, Listener, Listeners, Terms},
     tls::{ClientTls, Demands, Protection, Role, TlsOptions},
 };
 use roadstead_spec::NodeId;
@@ -100,7 +100,7 @@ fn origin(url: &str) -> &str {
 /// Reads the certificates once, so that an error says which of the two sets it is about.
 pub(super) fn check_files(flags: &Flags, config: &NodeConfig) -> Result<(), String> {
     let open = |listeners: Listeners, own, whose: &str| {
-        let opened = listeners.open(own, config.node).map(drop);
+        let opened = Entrances::open(&listeners, own, config.node).map(drop);
         opened.map_err(|error| {
             format!("failed to load the certificate, key and CA for {whose}: {error}")
         })

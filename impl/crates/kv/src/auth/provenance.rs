@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Stored beside the users. A group has it from the first `ReplaceUsers` on, and applies
-/// [lenient rules](super::lenient) until then.
+/// lenient rules until then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// Which group decides about them.

@@ -16,11 +16,13 @@ impl Jwt {
         Err(JwtError::NotBuilt)
     }
 
+    /// Unreachable in this build.
     #[must_use]
     pub const fn for_tenant(&self, _: TenantId) -> Self {
         match *self {}
     }
 
+    /// Unreachable in this build.
     pub fn sign(&self, _: String, _: u64) -> Option<String> {
         match *self {}
     }

@@ -95,13 +95,6 @@ pub struct Entrances {
     pub(super) further: Vec<(BindAddress, Entrance)>,
 }
 
-impl Entrances {
-    /// The TLS of each address that has some.
-    pub fn tls(&self) -> impl Iterator<Item = NodeTls> {
-        self.further.iter().filter_map(|(_, entrance)| entrance.tls.clone())
-    }
-}
-
 /// What the connections of one address meet.
 #[derive(Debug)]
 pub(crate) struct Entrance {
@@ -109,16 +102,16 @@ pub(crate) struct Entrance {
     pub(super) terms: Terms,
 }
 
-impl Listeners {
+impl Entrances {
     /// Reads the node's `own` certificates and those of further addresses.
     ///
     /// # Errors
     /// See [`TlsError`].
     pub fn open(
-        &self,
+        listeners: &Listeners,
         own: Option<&TlsOptions>,
         node: NodeId,
-    ) -> Result<(Option<NodeTls>, Entrances), TlsError> {
+    ) -> Result<(Option<NodeTls>, Self), TlsError> {
         // Addresses with the same certificates share their threads.
         let mut opened = Vec::<((&TlsOptions, &Policy), NodeTls)>::new();
         let mut open = |wanted| {
@@ -128,13 +121,18 @@ impl Listeners {
             NodeTls::open_as(wanted.0, node, wanted.1)
                 .inspect(|tls| opened.push((wanted, tls.clone())))
         };
-        let own = own.map(|options| open((options, &self.policy))).transpose()?;
+        let own = own.map(|options| open((options, &listeners.policy))).transpose()?;
         let mut further = Vec::new();
-        for Listener { address, tls, terms } in &self.further {
+        for Listener { address, tls, terms } in &listeners.further {
             let tls = tls.as_ref().map(|(options, policy)| open((options, policy))).transpose()?;
             further.push((address.clone(), Entrance { tls, terms: *terms }));
         }
-        let Self { terms, has_unix_peers, .. } = *self;
-        Ok((own, Entrances { terms, own: self.own.clone(), has_unix_peers, further }))
+        let Listeners { terms, has_unix_peers, .. } = *listeners;
+        Ok((own, Self { terms, own: listeners.own.clone(), has_unix_peers, further }))
+    }
+
+    /// The TLS of each address that has some.
+    pub fn tls(&self) -> impl Iterator<Item = NodeTls> {
+        self.further.iter().filter_map(|(_, entrance)| entrance.tls.clone())
     }
 }

@@ -21,10 +21,12 @@ impl NodeTls {
         Err(TlsError::NotBuilt)
     }
 
+    /// Fails like [`Self::open`].
     pub const fn open_as(_: &TlsOptions, _: NodeId, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 
+    /// Unreachable in this build.
     pub const fn expiry(&self) -> Expiry {
         match self.0 {}
     }
@@ -65,10 +67,12 @@ impl ClientTls {
         Err(TlsError::NotBuilt)
     }
 
+    /// Fails like [`Self::load`].
     pub const fn of_node(_: &TlsOptions, _: &Policy) -> Result<Self, TlsError> {
         Err(TlsError::NotBuilt)
     }
 
+    /// Unreachable in this build.
     pub const fn user(&self) -> Option<&str> {
         match self.0 {}
     }
