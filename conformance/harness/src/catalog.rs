@@ -54,7 +54,8 @@ impl Cluster {
         for node in self.running() {
             let copy = || {
                 // This refreshes the copy, which the controller's next poll would do a second later.
-                admin::get(&node.endpoint, "/v1/tenants?usage=false").ok()?;
+                // Only loopback may ask for it.
+                let _ = admin::get(&node.endpoint, "/v1/tenants?usage=false");
                 admin::get(&node.endpoint, "/v1/catalog").ok()
             };
             until("a copy of the catalog", || copy().filter(is_complete));

@@ -74,6 +74,8 @@ impl Site {
             node.set("_RJEM_MALLOC_CONF", "dirty_decay_ms:0");
             node.start();
         }
+        // Otherwise the controller gives one of them to node 2.
+        until("the pins", || cluster.command("group set 1..2 --pin").0.then_some(()));
         let site = Self(cluster);
         site.wait_until_serving();
         let kv = site.native();
