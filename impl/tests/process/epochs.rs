@@ -178,7 +178,17 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
 #[test]
 #[ignore = "step slow-tests"]
 fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
-    let mut cluster = Cluster::pbft(&[1], "").start_steady();
+    deletes_the_copy_of_a_former_member(Cluster::pbft(&[1], ""));
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn the_copy_of_a_former_member_is_deleted_without_a_catalog_too() {
+    deletes_the_copy_of_a_former_member(Cluster::pbft(&[1], "").without_catalog());
+}
+
+fn deletes_the_copy_of_a_former_member(cluster: Cluster) {
+    let mut cluster = cluster.start_steady();
     grow(&mut cluster);
     cluster.wait_until_connected();
     for (id, protocol) in [(2, "pbft"), (3, "raft")] {
@@ -204,7 +214,8 @@ fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
         let advice = format!("group remove {id} --only-on 4 --yes");
         let again = format!("{add} --generation 3 --endpoints {}", cluster.endpoint(1));
         let refused = roadstead(&Vec::from_iter(again.split(' ')));
-        assert!(String::from_utf8_lossy(&refused.stderr).contains(&advice), "{refused:?}");
+        let said = String::from_utf8([refused.stdout, refused.stderr].concat()).unwrap();
+        assert!(!refused.status.success() && said.contains(&advice), "{said}");
         cluster.does(&advice);
         let add = format!("{add} --generation 3");
         until("the controller to try again", || cluster.command(&add).0.then_some(()));

@@ -187,10 +187,20 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     assert_eq!(cluster.nodes[0].group(9).unwrap()["generation"], 2);
 }
 
-/// Whoever wants to repair one member must not delete the others' copies.
 #[test]
 fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
-    let mut cluster = Cluster::start(&[1, 9], "");
+    spares_healthy_replicas(Cluster::new(&[1, 9], ""));
+}
+
+#[test]
+fn a_group_that_has_stopped_on_one_member_is_not_removed_without_a_catalog_either() {
+    spares_healthy_replicas(Cluster::new(&[1, 9], "").without_catalog());
+}
+
+/// Whoever wants to repair one member must not delete the others' copies.
+fn spares_healthy_replicas(mut cluster: Cluster) {
+    cluster.start_all();
+    cluster.wait_until_connected();
     let nine = kv(&cluster.client(Duration::from_secs(20)), 9);
     let load = Load::new(&cluster, &[1], 0, Duration::from_secs(5));
     load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();

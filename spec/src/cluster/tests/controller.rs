@@ -42,6 +42,18 @@ fn an_idle_step_does_not_look_at_blocked_groups() {
 }
 
 #[test]
+fn no_change_is_sent_to_a_leader_that_has_lost_its_quorum_and_does_not_know_it() {
+    let mut fake = Fake::new(4, 1);
+    let leader = fake.groups[&id(1)].leader.unwrap();
+    fake.request(&remove_node(leader.0, None));
+    fake.down = fake.voters(1).iter().filter(|it| *it != leader).collect();
+    assert_eq!((fake.plan(), fake.waits()), (Vec::new(), [Wait::NoQuorum].into()));
+    fake.down = NodeSet::default();
+    fake.run(SOON_MS);
+    assert!(!fake.voters(1).contains(leader));
+}
+
+#[test]
 fn a_dead_node_is_replaced_after_replace_after() {
     let mut fake = Fake::new(4, 4);
     fake.down = set([2]);
