@@ -175,6 +175,7 @@ impl Node {
             named_alarms: Vec::new(),
             data_format: None,
             cluster_version: None,
+            max_cluster_version: None,
             zone: None,
             priority: None,
             group_priorities: Default::default(),

@@ -54,6 +54,9 @@ pub struct NodeStatus {
     /// The cluster version, as this node knows it. A node of release 0.4 reports none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_version: Option<Release>,
+    /// The highest cluster version that this node allows. A node of release 0.4 reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_cluster_version: Option<Release>,
     /// The active alarms of all other kinds.
     #[serde(default)]
     pub named_alarms: Vec<Alarm>,

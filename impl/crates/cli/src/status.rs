@@ -261,13 +261,26 @@ fn nodes_text(nodes: &[NodeReport<'_>]) -> String {
 /// A line for as long as an upgrade is incomplete or held back.
 fn cluster_version(nodes: &[NodeReport<'_>]) -> Option<String> {
     let version = nodes.iter().filter_map(|it| it.status?.cluster_version).max()?;
-    (version < Release::CURRENT).then(|| {
+    let current = Release::CURRENT;
+    (version < current).then(|| {
+        let holders: String = nodes.iter().filter_map(version_holder).collect();
         format!(
-            "note: the cluster version is {version}; it rises once every node runs {}, and none \
-             sets `max_cluster_version`\n",
-            Release::CURRENT
+            "note: the cluster version is {version}; it rises once every node runs {current}, and \
+             none sets `max_cluster_version`\n{holders}"
         )
     })
+}
+
+/// A line for a node that may keep the cluster version from rising.
+fn version_holder(report: &NodeReport<'_>) -> Option<String> {
+    let Some(NodeStatus { node, version, max_cluster_version, .. }) = report.status else {
+        return Some(format!("  the node at {} does not answer\n", report.endpoint));
+    };
+    match max_cluster_version {
+        None => Some(format!("  node {node} runs {version}\n")),
+        Some(limit) => (*limit < Release::CURRENT)
+            .then(|| format!("  node {node} sets `max_cluster_version = \"{limit}\"`\n")),
+    }
 }
 
 /// A line for a node that has any priority but the default.
@@ -398,6 +411,27 @@ and run `roadstead node replace 3 NEW`, because no running node can take over it
                 .collect::<Vec<_>>()
         };
         assert_eq!(squeeze(&text(&answers, false)), squeeze(expected));
+    }
+
+    #[test]
+    fn the_nodes_that_hold_the_cluster_version_back_are_named() {
+        let (old, new) = (Some(Release::PREVIOUS), Some(Release::CURRENT));
+        let notes = |version, limits: [Option<Release>; 3]| {
+            let mut answers = [1, 2, 3].map(|id| node(id, &[1, 2, 3], Vec::new()));
+            for (answer, limit) in answers.iter_mut().zip(limits) {
+                let (status, _) = answer.answer.as_mut().unwrap();
+                (status.cluster_version, status.max_cluster_version) = (limit.and(version), limit);
+            }
+            let text = text(&answers, false);
+            let holders = text.lines().filter(|it| it.starts_with("  node "));
+            holders.map(|it| it.trim().to_owned()).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            notes(old, [new, None, old]),
+            ["node 2 runs 0.1.0", "node 3 sets `max_cluster_version = \"0.4\"`"]
+        );
+        // A version that the catalog has recorded stays.
+        assert_eq!(notes(new, [new, new, old]), [""; 0]);
     }
 
     #[test]

@@ -87,6 +87,7 @@ impl StatusView<'_> {
             named_alarms,
             data_format: Some(FORMAT),
             cluster_version: Some(self.cluster_version()),
+            max_cluster_version: Some(self.options.max_cluster_version),
             zone: self.options.zone.clone(),
             priority: Some(priorities.node).filter(|it| *it != priority::DEFAULT),
             group_priorities: priorities.groups.iter().map(|(id, it)| (id.get(), *it)).collect(),
