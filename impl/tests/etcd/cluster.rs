@@ -289,6 +289,36 @@ async fn a_client_that_stalls_is_let_go(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
+/// Goal: `read_timeout_ms` limits the head of a request, and not the pause before it. Method: the
+/// closing of two later connections, one new and one reused, shows that the time has passed.
+#[tokio::test]
+async fn an_idle_http_1_connection_outlasts_those_that_stall_in_a_request() {
+    async fn ask(stream: &mut TcpStream) {
+        stream.write_all(b"HEAD /version HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(stream.read_u8().await.expect("the connection is open"));
+        }
+    }
+    let cluster = Cluster::of(Protocol::Raft).await;
+    let dial = async || TcpStream::connect(cluster.address(NODES[0])).await.unwrap();
+    let (mut idle, mut reused) = (dial().await, dial().await);
+    ask(&mut idle).await;
+    ask(&mut reused).await;
+    let mut stalled = [dial().await, reused];
+    for stream in &mut stalled {
+        stream.write_all(b"GET /version HTTP/1.1\r\nHost: loc").await.unwrap();
+    }
+    for stream in &mut stalled {
+        tokio::time::timeout(8 * READ_TIMEOUT, stream.read_to_end(&mut Vec::new()))
+            .await
+            .expect("the node closes the connection")
+            .unwrap();
+    }
+    ask(&mut idle).await;
+    cluster.shutdown().await;
+}
+
 /// Goal: what is not served says so at once, and login as an etcd without authentication does.
 async fn what_is_not_served_says_so(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;

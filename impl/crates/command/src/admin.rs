@@ -35,8 +35,8 @@ use super::{
 /// is refused.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 
-/// A node closes a connection that is idle for `read_timeout_ms`, and a request that meets that
-/// moment is lost. So an idle connection is given up well before.
+/// A node of release 0.4 closes a connection that is idle for `read_timeout_ms`, and a request that
+/// meets that moment is lost. So an idle connection is given up well before.
 const IDLE_MAX: Duration = Duration::from_secs(2);
 
 /// Nodes of release 0.4 adapt some responses unless a request has it.

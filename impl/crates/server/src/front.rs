@@ -6,6 +6,7 @@ mod cork;
 mod exclusion;
 mod flow;
 mod glue;
+mod http1;
 mod http2;
 mod pool;
 mod preface;
@@ -23,8 +24,8 @@ use axum::{
 use cork::Corked;
 use exclusion::Exclusion;
 use flow::Flow;
-use glue::{LocalExecutor, Timer};
-use hyper::{body::Incoming, server::conn::http1, service::Service};
+use glue::LocalExecutor;
+use hyper::{body::Incoming, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
 use roadstead_base::{
     env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX, settings::Timers,
@@ -92,7 +93,6 @@ fn http(front: Front, threads: usize, timers: Timers) -> HttpHandler {
 }
 
 async fn serve_connection(front: Front, connection: HttpConnection, timers: Timers) {
-    let read_timeout = timers.read_timeout;
     let HttpConnection { mut stream, remote, proof, selectors, slot, mut leaving } = connection;
     let mut exclusion = front.exclusion.clone();
     let (is_probe, terms) = (slot.is_probe(), slot.terms());
@@ -114,14 +114,14 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
     });
     let service = Connection(Rc::clone(&visited));
     if is_probe {
-        let mut once = http1::Builder::new();
+        let mut once = hyper::server::conn::http1::Builder::new();
         once.keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
         let serving = once.serve_connection(TokioIo::new(stream), service);
         // However it ends, the place is free for the next one.
         let _ = roadstead_rt::time::timeout(PROBE_TIME, serving).await;
         return;
     }
-    let admission = roadstead_rt::time::timeout(read_timeout, exclusion.admit(&mut stream));
+    let admission = roadstead_rt::time::timeout(timers.read_timeout, exclusion.admit(&mut stream));
     let opening = tokio::select! {
         biased;
         opening = admission => opening.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
@@ -136,7 +136,7 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
         tracing::debug!(%remote, %error, "failed to limit a socket's unsent bytes");
     }
     let mut builder = auto::Builder::new(LocalExecutor);
-    builder.http1().timer(Timer).header_read_timeout(read_timeout).max_buf_size(HEAD_BYTES_MAX);
+    http1::configure(&mut builder, &flow, &timers);
     http2::configure(&mut builder, &flow, &timers);
     let stream = Corked::new(flow.meter(stream, opening.frame_counter()));
     let io = TokioIo::new(tokio::io::join(opening.chain(stream.clone()), stream.clone()));

@@ -1,4 +1,4 @@
-//! Watches the bytes of an HTTP/2 connection below h2, which sees only frames.
+//! Watches the bytes of a connection below hyper and h2, which see only requests and frames.
 //!
 //! - **Keep-alive.** hyper closes a connection whose ping is not acknowledged in time, even if the
 //!   ping waits behind responses that the client is still reading. [`Flow`] is its timer, and
@@ -36,6 +36,8 @@ pub(super) struct Flow(Arc<Mutex<State>>);
 struct State {
     /// When the client last sent bytes, or made space for more.
     progress: Instant,
+    /// Bytes that the connection has read.
+    received: u64,
     /// Bytes that this poll has read.
     read: usize,
     /// Bytes that this poll has written.
@@ -70,6 +72,7 @@ impl Flow {
     pub(super) fn new() -> Self {
         let state = State {
             progress: Instant::now(),
+            received: 0,
             read: 0,
             frames: 0,
             written: 0,
@@ -82,6 +85,11 @@ impl Flow {
     /// Only HTTP/2 has `frames`, and only its reads are limited.
     pub(super) fn meter<S>(&self, socket: S, frames: Option<FrameCounter>) -> Metered<S> {
         Metered { socket, frames, flow: self.clone() }
+    }
+
+    /// How many bytes have been read from the socket.
+    pub(super) fn received(&self) -> u64 {
+        self.lock().received
     }
 
     /// Runs an HTTP/2 connection. It fails if its output waits for `stall` without progress: hyper
@@ -191,8 +199,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
         let read = &buffer.filled()[before..];
-        if let Some(frames) = self.frames.as_mut().map(|it| it.count(read)) {
-            let mut state = self.flow.lock();
+        let frames = self.frames.as_mut().map(|it| it.count(read));
+        let mut state = self.flow.lock();
+        state.received += read.len() as u64;
+        if let Some(frames) = frames {
             state.progress = Instant::now();
             state.read += read.len();
             state.frames += frames;

@@ -1,5 +1,5 @@
-//! The settings of HTTP/2 connections. Clients were written against etcd, whose server is grpc-go,
-//! so nothing that grpc-go tolerates should close a connection with all its other calls.
+//! The settings of HTTP/2 connections. Clients were written against etcd, so nothing that its
+//! grpc-go tolerates should close a connection with all its other calls.
 //! `docs/design/requests.md` compares the two, including the limits that hyper does not expose.
 
 use super::{
@@ -18,7 +18,7 @@ const STREAMS_MAX: u32 = 20_000;
 ///
 /// h2 counts each unread frame as 256 bytes, and closes a connection on which they make half of its
 /// window. A keep-alive has 7 bytes or more, and clients send thousands at once. With this ratio
-/// the stream's window is full first, and the client waits.
+/// the window of a client's one keep-alive stream is full first, and the client waits.
 const STREAM_WINDOW: u32 = 128 << 10;
 const CONNECTION_WINDOW: u32 = 80 * STREAM_WINDOW;
 /// The least that opens and cancels a stream: a HEADERS frame with three indexed fields, and a
