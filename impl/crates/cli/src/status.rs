@@ -369,7 +369,7 @@ mod tests {
         health::Diagnostics,
         restore::{CLOSED, FOLLOWS},
     };
-    use roadstead_spec::{GroupId, NodeId, cluster::health::Fault};
+    use roadstead_spec::{GroupId, NodeId, cluster::health::Fault, version::Release};
 
     fn text(answers: &[NodeAnswer], all: bool) -> String {
         super::text(&Report::of(answers, &Cluster::new(answers)), all)
