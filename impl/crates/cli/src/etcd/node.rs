@@ -172,8 +172,12 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
 fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), String> {
     const SECOND: Duration = Duration::from_secs(1);
     const DAY: Duration = Duration::from_secs(86_400);
-    let time =
-        |flag| flags.parsed(flag, "a duration such as 20s", |it| input::duration(it, SECOND));
+    // etcd treats a negative duration like zero.
+    let parse = |text: &str| match text.trim().strip_prefix('-') {
+        Some(magnitude) => input::duration(magnitude, SECOND).and(Some(Duration::ZERO)),
+        None => input::duration(text, SECOND),
+    };
+    let time = |flag| flags.parsed(flag, "a duration such as 20s", parse);
     let interval = time("grpc-keepalive-interval")?.unwrap_or(usual.keepalive_interval);
     let timeout = time("grpc-keepalive-timeout")?.unwrap_or(usual.keepalive_timeout);
     // If either is zero, etcd passes neither to grpc-go, which then uses its own defaults.
@@ -391,6 +395,7 @@ mod tests {
             ("--grpc-keepalive-interval 1m --grpc-keepalive-timeout 5s", (60, 5)),
             ("--grpc-keepalive-interval 1ms --grpc-keepalive-timeout 100h", (1, 86_400)),
             ("--grpc-keepalive-interval 0 --grpc-keepalive-timeout 5s", (7200, 20)),
+            ("--grpc-keepalive-interval=-1s", (7200, 20)),
         ] {
             let timers = configured(arguments).unwrap().timers;
             let found = (timers.keepalive_interval.as_secs(), timers.keepalive_timeout.as_secs());
