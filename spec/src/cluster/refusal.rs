@@ -137,9 +137,9 @@ pub enum TenantRefusal {
     )]
     UnknownNode(NodeId),
     #[error(
-        "group {0} stores a tenant whose name the catalog does not know yet; start that group's \
-         nodes, or run `roadstead group remove {0} --yes` if it is lost (in the library, use \
-         `Request::RemoveGroups`)"
+        "group {0} stores a tenant whose name the catalog does not know yet; if its restore was \
+         interrupted, run that again; otherwise start that group's nodes, or run `roadstead group \
+         remove {0} --yes` if it is lost (in the library, use `Request::RemoveGroups`)"
     )]
     UnknownGroup(GroupId),
     #[error("all group ids for tenants have been used")]

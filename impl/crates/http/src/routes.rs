@@ -20,7 +20,7 @@ use roadstead_base::api_types::{
 use roadstead_base::{flow::AtomicQuota, memory::ADMIN_BYTES_MAX};
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId};
+use roadstead_spec::{GroupId, Incarnation, Index, NodeId, cluster::CATALOG, tenant::TENANT};
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
 
@@ -162,6 +162,7 @@ struct Creation {
 
 async fn add_group(
     State(admin): State<Admin>,
+    insider: Option<Extension<catalog::Insider>>,
     creation: Result<Query<Creation>, axum::extract::rejection::QueryRejection>,
     spec: Result<Json<GroupSpec>, JsonRejection>,
 ) -> Answer<GroupChanged> {
@@ -172,6 +173,10 @@ async fn add_group(
         .map_err(|invalid| ApiError::new(ErrorCode::BadRequest, invalid.to_string()))?;
     let id = config.id;
     let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
+    // A restore adds such groups to a cluster that has no tenants yet.
+    if insider.is_none() && [TENANT, CATALOG].contains(&options.service.as_str()) {
+        return Err(Refusal::Stranger { is_browser: false }.into());
+    }
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
     admin.handle.internal().check_added_group(&options, creation.closed).await?;
     let incarnation = if creation.closed {

@@ -257,6 +257,21 @@ async fn an_application_cannot_become_an_operator_before_the_first_tenant() {
 }
 
 #[tokio::test]
+async fn an_application_cannot_restore_the_first_tenant() {
+    let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
+    let (shop, client) = (site.caller(Some("shop")).await, site.caller(Some("client")).await);
+    let is_refused = async |caller: &Caller, service| {
+        let spec =
+            json!({"id": 9, "service": service, "members": [1], "consensus_protocol": "raft"});
+        caller.http("POST", "/v1/groups?closed=true", &spec).await.is_refusal()
+    };
+    assert!(is_refused(&shop, roadstead_spec::tenant::TENANT).await);
+    assert!(is_refused(&shop, roadstead_spec::cluster::CATALOG).await);
+    assert!(!is_refused(&client, roadstead_spec::tenant::TENANT).await);
+    assert!(!is_refused(&shop, "kv").await);
+}
+
+#[tokio::test]
 async fn the_status_needs_the_clusters_credentials_once_there_are_tenants() {
     let token = Token::parse(ADMIN_TOKEN);
     let site = Site::start(Some(Demands::STRICT), |it| it.admin_token = token).await;
