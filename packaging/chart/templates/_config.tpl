@@ -6,10 +6,9 @@
 
 {{- $top := dict "cluster" (printf `"%s-%s"` .Release.Namespace .Release.Name) "data" `"/var/lib/roadstead/data"` }}
 {{- $tables := dict
-  "listen" (list "addr" (ternary `addr = "0.0.0.0:7400"` `addr = "[::]:7400"` .is03))
+  "listen" (list "addr" `addr = "[::]:7400"`)
   "admin" (list "token(_file)?" `token_file = "/etc/roadstead/admin/token"`)
   "etcd" (list "default_group" "default_group = 1") }}
-{{- if not .is03 }}
 {{- $voters := min 5 (sub (len $founders) (mod (add1 (len $founders)) 2)) }}
 {{- $_ := set $tables "catalog" (list "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson))) }}
 {{- with .Values.tenantDomain }}
@@ -17,7 +16,6 @@
 {{- end }}
 {{- /* A node with an empty volume also asks all its peers. */}}
 {{- $_ := set $top "join" (include "roadstead.address" (list .Release 1) | quote) }}
-{{- end }}
 
 {{- /* TOML allows a table only once, so a default goes wherever `config` has that table. */}}
 {{- range $table, $default := $tables }}

@@ -16,11 +16,6 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{/* Not empty if the values pin an image that has no catalog. */}}
-{{- define "roadstead.isImage03" -}}
-{{ if regexMatch `^v?0\.3\b` (toString .Values.image.tag) }}true{{ end }}
-{{- end }}
-
 {{- define "roadstead.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

@@ -74,7 +74,7 @@ spec:
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - { name: s3-staging, emptyDir: {} }
-        - { name: config, configMap: { name: {{ .Release.Name }}{{ if not (include "roadstead.isImage03" .) }}-nodes{{ end }} } }
+        - { name: config, configMap: { name: {{ .Release.Name }}-nodes } }
         {{- include "roadstead.secretVolumes" . | nindent 8 }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
