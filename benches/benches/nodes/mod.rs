@@ -275,6 +275,8 @@ impl Node {
             log_reads,
             checks: _,
             local,
+            reasons: _,
+            calls: _,
             applied,
             lifecycle,
             legacy_requests,

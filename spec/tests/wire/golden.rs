@@ -287,7 +287,8 @@ fn node_frames() -> Vec<(&'static str, Vec<u8>)> {
     let answer =
         SnapshotAnswer { term: Term(7), transfer: 6, next: 3, result: SnapshotResult::Complete };
     let refused = NotTaken { refused: MessageType::AppendEntries, index: 299 };
-    let (there, back) = (route(), route().reversed());
+    let there = route();
+    let back = Route { from: there.to, to: there.from, ..there };
     macro_rules! frame {
         ($type:ident, $value:expr, $encode:ident, $route:expr) => {{
             let frame = encoded(|out| $value.$encode(&$route, out).unwrap());

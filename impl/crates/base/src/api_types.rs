@@ -46,7 +46,6 @@ pub struct NodeStatus {
     /// The number of groups in each state.
     pub groups: GroupCounts,
     /// The alarm [`Alarm::NO_SPACE`], if it is active.
-    #[serde(default)]
     pub alarms: Vec<Alarm>,
     /// The format version of the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,13 +119,10 @@ pub struct StorageStatus {
     /// The number of storage rounds; each writes and fsyncs one batch.
     pub rounds: u64,
     /// Size of the disk that holds the data directory.
-    #[serde(default)]
     pub disk_bytes: u64,
     /// Free space on that disk.
-    #[serde(default)]
     pub disk_free_bytes: u64,
     /// Writes are rejected when free space falls below this value.
-    #[serde(default)]
     pub reserve_bytes: u64,
 }
 
@@ -184,7 +180,6 @@ pub struct GroupStatus {
     /// Last index in the log.
     pub last: u64,
     /// Raft only: the term of the last entry.
-    #[serde(default)]
     pub last_epoch: u64,
     /// The commit index, as known to this node.
     pub commit: u64,

@@ -183,7 +183,7 @@ mod tests {
     fn receipts_share_a_signature_and_each_holds_for_its_own_request() {
         let (key, group) = (SecretKey::from_bytes([1; 32]), GroupId::DEFAULT);
         let mut requests = requests().to_vec();
-        requests.push(Sessions::signing().number(Index(0), b"of release 0.2").1);
+        requests.push(Sessions::signing().number(Index(0), b"signed alone").1);
         let receipt = Receipt::Answer(EntryId::default(), b"done");
         let mut answers = vec![Bytes::from(receipt.to_bytes()); 4];
         sign_receipts(&key, group, requests.iter().map(Vec::as_slice).zip(&mut answers));

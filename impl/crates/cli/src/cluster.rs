@@ -133,7 +133,7 @@ pub(super) mod tests {
             "id": id, "generation": 1, "incarnation": "00000000000000ff", "service": "kv",
             "consensus_protocol": "raft", "members": [1, 2, 3], "state": "running", "role": role,
             "leader": leader, "epoch": epoch, "first": 1, "last": last, "commit": last,
-            "applied": last, "snapshot": 0, "idle_seconds": 0.5,
+            "last_epoch": epoch, "applied": last, "snapshot": 0, "idle_seconds": 0.5,
             "queues": Queues { writes: 1, ..Queues::default() },
         });
         from_value(status).unwrap()
@@ -150,7 +150,7 @@ pub(super) mod tests {
         let status = json!({
             "node": id, "cluster": "0x0", "version": "0.1.0", "pid": 100 + id, "peers": peers,
             "uptime_seconds": 3.0, "listen": address(id), "data_format": (id == 1).then_some(2),
-            "storage": StorageStatus::default(), "groups": GroupCounts::default(),
+            "storage": StorageStatus::default(), "groups": GroupCounts::default(), "alarms": [],
         });
         let answer = Ok((from_value(status).unwrap(), list));
         NodeAnswer { endpoint: address(id).parse().unwrap(), answer }

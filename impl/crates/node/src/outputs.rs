@@ -40,13 +40,12 @@ impl EventLoop {
         if !outputs.checks.is_empty() {
             self.workers.check_signatures(outputs.checks);
         }
-        let routed = self.shard.take_router_outputs();
         for (token, response) in outputs.local {
-            let reason = routed.reasons.get(&token).copied();
+            let reason = outputs.reasons.get(&token).copied();
             self.callers.respond(token, reason.map_or_else(|| response.into(), Into::into));
         }
         self.callers.flush();
-        routed.calls.into_iter().for_each(|call| self.router.serve(call));
+        outputs.calls.into_iter().for_each(|call| self.router.serve(call));
         self.send_gate_tickets();
         for (group, index) in outputs.applied {
             self.callers.report_applied(group, index);

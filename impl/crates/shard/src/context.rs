@@ -284,7 +284,7 @@ impl Context {
         };
         self.requests.finish_local(token);
         if let Some(reason) = outcome.reason() {
-            self.requests.for_router.reasons.insert(token, reason);
+            self.out.reasons.insert(token, reason);
         }
         self.out.local.push((token, outcome.into()));
     }

@@ -225,16 +225,6 @@ pub enum Input {
     },
 }
 
-/// A turn's outputs for the request router. [`Outputs`] is exhaustive, so it cannot carry them.
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct RouterOutputs {
-    /// The reasons behind rejections in [`Outputs::local`], by token.
-    pub reasons: BTreeMap<u64, Reason>,
-    /// Requests of peers that the node serves itself.
-    pub calls: Vec<crate::PeerCall>,
-}
-
 /// What a turn wants done, in this order: `trace` before anything that it tells of, then
 /// `submissions` (the disk works while frames travel), then frames, then jobs.
 #[derive(Debug, Default)]
@@ -261,6 +251,10 @@ pub struct Outputs {
     pub checks: Vec<crate::pbft::check::Check>,
     /// Answers for callers in this process.
     pub local: Vec<(u64, Response)>,
+    /// The reasons behind rejections in `local`, by token.
+    pub reasons: BTreeMap<u64, Reason>,
+    /// Requests of peers that the node's router serves.
+    pub calls: Vec<crate::PeerCall>,
     /// What groups have applied, once [`super::Shard::tell_applied`] was called.
     pub applied: Vec<(GroupId, Index)>,
     /// Lifecycle changes for the launcher.

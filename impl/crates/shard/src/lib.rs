@@ -74,8 +74,8 @@ pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
 pub use gates::GateTicket;
 pub use io::{
-    ClientAnswers, ClientAnswers as Answers, Input, LegacyFrames, Lifecycle, LogRead, Operation,
-    Outputs, ReadFor, ReplyTo, Request, RouterOutputs,
+    ClientAnswers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo,
+    Request,
 };
 pub use member::Extent;
 pub use meter::Load;
@@ -281,13 +281,7 @@ impl Shard {
         self.ctx.time_a_write();
         self.ctx.out.peers = self.ctx.frames.take();
         self.ctx.out.trace = self.ctx.records.take();
-        self.ctx.requests.last_for_router = std::mem::take(&mut self.ctx.requests.for_router);
         std::mem::take(&mut self.ctx.out)
-    }
-
-    /// The rest of the last turn's outputs.
-    pub fn take_router_outputs(&mut self) -> RouterOutputs {
-        std::mem::take(&mut self.ctx.requests.last_for_router)
     }
 
     /// The conditions that have changed since the last call; `None` for a group that has gone.

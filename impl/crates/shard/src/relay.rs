@@ -174,13 +174,7 @@ impl Shard {
         if let Some(purpose) = purpose.filter(|_| !may_forward) {
             // A copy, since a credit would keep the connection's read buffer while it waits.
             let (group, bytes) = (header.group, Bytes::copy_from_slice(operation.payload()));
-            self.ctx.requests.for_router.calls.push(PeerCall {
-                peer: node,
-                group,
-                purpose,
-                bytes,
-                reply,
-            });
+            self.ctx.out.calls.push(PeerCall { peer: node, group, purpose, bytes, reply });
             return Ok(());
         }
         let origin = Origin::Peer { is_gated: kind == RelayKind::Proxy, may_forward };

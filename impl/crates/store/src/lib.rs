@@ -76,8 +76,7 @@ pub use reader::LogReader;
 pub use reclaim::{Reclaimed, Reclaimer};
 pub use recover::{Kept, OpenedGroup, Recovered};
 pub use registry::{
-    Boots, Boots as Lives, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError,
-    salt,
+    Boots, Change, GroupRecord, Met, NewGroup, Protocol, Registry, RegistryError, salt,
 };
 pub use roadstead_base::engine;
 pub use storage::{Storage, StorageError};

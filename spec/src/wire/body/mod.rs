@@ -79,11 +79,6 @@ impl Route {
             group: self.group,
         }
     }
-
-    /// The same way back.
-    pub const fn reversed(self) -> Self {
-        Self { from: self.to, to: self.from, group: self.group, incarnation: self.incarnation }
-    }
 }
 
 /// Which life of the group a frame between nodes belongs to: all that routing needs, before the

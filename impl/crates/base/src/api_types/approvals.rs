@@ -22,7 +22,6 @@ pub struct Approvals {
     /// The pending changes that at least one member has approved.
     pub changes: Vec<PendingChange>,
     /// The configured keys with which the node would create the group. Empty if it has the group.
-    #[serde(default)]
     pub configured: BTreeMap<u32, String>,
 }
 

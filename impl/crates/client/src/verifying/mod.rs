@@ -25,10 +25,7 @@ use roadstead_rt::{
 };
 use roadstead_spec::{GroupId, Index, pbft, wire::body::Operation};
 use std::{
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use tally::Tally;
@@ -66,8 +63,6 @@ struct Shared {
     /// Who is asked first.
     first: Target,
     sessions: Sessions,
-    /// Whether the group takes requests that share a signature.
-    shares: AtomicBool,
     verifier: Mutex<Verifier>,
 }
 
@@ -83,7 +78,6 @@ impl VerifyingClient {
             looked: Default::default(),
             first: Target::new(),
             sessions: Sessions::signing(),
-            shares: AtomicBool::new(false),
             verifier: Mutex::default(),
         }))
     }
@@ -108,14 +102,9 @@ impl VerifyingClient {
             Ok(floor) => floor,
             Err(reason) => return Outcome::Rejected { reason },
         };
-        let command = command.as_ref();
-        let (slot, request) = if shared.shares.load(Relaxed) {
-            let unsigned = shared.sessions.gather(floor, command);
-            yield_now().await; // for the other writes that are ready
-            unsigned.sign()
-        } else {
-            shared.sessions.number(floor, command)
-        };
+        let unsigned = shared.sessions.gather(floor, command.as_ref());
+        yield_now().await; // for the other writes that are ready
+        let (slot, request) = unsigned.sign();
         let request = Bytes::from(request);
         let is_verified =
             |it: &Outcome| !matches!(it, Outcome::Unknown { why: Unknown::Unverified(_) });
@@ -218,11 +207,8 @@ impl Shared {
             }
         }
         // A member that lies may send anything.
-        let more = floors
-            .iter()
-            .map(|it| postcard::from_bytes::<(u64, bool)>(&it.bytes).unwrap_or_default());
-        let (epochs, shares): (Vec<u64>, Vec<bool>) = more.unzip();
-        self.shares.store(median(shares), Relaxed);
+        let epoch = |bytes| postcard::from_bytes::<u64>(bytes).unwrap_or_default();
+        let epochs = floors.iter().map(|it| epoch(&it.bytes)).collect();
         Ok((median(floors.iter().map(|it| it.applied).collect()), median(epochs)))
     }
 

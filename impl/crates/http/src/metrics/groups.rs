@@ -210,7 +210,7 @@ mod tests {
             "id": 1, "generation": 1, "incarnation": "", "service": "kv", "members": [1, 2, 3, 4],
             "consensus_protocol": "pbft", "state": "running", "role": "follower", "epoch": 7,
             "first": 1, "last": 9, "commit": 9, "applied": 9, "snapshot": 0, "progress": [],
-            "queues": Queues::default(), "idle_seconds": 0.5,
+            "last_epoch": 0, "queues": Queues::default(), "idle_seconds": 0.5,
         }))
         .unwrap()
     }

@@ -27,26 +27,19 @@ pub enum BindError {
         address: SocketAddr,
     },
     /// Any other reason.
-    #[error("{}", describe(*address, source))]
+    #[error("cannot listen on {address}: {source}; check `[listen] addr`")]
     Io {
         /// The listen address.
         address: SocketAddr,
         /// The operating system's error.
         source: io::Error,
     },
-}
-
-/// The source of a [`BindError::Io`] about a Unix socket. That enum is public and exhaustive.
-#[derive(Debug, Error)]
-#[error("cannot listen on the Unix socket {}: {source}; check --listen-*-urls", path.display())]
-pub(super) struct UnixBindError {
-    pub(super) path: PathBuf,
-    pub(super) source: io::Error,
-}
-
-fn describe(address: SocketAddr, source: &io::Error) -> String {
-    if source.get_ref().is_some_and(|it| it.is::<UnixBindError>()) {
-        return source.to_string();
-    }
-    format!("cannot listen on {address}: {source}; check `[listen] addr`")
+    /// A Unix socket cannot be created.
+    #[error("cannot listen on the Unix socket {}: {source}; check --listen-*-urls", path.display())]
+    Unix {
+        /// The socket's path.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
 }

@@ -5,7 +5,6 @@ use super::BindError;
 use super::{
     HttpConnection,
     entrances::{BindAddress, Entrance},
-    error::UnixBindError,
     inner::Inner,
     link::{Origin, TLS_ALERT, Task, tune},
     session::{Session, Turn},
@@ -39,11 +38,7 @@ pub const TLS_REQUIRED_HEADER: &str = "roadstead-tls-required";
 pub(crate) fn listen(at: &BindAddress) -> Result<TcpListener, BindError> {
     let address = at.socket_addr();
     if let BindAddress::Unix(path) = at {
-        return unix::listen(path).map_err(|source| {
-            let source =
-                io::Error::new(source.kind(), UnixBindError { path: path.clone(), source });
-            BindError::Io { address, source }
-        });
+        return unix::listen(path).map_err(|source| BindError::Unix { path: path.clone(), source });
     }
     let listening = match at {
         BindAddress::Everywhere(port) => tcp::listen_everywhere(*port),

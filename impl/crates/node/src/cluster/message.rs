@@ -117,7 +117,6 @@ pub(crate) struct Inventory {
     /// Of its copy of the catalog.
     pub(super) head: Head,
     /// Its wall clock, as Unix time in seconds.
-    #[serde(default)]
     pub(super) time: u64,
     pub(super) cursor: Cursor,
     pub(super) has_more: bool,

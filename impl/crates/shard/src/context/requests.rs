@@ -1,8 +1,8 @@
 //! Tracks requests outside their groups: those that wait for a peer or for the applier.
 
 use crate::{
-    answers::AnswerLanes, certified::Certified, forwards::Forwards, io::RouterOutputs,
-    queries::Queries, relayed::RelayedWrites,
+    answers::AnswerLanes, certified::Certified, forwards::Forwards, queries::Queries,
+    relayed::RelayedWrites,
 };
 use std::collections::BTreeSet;
 
@@ -19,9 +19,6 @@ pub(crate) struct Requests {
     pub(crate) queries: Queries,
     /// The tokens of this node's own requests that wait. Their queries are no load of clients.
     pub(crate) own_requests: BTreeSet<u64>,
-    /// Of this turn, and of the last one.
-    pub(crate) for_router: RouterOutputs,
-    pub(crate) last_for_router: RouterOutputs,
 }
 
 impl Requests {
