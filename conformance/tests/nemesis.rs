@@ -39,11 +39,12 @@ fn nemesis_in(dir: &Path, args: &[&str]) -> (Output, Value) {
 #[test]
 #[ignore = "step fault-tests"]
 fn nothing_is_violated_where_nothing_is_wrong() {
+    // The clients' TLS handshakes take the first seconds, and this seed leaves no quorum in the next.
     let (output, outcome) = nemesis(&[
         "--ground",
         "loopback",
         "--minutes",
-        "0.15",
+        "0.5",
         "--faults",
         "kill,pause,partition,one-way,delay,reset",
     ]);

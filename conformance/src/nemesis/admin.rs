@@ -1,6 +1,10 @@
 //! The admin API of a node, asked as anybody may ask it.
 
 use super::target::Target;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::{StatusCode, header};
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use roadstead::{
     api::types::{
         Approval, Approvals, GroupList, GroupStatus, MembersChange, NextLeader, NodeStatus,
@@ -10,11 +14,9 @@ use roadstead::{
     tenant::{TenantInfo, TenantResponse, TenantSettings},
 };
 use roadstead_base::catalog::Listing;
-use std::{io, time::Duration};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    time::timeout,
-};
+use roadstead_command::connector::Connector;
+use std::{error::Error, io, sync::OnceLock, time::Duration};
+use tokio::time::timeout;
 
 /// Lets others than the machine itself change something.
 pub(super) const TOKEN: &str = "of-the-nemesis-alone";
@@ -57,7 +59,7 @@ pub(super) async fn status(target: Target) -> io::Result<NodeStatus> {
 /// Whether a node says that it is ready.
 pub(super) async fn is_ready(target: Target) -> bool {
     let answer = exchange(target, "GET", "/readyz", "").await;
-    answer.is_ok_and(|text| text.starts_with("HTTP/1.1 200"))
+    answer.is_ok_and(|(status, _)| status == StatusCode::OK)
 }
 
 /// A node's copy of the catalog.
@@ -109,25 +111,31 @@ pub(super) async fn approve(target: Target, group: i32, it: &Approval) -> io::Re
 
 /// The body of the answer.
 async fn ask(target: Target, method: &str, path: &str, body: &str) -> io::Result<String> {
-    let text = exchange(target, method, &format!("/v1{path}"), body).await?;
-    Ok(text.split_once("\r\n\r\n").map_or_else(String::new, |(_, body)| body.to_owned()))
+    Ok(exchange(target, method, &format!("/v1{path}"), body).await?.1)
 }
 
-/// The whole answer.
-async fn exchange(target: Target, method: &str, path: &str, body: &str) -> io::Result<String> {
-    let (host, length) = (target.address, body.len());
-    let request = format!(
-        "{method} {path} HTTP/1.1\r\nhost: {host}\r\nauthorization: Bearer {TOKEN}\r\n\
-         content-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n\
-         {body}"
-    );
+/// The status and the body of the answer.
+async fn exchange(
+    target: Target,
+    method: &str,
+    path: &str,
+    body: &str,
+) -> io::Result<(StatusCode, String)> {
+    // With a TLS handshake for each poll, the nodes would have little time left for their clients.
+    // A process makes one run, so the operator's certificate is always the same.
+    static CLIENT: OnceLock<Client<Connector, Full<Bytes>>> = OnceLock::new();
+    let connector = || Connector::new(ANSWER_MAX, target.tls(None));
+    let client = CLIENT.get_or_init(|| Client::builder(TokioExecutor::new()).build(connector()));
     let exchange = async {
-        let mut socket = target.connect(b"http/1.1", None).await?;
-        socket.write_all(request.as_bytes()).await?;
-        socket.flush().await?;
-        let mut text = String::new();
-        socket.read_to_string(&mut text).await?;
-        Ok(text)
+        let request = hyper::Request::builder()
+            .method(method)
+            .uri(format!("http://{}{path}", target.address))
+            .header(header::AUTHORIZATION, format!("Bearer {TOKEN}"))
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(Full::from(body.to_owned()))?;
+        let (head, body) = client.request(request).await?.into_parts();
+        let body = String::from_utf8(body.collect().await?.to_bytes().into())?;
+        Ok::<_, Box<dyn Error + Send + Sync>>((head.status, body))
     };
-    timeout(ANSWER_MAX, exchange).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    timeout(ANSWER_MAX, exchange).await?.map_err(io::Error::other)
 }

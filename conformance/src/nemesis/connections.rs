@@ -5,17 +5,10 @@ use super::{
     target::Target,
     tenants::{self, DOMAIN},
 };
-use hyper_util::rt::TokioIo;
-use roadstead_net::port::Stream;
-use std::{
-    collections::BTreeMap,
-    io,
-    task::{Context, Poll},
-    time::Duration,
-};
+use roadstead_command::connector::Connector;
+use std::{collections::BTreeMap, time::Duration};
 use tonic::{
     Request,
-    codegen::{BoxFuture, Service},
     metadata::MetadataValue,
     transport::{Channel, Endpoint, Uri},
 };
@@ -37,40 +30,23 @@ impl Connections {
     pub(super) fn new(target: Target, groups: &[i32]) -> Self {
         let endpoint = Endpoint::from(uri(target.address.to_string()));
         let endpoint = endpoint.connect_timeout(CONNECT_MAX).timeout(ANSWER_MAX);
+        let connector = |group| Connector::http2(CONNECT_MAX, target.tls(group));
         let of_tenant = |&group: &i32| {
             let host = format!("{}.{DOMAIN}", tenants::name(group)?);
             let endpoint = match target.certificates {
                 Some(_) => endpoint.clone(),
                 None => endpoint.clone().origin(uri(host)),
             };
-            Some((group, endpoint.connect_with_connector_lazy(Dialer(target, Some(group)))))
+            Some((group, endpoint.connect_with_connector_lazy(connector(Some(group)))))
         };
         Self {
-            shared: endpoint.connect_with_connector_lazy(Dialer(target, None)),
+            shared: endpoint.connect_with_connector_lazy(connector(None)),
             tenants: groups.iter().filter_map(of_tenant).collect(),
         }
     }
 
     pub(super) fn of(&self, group: i32) -> Channel {
         self.tenants.get(&group).unwrap_or(&self.shared).clone()
-    }
-}
-
-/// Connects as a client of this group.
-struct Dialer(Target, Option<i32>);
-
-impl Service<Uri> for Dialer {
-    type Response = TokioIo<Stream>;
-    type Error = io::Error;
-    type Future = BoxFuture<Self::Response, io::Error>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        let connecting = self.0.connect(b"h2", self.1);
-        Box::pin(async move { connecting.await.map(TokioIo::new) })
     }
 }
 
