@@ -194,7 +194,7 @@ SHORT = [
     tests_on_raft("tool-tests", "the tests that need etcd, TLC, root or another tool", TOOL_TESTS),
 ]
 
-# The long tier, in parts that run side by side. `seeds` needs four cores: a seed takes 1.5 s of CPU time.
+# The long tier, in parts that run side by side. `seeds` needs four cores: a seed takes about 2 s of CPU time.
 PARTS = {
     "short": SHORT,
     "systems": [
