@@ -62,10 +62,12 @@ fn two_of_four_wait_for_a_third() {
     load.acknowledged(50);
     cluster.node(3).kill();
     cluster.node(4).kill();
-    let why = until("the reason", || {
-        cluster.nodes[0].group(1)?["unavailable"].as_str().map(ToOwned::to_owned)
+    // Until node 1 has lost both connections, the reason may be a view change.
+    until("a reason that names both members", || {
+        let group = cluster.nodes[0].group(1)?;
+        let why = group["unavailable"].as_str()?;
+        why.contains("3 of 4 members are needed; not reachable: 3, 4").then_some(())
     });
-    assert!(why.contains("3 of 4 members are needed; not reachable: 3, 4"), "{why}");
     cluster.node(4).start();
     load.acknowledged(50);
     cluster.node(3).start();
