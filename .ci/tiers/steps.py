@@ -299,7 +299,7 @@ PARTS = {
         sessions("programs", "follower", "from a follower"),
         sessions("programs-alone", "alone", "from a single node"),
         sessions("programs-changing", "changing", "from changing members"),
-        sessions("programs-guarded", "guarded", "with TLS, users and routes"),
+        sessions("programs-guarded", "guarded", "with TLS and users"),
     ],
     "installs": [
         Step(

@@ -1,6 +1,6 @@
 """Destroys five nodes, and restores them from S3 as docs/operate/disaster-recovery.md describes.
 
-The cluster has TLS, authentication and a route to each group. Clients keep retrying throughout.
+The cluster has TLS, and each group has users of its own. Clients keep retrying throughout.
 Start it with conformance/drill/run, which gives it a network of its own.
 """
 
@@ -22,6 +22,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -105,75 +106,76 @@ def encode(text: str) -> str:
 
 
 class Client:
-    """Uses etcd's JSON gateway on one node, and logs in again when its token is rejected."""
+    """Uses etcd's JSON gateway on one node, and logs in to a group again when its token is rejected."""
 
     def __init__(self, node: int, user: str | None) -> None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.load_verify_locations("cluster/tls/ca.pem")
         self.connection = http.client.HTTPSConnection("127.0.0.1", 7400 + node, timeout=30, context=context)
         self.user = user
-        self.headers: dict[str, str] = {}
+        self.logins: dict[int, dict[str, str]] = {}
 
-    def call(self, method: str, request: Json) -> Json:
-        if self.user and not self.headers:
-            login = self.post("auth/authenticate", {"name": self.user, "password": PASSWORD})
-            self.headers = {"Authorization": login["token"]}
-        return self.post(method, request)
+    def call(self, group: int, method: str, request: Json) -> Json:
+        if self.user and group not in self.logins:
+            login = self.post(group, "auth/authenticate", {"name": self.user, "password": PASSWORD})
+            self.logins[group] = {"Authorization": login["token"]}
+        return self.post(group, method, request)
 
-    def must(self, method: str, **request: object) -> Json:
-        return dict(until(method, self.call, method, request))
+    def must(self, group: int, method: str, **request: object) -> Json:
+        return dict(until(method, self.call, group, method, request))
 
-    def post(self, method: str, request: Json) -> Json:
+    def post(self, group: int, method: str, request: Json) -> Json:
+        headers = {"roadstead-group": str(group)} | self.logins.get(group, {})
         try:
-            self.connection.request("POST", f"/v3/{method}", json.dumps(request), self.headers)
+            self.connection.request("POST", f"/v3/{method}", json.dumps(request), headers)
             response = self.connection.getresponse()
             body = response.read()
         except (OSError, http.client.HTTPException) as error:
             self.connection.close()
             raise Failed(str(error)) from error
         if 400 <= response.status < 500:
-            self.headers = {}
+            self.logins.pop(group, None)
         if response.status != 200:
             raise Failed(body.decode())
         return dict(json.loads(body))
 
 
-def configure(groups: range) -> None:
+def configure() -> None:
     run(f"roadstead cluster init --nodes {ENDPOINTS} --tls")
-    run("roadstead certs add --client root cluster/tls")
-    routes = "".join(f'[[route]]\nprefix = "/t{group}/"\ngroup = {group}\n' for group in groups[1:])
     schedule = (
         f'[backup]\nfolder = "s3://backups/prod"\ninterval_seconds = 15\nkeep = 2\ns3_endpoint = "{S3}"\n'
         's3_ca = "../../s3/tls/ca.pem"\ns3_credentials_file = "../../s3/keys"\n'
     )
     for node in NODES:
         with open(f"cluster/n{node}/node.toml", "a") as config:
-            config.write(routes + schedule)
+            config.write(schedule)
 
 
 def fill(groups: range) -> None:
-    until("the groups", run, f"roadstead group add 2..{groups[-1]} --replicas 3 --timeout 120")
+    until("the groups", run, f"roadstead group add 2..{groups[-1]} --replicas 3 --public --timeout 120")
+    until("a public default group", run, "roadstead group set 1 --public")
     client = Client(1, None)
-    client.must("lease/grant", ID=LEASE, TTL=3600)
+    permission = {"permType": "READWRITE", "key": encode("/t"), "range_end": encode("/u")}
     for group in groups:
-        client.must("kv/put", key=encode(f"/t{group}/owner"), value=encode(f"tenant {group}"))
-        client.must("kv/put", key=encode(f"/t{group}/session"), lease=LEASE)
+        must = partial(client.must, group)
+        must("lease/grant", ID=LEASE, TTL=3600)
+        must("kv/put", key=encode(f"/t{group}/owner"), value=encode(f"tenant {group}"))
+        must("kv/put", key=encode(f"/t{group}/session"), lease=LEASE)
         # Together these need a multipart upload.
         for number in range(-(-100 // len(groups))):
-            client.must("kv/put", key=encode(f"/t{group}/{number}"), value=encode(secrets.token_hex(30_000)))
-    for name in ("root", "app"):
-        client.must("auth/user/add", name=name, password=PASSWORD)
-        client.must("auth/role/add", name=name)
-        client.must("auth/user/grant", user=name, role=name)
-    permission = {"permType": "READWRITE", "key": encode("/t"), "range_end": encode("/u")}
-    client.must("auth/role/grant", name="app", perm=permission)
-    client.must("auth/enable")
+            must("kv/put", key=encode(f"/t{group}/{number}"), value=encode(secrets.token_hex(30_000)))
+        for name in ("root", "app"):
+            must("auth/user/add", name=name, password=PASSWORD)
+            must("auth/role/add", name=name)
+            must("auth/user/grant", user=name, role=name)
+        must("auth/role/grant", name="app", perm=permission)
+        must("auth/enable")
 
 
 def contents(groups: range) -> dict[int, Any]:
     """All keys, with their values, revisions and leases."""
     client = Client(2, "app")
-    return {it: client.must("kv/range", key=encode(f"/t{it}/"), range_end=encode(f"/t{it}0"))["kvs"] for it in groups}
+    return {it: client.must(it, "kv/range", key=encode("/t"), range_end=encode("/u"))["kvs"] for it in groups}
 
 
 def keep_reading(node: int, groups: range, stop: threading.Event, revisions: dict[int, int]) -> None:
@@ -184,10 +186,10 @@ def keep_reading(node: int, groups: range, stop: threading.Event, revisions: dic
             return
         request = {"key": encode(f"/t{group}/owner"), "serializable": is_stale}
         with contextlib.suppress(Failed):
-            response = anonymous.call("kv/range", request)
+            response = anonymous.call(group, "kv/range", request)
             raise AssertionError(f"node {node} served group {group} without a login: {response}")
         with contextlib.suppress(Failed):
-            response = user.call("kv/range", request)
+            response = user.call(group, "kv/range", request)
             values = [it["value"] for it in response.get("kvs", [])]
             assert values == [encode(f"tenant {group}")], f"node {node} served group {group} empty: {response}"
             revisions[node] = int(response["header"]["revision"])
@@ -247,7 +249,7 @@ def verify(backup: str) -> None:
 
 
 def drill(groups: range, restores: bool) -> None:
-    configure(groups)
+    configure()
     with object_store(), contextlib.ExitStack() as stack:
         with nodes():
             fill(groups)
@@ -278,9 +280,9 @@ def drill(groups: range, restores: bool) -> None:
             assert not changed, f"the keys of these groups differ: {changed}"
             client = Client(3, "app")
             for group in groups:
-                written = client.must("kv/put", key=encode(f"/t{group}/later"))
+                written = client.must(group, "kv/put", key=encode(f"/t{group}/later"))
                 assert int(written["header"]["revision"]) > BUMP, f"the revision of group {group} was not bumped"
-            assert int(client.must("lease/timetolive", ID=LEASE)["TTL"]) > 0, "the lease is lost"
+                assert int(client.must(group, "lease/timetolive", ID=LEASE)["TTL"]) > 0, "a lease is lost"
             until("a new group", run, f"roadstead group add {groups[-1] + 1} --replicas 3 --timeout 60")
             wait_for_backup()
             assert backup in run("roadstead backup list --config cluster/n1/node.toml"), "the backup was deleted"
@@ -312,8 +314,8 @@ def main() -> None:
         TMPDIR=str(work),
         ROADSTEAD_ENDPOINTS=ENDPOINTS,
         ROADSTEAD_CACERT="cluster/tls/ca.pem",
-        ROADSTEAD_CERT="cluster/tls/root.pem",
-        ROADSTEAD_KEY="cluster/tls/root-key.pem",
+        ROADSTEAD_CERT="cluster/tls/client.pem",
+        ROADSTEAD_KEY="cluster/tls/client-key.pem",
     )
     print(f"if the drill fails, its logs stay in {work}")
     drill(range(1, args.groups + 1), restores=not args.skip_restore)

@@ -31,20 +31,19 @@ TOO_OLD_RELEASE, ADVICE = "0.3.0", "stop all nodes"
 WRITES_PER_STEP = 12
 SHORT_LOGS = "[limits]\nsnapshot_keep_entries = 2\n"
 GROUP = '[[group]]\nid = 2\nmembers = [1, 2, 3]\nconsensus_protocol = "raft"\n'
-ROUTE = '[[route]]\nprefix = "/orders/"\ngroup = 2\n'
 
 
 class Client:
     """etcdctl with the certificate in `directory`. It knows all nodes, and this script repeats no write."""
 
-    def __init__(self, cluster: Cluster, directory: str, prefix: str = "/") -> None:
+    def __init__(self, cluster: Cluster, directory: str) -> None:
         files = {"cacert": "ca.pem", "cert": "client.pem", "key": "client-key.pem"}
         self.command = [
             shutil.which("etcdctl") or sys.exit("etcdctl is not in the PATH"),
             "--endpoints=" + ",".join(f"https://{it}" for it in cluster.addresses.values()),
             *(f"--{flag}={cluster.folder / directory / name}" for flag, name in files.items()),
         ]
-        self.name, self.prefix = directory, prefix
+        self.name = directory
         self.written: list[str] = []
         self.failure = ""
 
@@ -56,7 +55,7 @@ class Client:
 
     def write_until(self, over: threading.Event) -> None:
         while not self.failure and not over.wait(0.05):
-            key = f"{self.prefix}{len(self.written)}"
+            key = f"/{len(self.written)}"
             self.run("put", key, f"{self.name} {key}")
             self.written.append(key)
 
@@ -66,7 +65,7 @@ class Client:
         return len(self.written) >= count
 
     def verify(self) -> None:
-        lines = self.run("get", "--prefix", self.prefix).splitlines()
+        lines = self.run("get", "--prefix", "/").splitlines()
         if self.failure:
             sys.exit(self.failure)
         stored = dict(zip(lines[::2], lines[1::2], strict=True))
@@ -178,8 +177,8 @@ def tenants(cluster: Cluster, new: Path) -> None:
 
 
 def no_catalog(cluster: Cluster, new: Path) -> None:
-    start(cluster, lambda config: re.sub(r"\[catalog\]\n(.+\n)+", "", config) + GROUP + ROUTE)
-    Upgrade(cluster, new, [Client(cluster, "tls", prefix) for prefix in ("/keys/", "/orders/")]).run(is_held=True)
+    start(cluster, lambda config: re.sub(r"\[catalog\]\n(.+\n)+", "", config) + GROUP)
+    Upgrade(cluster, new, [Client(cluster, "tls")]).run(is_held=True)
 
 
 def too_old(cluster: Cluster, new: Path) -> None:

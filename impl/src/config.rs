@@ -8,8 +8,8 @@ pub use roadstead_config::{
     BackupSchedule, BadName, Browsers, CatalogOptions, ClusterId, ConfigError, EtcdConfig,
     GENESIS_BYTES_MAX, GroupConfig, HEARTBEATS_PER_ELECTION_TIMEOUT, HeaderPolicy, HostName,
     HostPort, Invalid, Limits, LogConfig, LogFormat, LogLevel, MEMBERS_MAX, NodeConfig,
-    NotHostPort, Origin, PBFT_MEMBERS_MIN, Parameter, Problem, Protocol, Route, S3Credentials,
-    S3Options, Timers, Token,
+    NotHostPort, Origin, PBFT_MEMBERS_MIN, Parameter, Problem, Protocol, S3Credentials, S3Options,
+    Timers, Token,
 };
 #[doc(inline)]
 pub use {

@@ -537,7 +537,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: roadstead}
             exp_annotations:
-              summary: roadstead routes keys to 3 groups that do not exist.
+              summary: The default group of roadstead does not exist, or differs between nodes.
+              runbook: docs/operate/alerts.md#roadsteadroutewithoutgroup
+
+  - name: the verdict default_groups_differ lasts
+    interval: 1m
+    input_series:
+      - series: roadstead_cluster_problems{job="roadstead", instance="a", cause="default_groups_differ"}
+        values: 2x2
+    alert_rule_test:
+      - alertname: RoadsteadRouteWithoutGroup
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: roadstead}
+            exp_annotations:
+              summary: The default group of roadstead does not exist, or differs between nodes.
               runbook: docs/operate/alerts.md#roadsteadroutewithoutgroup
 
   - name: the verdict route_without_group ends in time

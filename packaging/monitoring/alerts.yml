@@ -34,11 +34,11 @@ groups:
           runbook: docs/operate/alerts.md#roadsteadgroupsunavailable
 
       - alert: RoadsteadRouteWithoutGroup
-        expr: max by (job) (roadstead_cluster_problems{cause="route_without_group"}) > 0
+        expr: max by (job) (roadstead_cluster_problems{cause=~"route_without_group|default_groups_differ"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} routes keys to {{ $value }} groups that do not exist."
+          summary: "The default group of {{ $labels.job }} does not exist, or differs between nodes."
           runbook: docs/operate/alerts.md#roadsteadroutewithoutgroup
 
       - alert: RoadsteadGroupFailed

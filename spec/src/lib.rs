@@ -11,6 +11,7 @@
 //! - [`outbox`]: the one interpreter of durability gates.
 //! - [`wire`]: frames of both header versions, message bodies, header negotiation.
 //! - [`cluster`]: where replicas should be, and the steps that get them there.
+//! - [`access`]: who may do what in a cluster.
 //! - [`tenant`]: which tenant a connection selects, and who may use it.
 //! - [`balance`]: who should lead which group.
 //! - [`priority`]: which voters should lead, and which should not.
@@ -34,6 +35,7 @@
 
 extern crate alloc;
 
+pub mod access;
 pub mod balance;
 pub mod census;
 pub mod clock;

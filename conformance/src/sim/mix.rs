@@ -27,7 +27,7 @@ pub struct Mix {
     /// A PBFT group in addition to the Raft groups, on the same nodes
     #[arg(long)]
     pub beside_pbft: bool,
-    /// gRPC clients of etcd's API, with a route, watches, leases and users
+    /// gRPC clients of etcd's API, with watches, leases and users
     #[arg(long, conflicts_with_all = EXCUSED)]
     pub etcd: bool,
     /// Programs with their own state machines, a native client, backups and restores

@@ -89,10 +89,6 @@ pub enum Check {
     EtcdAlarm,
     /// Status, health, members, hashes and snapshots are reported correctly.
     EtcdStatus,
-    /// All nodes serve a key from the group that has it.
-    EtcdRoute,
-    /// Requests cause no work in groups that they do not touch.
-    EtcdCost,
     /// A library's write takes effect once, in real-time order, unless it is rejected.
     TableWrite,
     /// A library's read returns what the model has, and is not stale.

@@ -100,66 +100,18 @@ fn a_node_keeps_what_it_acknowledged_over_orderly_stops_and_kills() {
 }
 
 /// Goal: what clients of etcd wrote is found by `roadstead kv`, and the other way round. Method:
-/// two groups, and a route to the second one.
+/// two groups, of which the second is the default group.
 #[test]
-fn keys_are_looked_for_where_the_routes_say() {
+fn keys_are_looked_for_in_the_default_group() {
     let second = GROUP.replace("id = 1", "id = 2");
-    let node = node(&format!(
-        "{GROUP}{second}[[route]]\nprefix = \"/orders/\"\ngroup = 2\n[etcd]\ndefault_group = 1\n"
-    ));
+    let node = node(&format!("{GROUP}{second}[etcd]\ndefault_group = 2\n"));
     let mut child = node.start(&[]);
     assert_eq!(stdout(&node.kv(&["put", "/orders/7", "shoes"])), "OK\n");
-    assert_eq!(stdout(&node.kv(&["put", "hello", "world"])), "OK\n");
+    assert_eq!(stdout(&node.kv(&["put", "hello", "world", "--group", "1"])), "OK\n");
     assert_eq!(stdout(&node.kv(&["range", "--group", "2"])), "/orders/7\nshoes\n");
     assert_eq!(stdout(&node.kv(&["range", "--group", "1"])), "hello\nworld\n");
     assert_eq!(stdout(&node.kv(&["get", "/orders/", "--prefix"])), "/orders/7\nshoes\n");
     terminate(&child);
-    assert_eq!(child.wait().unwrap().code(), Some(0));
-}
-
-/// Goal: whoever has keys in group 1 from before they were routed finds them, or learns where
-/// they are. Method: a routed key in group 1, and a route to a group that does not exist.
-#[test]
-fn ranges_are_read_over_routes_and_keys_left_in_group_1_are_named() {
-    let second = GROUP.replace("id = 1", "id = 2");
-    let routes = "[[route]]\nprefix = \"b/\"\ngroup = 2\n[[route]]\nprefix = \"x/\"\ngroup = 3\n";
-    let node = node(&format!("{GROUP}{second}{routes}[etcd]\ndefault_group = 1\n"));
-    let mut child = node.start(&["--exit-with-stdin"]);
-    let check = |command: &str, lines: &str, warning: &str| {
-        let output = node.kv(&Vec::from_iter(command.split(' ')));
-        assert_eq!(Vec::from_iter(stdout(&output).lines()).join(" "), lines, "{command}");
-        let said = String::from_utf8_lossy(&output.stderr);
-        let fits = said.contains(warning) && said.is_empty() == warning.is_empty();
-        assert!(fits, "{command}: {said}");
-    };
-    for put in ["put a 2", "put b/new 3", "put c 1"] {
-        check(put, "OK", "");
-    }
-    check("range a d", "a 2 b/new 3 c 1", "");
-    check("range a d --count-only", "3", "");
-    check("range a d --descending --limit 2", "c 1 b/new 3", "");
-    check("range a d --sort-by value --keys-only", "c a b/new", "");
-    check("range a d --rev 2", "a 2", "only group 1 is read");
-    check("range --keys-only", "a b/new c", "part of the key range is missing");
-
-    check("put b/old 4 --group 1", "OK", "");
-    check("get b/new", "b/new 3", "");
-    check("get b/old --group 2", "", "");
-    for command in ["get b/old", "history b/old"] {
-        check(command, "", "to group 2, but group 1 holds one or more of them; add --group 1");
-    }
-    check("get b/old --group 1", "b/old 4", "");
-    check("range a d --keys-only", "a b/new b/old c", "holds keys that the nodes route to group 2");
-    let file = node.config.with_file_name("txn");
-    fs::write(&file, "\nput a 5\nput b/new 5\n").unwrap();
-    for write in [&["txn", file.to_str().unwrap()][..], &["del", "a", "d"]] {
-        let refused = node.kv(write);
-        let said = String::from_utf8_lossy(&refused.stderr);
-        assert!(refused.status.code() == Some(1) && said.contains("name the group"), "{said}");
-    }
-    check("del a d --group 1", "3", "");
-    check("range a d", "b/new 3", "");
-    drop(child.stdin.take());
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 

@@ -268,67 +268,32 @@ fn nothing_is_there_twice() {
     );
 }
 
-/// A group of another node is no mistake: requests for its keys are refused there, and served by no
-/// other group.
 #[test]
-fn routes_must_make_sense() {
-    let config = parse(&format!(
-        "{GOOD}[etcd]\ndefault_group = 5\n[[route]]\nprefix = \"/a/\"\ngroup = 0\n[[route]]\n\
-         prefix = \"/a/b/\"\ngroup = 77\n"
-    ));
-    let etcd = config.unwrap_or_else(|error| panic!("{error}")).etcd;
-    assert_eq!(etcd.default_group.map(|group| group.get()), Some(5));
-    assert_eq!(
-        etcd.routes.iter().map(|route| (&*route.prefix, route.group.get())).collect::<Vec<_>>(),
-        [("/a/", 0), ("/a/b/", 77)]
-    );
-
-    let prefix = "a non-empty key prefix (keys that match no route go to [etcd] \
-                  default_group)";
+fn the_default_group_must_make_sense() {
+    let etcd = parse(&format!("{GOOD}[etcd]\ndefault_group = 77\n")).unwrap().etcd;
+    assert_eq!(etcd.default_group.map(|group| group.get()), Some(77), "another node may host it");
     append(
         "[etcd]\ndefault = 5\n",
         "folder/n1.toml:21: etcd.default: unknown key; allowed here: default_group, \
-         history_minutes, progress_seconds, abandon_keys",
-    );
-    append(
-        "[etcd]\nabandon_keys = [\"/a/\"]\n",
-        "folder/n1.toml:21: etcd.abandon_keys: \"/a/\" is not allowed; allowed: a list of \
-         \"GROUP:PREFIX\", such as [\"1:/orders/\"]",
+         history_minutes, progress_seconds",
     );
     append(
         "[etcd]\ndefault_group = -1\n",
         "folder/n1.toml:21: etcd.default_group: -1 is not allowed; allowed: a whole number, 0 to \
          2147483647",
     );
-    append(
-        "[[route]]\ngroup = 5\n",
-        "folder/n1.toml:20: [[route]] 1: prefix: missing; add for example: prefix = \"/orders/\"",
-    );
-    append(
-        "[[route]]\nprefix = \"/a/\"\n",
-        "folder/n1.toml:20: route \"/a/\": group: missing; add for example: group = 3",
-    );
-    append(
-        "[[route]]\nprefix = \"\"\ngroup = 5\n",
-        &format!("folder/n1.toml:21: [[route]] 1: prefix: \"\" is not allowed; allowed: {prefix}"),
-    );
-    append(
-        "[[route]]\nprefix = true\ngroup = 5\n",
-        &format!("folder/n1.toml:21: [[route]] 1: prefix: true is not allowed; expected {prefix}"),
-    );
-    append(
-        "[[route]]\nprefix = \"/a/\"\ngroup = 2147483648\n",
-        "folder/n1.toml:22: route \"/a/\": group: 2147483648 is not allowed; allowed: a whole \
-         number, 0 to 2147483647",
-    );
-    append(
-        "[[route]]\nprefix = \"/a/\"\ngroup = 5\n[[route]]\nprefix = \"/a/\"\ngroup = 6\n",
-        "folder/n1.toml:24: route \"/a/\": prefix: \"/a/\" is listed more than once; remove the duplicate",
-    );
-    append(
-        "[[route]]\nprefix = \"/a/\"\ngroup = 5\nto = 1\n",
-        "folder/n1.toml:23: [[route]] 1: to: unknown key; allowed here: prefix, group",
-    );
+}
+
+/// To ignore it would make the keys of the other group look deleted.
+#[test]
+fn a_removed_table_is_refused_with_the_upgrade_steps() {
+    let text = format!("{GOOD}[[route]]\nprefix = \"/a/\"\ngroup = 6\n");
+    let said = parse(&text).map(drop).unwrap_err().to_string();
+    assert!(said.starts_with("folder/n1.toml:20: route: no longer supported: "), "{said}");
+    for advice in ["nothing was changed", "`route = []`", "tenant create NAME --from-group ID"] {
+        assert!(said.contains(advice), "{said}");
+    }
+    parse(&format!("route = []\n{GOOD}")).unwrap();
 }
 
 #[test]

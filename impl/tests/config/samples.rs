@@ -93,7 +93,8 @@ fn the_documentation_explains_every_key() {
     let page = read(PAGE);
     let (text, _) = page.split_once("\n## Constraints").expect("the section after the keys");
     let mut rows = Timers::PARAMETERS.len() + Limits::PARAMETERS.len();
-    for (table, keys) in KEYS {
+    // That table is known only to be refused.
+    for (table, keys) in KEYS.iter().filter(|it| it.0 != "route") {
         let tables = [
             "listen", "peer", "group", "etcd", "route", "jwt", "timers", "limits", "storage",
             "tls", "admin", "log", "backup", "catalog", "tenants",
@@ -101,7 +102,7 @@ fn the_documentation_explains_every_key() {
         for key in keys.iter().filter(|key| !(table.is_empty() && tables.contains(key))) {
             let cell = match *table {
                 "" => format!("| `{key}` |"),
-                "peer" | "group" | "route" => format!("| `[[{table}]] {key}` |"),
+                "peer" | "group" => format!("| `[[{table}]] {key}` |"),
                 _ => format!("| `[{table}] {key}` |"),
             };
             assert!(text.contains(&cell), "{PAGE} lacks the row {cell}");

@@ -1,13 +1,13 @@
 //! Alarms that an operator raises.
 
 use crate::protocols::on_both_protocols;
-use crate::support::{Cluster, ROUTED, get, put, refusal, until};
+use crate::support::{Cluster, get, put, refusal, until};
 use roadstead::config::Protocol;
 use roadstead_proto::etcdserverpb::{
     self as pb, AlarmType, alarm_request::AlarmAction, maintenance_client::MaintenanceClient,
 };
 
-/// Goal: an alarm holds in all groups, on all members, until it is disarmed.
+/// Goal: an alarm holds on all members, until it is disarmed.
 async fn alarms_refuse_requests_until_they_are_disarmed(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol).await;
     let (asked, other) = (cluster.ids()[0], cluster.ids()[1]);
@@ -20,16 +20,14 @@ async fn alarms_refuse_requests_until_they_are_disarmed(protocol: Protocol) {
     let mut kv = cluster.kv(asked).await;
     let full = [(9, AlarmType::Nospace)];
     assert_eq!(ask(AlarmAction::Activate, AlarmType::Nospace).await, full);
-    for key in ["a", ROUTED] {
-        let refused = refusal(kv.put(put(key, "1")).await);
-        assert_eq!(refused, "ResourceExhausted etcdserver: mvcc: database space exceeded");
-        kv.range(get(key)).await.unwrap();
-    }
+    let refused = refusal(kv.put(put("a", "1")).await);
+    assert_eq!(refused, "ResourceExhausted etcdserver: mvcc: database space exceeded");
+    kv.range(get("a")).await.unwrap();
     assert_eq!(ask(AlarmAction::Get, AlarmType::None).await, full);
     assert_eq!(ask(AlarmAction::Get, AlarmType::Corrupt).await, []);
     assert_eq!(ask(AlarmAction::Deactivate, AlarmType::Nospace).await, full);
     assert_eq!(ask(AlarmAction::Deactivate, AlarmType::Nospace).await, []);
-    kv.put(put(ROUTED, "1")).await.unwrap();
+    kv.put(put("a", "1")).await.unwrap();
 
     ask(AlarmAction::Activate, AlarmType::Corrupt).await;
     let corrupt = "DataLoss etcdserver: corrupt cluster";

@@ -1,6 +1,6 @@
 //! A read is refused by the size of its answer alone, before that is built.
 
-use crate::support::{Cluster, NODES, group, put, routes};
+use crate::support::{Cluster, NODES, default_group, group, put};
 use roadstead::{
     Rejection, Response,
     config::Protocol,
@@ -13,7 +13,7 @@ use roadstead_spec::wire::body::Consistency;
 #[tokio::test]
 async fn a_limit_refuses_larger_answers_and_none_that_fits() {
     let groups = vec![(1, vec![NODES[0]])];
-    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[])).await;
+    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await;
     let mut kv = cluster.kv(NODES[0]).await;
     for n in 0..20 {
         kv.put(put(&format!("k{n:02}"), &"v".repeat(100 * n))).await.unwrap();

@@ -5,9 +5,7 @@ use crate::{
     protocols::on_both_protocols,
     recorded,
     server::Etcd,
-    support::{
-        Alone, Cluster, NODES, ROUTED, connect, get, get_range, group, put, refusal, until, with,
-    },
+    support::{Alone, Cluster, NODES, connect, get, get_range, group, put, refusal, until, with},
 };
 use roadstead::{
     client::{self, Client, ClientOptions, KvFailure, Outcome, Rejected},
@@ -286,7 +284,7 @@ async fn native_clients_are_nobody(address: SocketAddr) {
     assert_eq!(refused, Err(KvFailure::Refused(KvError::Auth(AuthError::NoUserName))));
 }
 
-/// Goal: users hold in every group and on every member, also for those who come by another way, and
+/// Goal: users hold on every member, also for those who come by another way, and
 /// after a restart.
 async fn users_hold_everywhere(protocol: Protocol) {
     let mut cluster = Cluster::of(protocol).await;
@@ -300,7 +298,7 @@ async fn users_hold_everywhere(protocol: Protocol) {
     assert!(refusal(s.auth.role_grant_permission(nothing).await).starts_with("InvalidArgument "));
     let mut leases = LeaseClient::new(cluster.channel(NODES[0]).await);
     leases.lease_grant(pb::LeaseGrantRequest { id: 7, ttl: 600 }).await.unwrap();
-    cluster.kv(NODES[0]).await.put(pb::PutRequest { lease: 7, ..put(ROUTED, "") }).await.unwrap();
+    cluster.kv(NODES[0]).await.put(pb::PutRequest { lease: 7, ..put("leased", "") }).await.unwrap();
     drop(ask!(s.auth.auth_enable(pb::AuthEnableRequest {})).unwrap());
     s.be("ann", "secret").await;
     let token = s.token.clone().unwrap();
@@ -309,23 +307,19 @@ async fn users_hold_everywhere(protocol: Protocol) {
     assert!(refusal(revoked).starts_with("PermissionDenied"));
     let look = with("token", &token, pb::LeaseTimeToLiveRequest { id: 7, keys: false });
     let left = leases.lease_time_to_live(look).await.unwrap().into_inner().ttl;
-    assert!(left > 0, "it has not ended in the group where it has no keys");
-    let routed = format!("{ROUTED}1");
+    assert!(left > 0, "it was not revoked");
     for restarted in [false, true] {
         for node in cluster.ids() {
             if restarted {
                 cluster.stop_node(node).await;
                 cluster.start_node(node).await;
                 cluster.leader(1).await;
-                cluster.leader(3).await;
             }
             let mut kv = cluster.kv(node).await;
-            for key in ["one", &routed] {
-                let anonymous = refusal(kv.put(put(key, "")).await);
-                assert_eq!(anonymous, "InvalidArgument etcdserver: user name is empty", "{key}");
-                let denied = refusal(kv.put(with("token", &token, put(key, ""))).await);
-                assert_eq!(denied, "PermissionDenied etcdserver: permission denied", "{key}");
-            }
+            let anonymous = refusal(kv.put(put("one", "")).await);
+            assert_eq!(anonymous, "InvalidArgument etcdserver: user name is empty");
+            let denied = refusal(kv.put(with("token", &token, put("one", ""))).await);
+            assert_eq!(denied, "PermissionDenied etcdserver: permission denied");
         }
     }
     native_clients_are_nobody(cluster.address(NODES[0])).await;

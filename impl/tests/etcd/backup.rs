@@ -2,7 +2,7 @@
 
 use crate::protocols::on_both_protocols;
 use crate::support::{
-    Alone, Cluster, NODES, connect, get, pairs, put, refusal, routes, until, with,
+    Alone, Cluster, NODES, connect, default_group, get, pairs, put, refusal, until, with,
 };
 use roadstead::config::Protocol;
 use roadstead_harness::{cluster::roadstead, embedded::DEADLINE};
@@ -106,38 +106,30 @@ async fn etcdctl_saves_the_same_snapshot(protocol: Protocol) {
     origin.shutdown().await;
 }
 
-/// Node 1 takes the snapshots, and has no replica of group 3.
+/// Node 1 takes the snapshot, and has no replica of group 3.
 #[tokio::test]
-async fn a_snapshot_has_all_routed_groups_wherever_they_are() {
-    for etcd in [routes(3, &[]), routes(1, &[("/b/", 3)])] {
-        let groups = vec![(1, vec![NODES[0]]), (3, vec![NODES[1]])];
-        let start = || Cluster::laid_out(Protocol::Raft, DEADLINE, groups.clone(), etcd.clone());
-        let (dir, origin, new) = (TempDir::new().unwrap(), start().await, start().await);
-        let (file, kv) = (dir.path().join("snapshot"), origin.kv(NODES[0]).await);
-        for key in ["/a/1", "/b/1"] {
-            until("a write", || async { kv.clone().put(put(key, "v")).await.ok() }).await;
-        }
-        let snapshot = download(&origin.channel(NODES[0]).await).await;
-        assert_eq!(snapshot.len() % 512, 32, "etcdctl rejects any other length");
-        assert_eq!(snapshot.starts_with(b"roadstead backup"), !etcd.routes.is_empty());
-        fs::write(&file, snapshot).unwrap();
-        let restored = restore(new.address(NODES[0]), &file);
-        assert!(restored.status.success(), "{restored:?}");
-        let copy = new.kv(NODES[0]).await;
-        for key in ["/a/1", "/b/1"] {
-            let found = until("a read", || async { copy.clone().range(get(key)).await.ok() }).await;
-            let expected = kv.clone().range(get(key)).await.unwrap();
-            assert_eq!(found.get_ref().kvs, expected.get_ref().kvs);
-        }
-        origin.shutdown().await;
-        new.shutdown().await;
-    }
+async fn a_snapshot_has_the_default_group_wherever_it_is() {
+    let groups = vec![(1, vec![NODES[0]]), (3, vec![NODES[1]])];
+    let start = || Cluster::laid_out(Protocol::Raft, DEADLINE, groups.clone(), default_group(3));
+    let (dir, origin, new) = (TempDir::new().unwrap(), start().await, start().await);
+    let (file, mut kv) = (dir.path().join("snapshot"), origin.kv(NODES[0]).await);
+    until("a write", || async { kv.clone().put(put("a", "v")).await.ok() }).await;
+    let snapshot = download(&origin.channel(NODES[0]).await).await;
+    assert_eq!(snapshot.len() % 512, 32, "etcdctl rejects any other length");
+    fs::write(&file, snapshot).unwrap();
+    let restored = restore(new.address(NODES[0]), &file);
+    assert!(restored.status.success(), "{restored:?}");
+    let copy = new.kv(NODES[0]).await;
+    let found = until("a read", || async { copy.clone().range(get("a")).await.ok() }).await;
+    assert_eq!(found.get_ref().kvs, kv.range(get("a")).await.unwrap().get_ref().kvs);
+    origin.shutdown().await;
+    new.shutdown().await;
 }
 
 #[tokio::test]
 async fn a_snapshot_needs_a_quorum_only_if_the_client_requires_a_leader() {
     let groups = vec![(1, NODES[..2].to_vec())];
-    let mut cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[])).await;
+    let mut cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await;
     let (channel, kv) = (cluster.channel(NODES[0]).await, cluster.kv(NODES[0]).await);
     until("a write", || async { kv.clone().put(put("a", "v")).await.ok() }).await;
     let before = download(&channel).await;

@@ -1,11 +1,11 @@
-//! etcd's interface of a cluster: any node serves, groups are chosen by key or by name, and what
+//! etcd's interface of a cluster: any node serves, groups are chosen by name, and what
 //! goes wrong is said in etcd's words.
 
 use crate::{
     protocols::on_both_protocols,
     support::{
-        Alone, Cluster, NODES, READ_TIMEOUT, REQUEST_TIMEOUT, ROUTED, connect, get, get_range,
-        group, pairs, put, refusal, until, with,
+        Alone, Cluster, NODES, READ_TIMEOUT, REQUEST_TIMEOUT, connect, get, get_range, group,
+        pairs, put, refusal, until, with,
     },
 };
 use roadstead::{
@@ -142,57 +142,16 @@ async fn clients_outlive_the_leader(protocol: Protocol) {
     cluster.shutdown().await;
 }
 
-/// Goal: keys find their group, requests over two are refused by name, and metadata overrides all
-/// of it.
-async fn groups_are_chosen_by_key_or_by_name(protocol: Protocol) {
+/// Goal: a request goes to the group that its metadata names, or else to the default group.
+async fn groups_are_chosen_by_name(protocol: Protocol) {
     let cluster = Cluster::of(protocol).await;
     let mut kv = cluster.kv(NODES[0]).await;
-    kv.put(put("/orders/1", "routed")).await.unwrap();
-    kv.put(put("other", "default")).await.unwrap();
-    kv.put(with("roadstead-group", "1", put("/orders/1", "by name"))).await.unwrap();
-    for (id, value) in [("3", "routed"), ("1", "by name")] {
-        let read = kv.range(with("roadstead-group", id, get("/orders/1"))).await.unwrap();
-        assert_eq!(pairs(read.get_ref())[0].1, value);
+    kv.put(put("key", "default")).await.unwrap();
+    kv.put(with("roadstead-group", "3", put("key", "by name"))).await.unwrap();
+    for (id, value) in [("1", "default"), ("3", "by name")] {
+        let read = kv.range(with("roadstead-group", id, get_range("\0", "\0"))).await.unwrap();
+        assert_eq!(pairs(read.get_ref()), [("key".to_owned(), value.to_owned())]);
     }
-    assert_eq!(
-        pairs(kv.range(get_range(ROUTED, "/orders0")).await.unwrap().get_ref()),
-        [("/orders/1".to_owned(), "routed".to_owned())]
-    );
-
-    let everything = || get_range("\0", "\0");
-    let spans = |first: &str, second: &str| {
-        format!(
-            "InvalidArgument roadstead: the request spans group 1 ({first}) and group 3 \
-             ({second}); send a separate request to each group, or select one group for the \
-             whole request with the gRPC metadata key roadstead-group"
-        )
-    };
-    assert_eq!(
-        refusal(kv.range(everything()).await),
-        spans("key \"\\x00\"", "keys from \"/orders/\"")
-    );
-    let all =
-        pb::DeleteRangeRequest { key: vec![0].into(), range_end: vec![0].into(), prev_kv: false };
-    assert_eq!(
-        refusal(kv.delete_range(all).await),
-        spans("key \"\\x00\"", "keys from \"/orders/\"")
-    );
-    let op = |request| pb::RequestOp { request: Some(request) };
-    let inner = pb::TxnRequest {
-        success: vec![op(pb::request_op::Request::RequestPut(put("/orders/2", "x")))],
-        ..Default::default()
-    };
-    let nested = pb::TxnRequest {
-        compare: vec![pb::Compare { key: "other".into(), ..Default::default() }],
-        failure: vec![op(pb::request_op::Request::RequestTxn(inner))],
-        ..Default::default()
-    };
-    assert_eq!(refusal(kv.txn(nested.clone()).await), spans("key \"other\"", "key \"/orders/2\""));
-    kv.txn(with("roadstead-group", "1", nested)).await.unwrap();
-    assert_eq!(
-        kv.range(with("roadstead-group", "1", everything())).await.unwrap().get_ref().count,
-        3
-    );
 
     let absent = "Unavailable roadstead: group 9 is neither on this node nor on a reachable \
                   peer; `roadstead group list` shows what is where";
@@ -479,7 +438,7 @@ on_both_protocols! {
     any_node_serves_reads_and_writes,
     a_lone_member_answers_serializable_reads_only,
     clients_outlive_the_leader,
-    groups_are_chosen_by_key_or_by_name,
+    groups_are_chosen_by_name,
     #[ignore = "long tier"]
     one_connection_carries_a_thousand_calls_at_once,
     maintenance_tells_how_things_are,

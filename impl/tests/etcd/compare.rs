@@ -216,7 +216,7 @@ async fn changing_members_answer_as_etcds() {
 
 #[tokio::test]
 #[ignore = "needs etcd"]
-async fn tls_users_and_routes_change_no_answer() {
+async fn tls_and_users_change_no_answer() {
     answers_are_those_of_etcd_in(Protocol::Raft, Layout::Guarded).await;
 }
 

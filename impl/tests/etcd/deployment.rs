@@ -1,7 +1,7 @@
 //! Our side of a comparison: how the nodes are set up, and which of them a client asks.
 
 use crate::{
-    support::{Alone, ROUTED, routes},
+    support::Alone,
     tenant_cluster::{Neighbour, TenantCluster},
 };
 use roadstead::{
@@ -30,8 +30,6 @@ use tokio::{
     task::JoinSet,
 };
 
-/// The group of the keys under [`ROUTED`].
-pub(crate) const ROUTED_GROUP: i32 = 3;
 /// The server name `NAME.db.test` selects a tenant. No test resolves it.
 pub(crate) const DOMAIN: &str = "db.test";
 
@@ -44,8 +42,8 @@ pub(crate) enum Layout {
     Follower,
     /// Each request goes to any of them.
     Changing,
-    /// The same with TLS and a route. Connections show root's certificate, which counts once users
-    /// are on, and where a request has no token.
+    /// The same with TLS. Connections show root's certificate, which counts once users are on,
+    /// and where a request has no token.
     Guarded,
     /// A tenant, through a node without its replica, while a neighbour writes the same keys.
     Tenant,
@@ -81,28 +79,19 @@ impl Deployment {
             return Self { running, addresses, _tunnels: tunnels, _certificates: None };
         }
         let certificates = (layout == Layout::Guarded).then(Certificates::new);
-        let (groups, etcd) = match layout {
-            Layout::Guarded => (vec![1, ROUTED_GROUP], routes(1, &[(ROUTED, ROUTED_GROUP)])),
-            _ => (vec![1], EtcdConfig::default()),
-        };
         let mut ids = protocols::nodes(protocol);
         let mut nodes = Nodes::new(ids.len());
         for id in &ids {
-            let group = |group: &i32| protocols::group(protocol, *group, "kv", &ids);
             let options = NodeOptions {
                 timers: Timers { request_timeout: DEADLINE, ..Timers::default() },
-                groups: groups.iter().map(group).collect(),
-                etcd: etcd.clone(),
+                groups: vec![protocols::group(protocol, 1, "kv", &ids)],
                 tls: certificates.as_ref().map(|it| it.of_node(*id)),
                 ..nodes.options(*id)
             };
             nodes.launch(options).await;
         }
-        let mut leaders = Vec::new();
-        for group in groups {
-            leaders.push(nodes.leader(group).await);
-        }
-        ids.sort_by_key(|id| leaders.contains(id));
+        let leader = nodes.leader(1).await;
+        ids.sort_by_key(|id| *id == leader);
         if layout == Layout::Follower {
             ids.truncate(1);
         }

@@ -3,7 +3,7 @@
 use crate::{
     fault_file,
     protocols::{self, on_both_protocols},
-    support::{Cluster, ROUTED, connect, get, group, pairs, put, refusal, routes, until, with},
+    support::{Cluster, connect, default_group, get, group, pairs, put, refusal, until, with},
     users::Client,
 };
 use roadstead::{
@@ -232,9 +232,6 @@ async fn calls_that_require_a_leader_end_without_one(protocol: Protocol) {
 /// Stops all nodes, and starts the first one again.
 async fn restart_alone(cluster: &mut Cluster) -> Channel {
     for id in cluster.ids() {
-        cluster.settled(id).await;
-    }
-    for id in cluster.ids() {
         cluster.stop_node(id).await;
     }
     cluster.start_node(NodeId(1)).await;
@@ -247,7 +244,7 @@ async fn calls_that_require_a_leader_wait_for_the_first_one_after_a_restart() {
     let channel = restart_alone(&mut cluster).await;
     let (mut kv, mut watches) = (KvClient::new(channel.clone()), WatchClient::new(channel));
     let (read, watching, ()) = tokio::join!(
-        kv.range(with("hasleader", "true", stale(ROUTED))),
+        kv.range(with("hasleader", "true", stale("key"))),
         watches.watch(with("hasleader", "true", open(watch("key")))),
         cluster.start_node(NodeId(2)),
     );
@@ -363,7 +360,7 @@ on_both_protocols! {
 
 #[tokio::test]
 async fn a_removed_member_sends_its_clients_on() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_one_group().await;
     let (leader, gone) = (cluster.leader(1).await, cluster.follower(1).await);
     let calls = waiting_calls(cluster.channel(gone).await, "false").await;
     let remove = pb::MemberRemoveRequest { id: gone.0.into() };
@@ -377,23 +374,23 @@ async fn a_removed_member_sends_its_clients_on() {
 }
 
 /// Goal: under one cluster id neither term nor revision goes back. Method: the default group gets
-/// ahead of a routed one in both; then all data is lost, and the same files found the cluster again.
+/// ahead of another one in both; then all data is lost, and the same files found the cluster again.
 #[tokio::test]
 async fn counters_go_back_only_with_another_cluster_id() {
-    async fn header(cluster: &Cluster, node: NodeId, key: &str) -> pb::ResponseHeader {
-        cluster.kv(node).await.put(put(key, "1")).await.unwrap().into_inner().header.unwrap()
+    async fn header(cluster: &Cluster, node: NodeId, group: &str) -> pb::ResponseHeader {
+        let request = with("roadstead-group", group, put("key", "1"));
+        cluster.kv(node).await.put(request).await.unwrap().into_inner().header.unwrap()
     }
     let groups = [1, 3].map(|id| (id, protocols::nodes(Protocol::Raft))).into();
-    let mut cluster =
-        Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[(ROUTED, 3)])).await;
-    let first = header(&cluster, NodeId(1), "key").await;
+    let mut cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await;
+    let first = header(&cluster, NodeId(1), "1").await;
     let (leader, next) = (cluster.leader(1).await, cluster.follower(1).await);
     cluster.node(leader).handle().lead(group(1), next).await.unwrap();
     for node in cluster.ids() {
-        let default = header(&cluster, node, "key").await;
+        let default = header(&cluster, node, "1").await;
         assert_eq!(default.cluster_id, first.cluster_id);
         assert!(default.raft_term > first.raft_term);
-        assert_ne!(header(&cluster, node, ROUTED).await.cluster_id, first.cluster_id);
+        assert_ne!(header(&cluster, node, "3").await.cluster_id, first.cluster_id);
     }
 
     for node in cluster.ids() {
@@ -403,7 +400,7 @@ async fn counters_go_back_only_with_another_cluster_id() {
     for node in cluster.ids() {
         cluster.start_node(node).await;
     }
-    let anew = header(&cluster, NodeId(1), "key").await;
+    let anew = header(&cluster, NodeId(1), "1").await;
     assert_eq!(anew.revision, first.revision);
     assert_ne!(anew.cluster_id, first.cluster_id);
     cluster.shutdown().await;

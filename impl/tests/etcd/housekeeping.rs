@@ -3,7 +3,7 @@
 
 use crate::{
     protocols::{self, on_both_protocols},
-    support::{Cluster, get, put, routes, until},
+    support::{Cluster, default_group, get, put, until},
 };
 use roadstead::{
     NodeId,
@@ -19,7 +19,7 @@ const MIB: u64 = 1 << 20;
 /// Group 1 on all nodes.
 async fn cluster(protocol: Protocol, history: Option<Duration>) -> Cluster {
     let (groups, etcd) =
-        (vec![(1, protocols::nodes(protocol))], EtcdConfig { history, ..routes(1, &[]) });
+        (vec![(1, protocols::nodes(protocol))], EtcdConfig { history, ..default_group(1) });
     let cluster = Cluster::laid_out(protocol, DEADLINE, groups, etcd).await;
     cluster.leader(1).await;
     cluster
@@ -59,7 +59,7 @@ async fn history_is_compacted_while_leaders_change() {
 #[tokio::test]
 async fn history_is_compacted_while_the_node_restarts() {
     let (node, kept) = (NodeId(1), Duration::from_secs(2));
-    let etcd = EtcdConfig { history: Some(kept), ..routes(1, &[]) };
+    let etcd = EtcdConfig { history: Some(kept), ..default_group(1) };
     let mut cluster =
         Cluster::laid_out(Protocol::Raft, DEADLINE, vec![(1, vec![node])], etcd).await;
     let begun = Instant::now();

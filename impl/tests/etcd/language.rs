@@ -32,16 +32,6 @@ impl Sent {
         }
     }
 
-    /// Whether it has no key, or an empty one.
-    pub(crate) fn lacks_key(&self) -> bool {
-        let (mut has_any, mut has_empty) = (false, false);
-        self.clone().visit_keys(&mut |key, _| {
-            has_any = true;
-            has_empty |= key.is_empty();
-        });
-        has_empty || !has_any
-    }
-
     /// Puts a prefix before all keys, as the namespaces of etcd's clients do. An empty key stays
     /// the mistake that it is.
     pub(crate) fn move_under(&mut self, prefix: &str) {

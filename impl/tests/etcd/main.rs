@@ -11,6 +11,7 @@ mod deployment;
 #[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
 mod fault_file;
 mod gateway;
+mod groups;
 mod health;
 mod housekeeping;
 mod language;
@@ -29,8 +30,6 @@ mod range_stream;
 mod recorded;
 mod removed;
 mod round_trip;
-mod route_changes;
-mod routed;
 mod router;
 #[path = "../../crates/kv/tests/kv/script.rs"]
 #[allow(dead_code, unused_macros, unused_imports, reason = "here only requests are parsed")]

@@ -1,6 +1,6 @@
 //! The member list can be followed, and etcd's recipes change it.
 
-use crate::support::{Alone, Cluster, ROUTED, connect, get, pairs, put, until};
+use crate::support::{Alone, Cluster, connect, get, pairs, put, until};
 use roadstead::{Launcher, NodeId, config::Protocol, node::NodeOptions, tls::TlsOptions};
 use roadstead_harness::{admin, cluster as processes};
 use roadstead_net::tls::authority::Authority;
@@ -81,18 +81,13 @@ fn a_node_lists_itself_where_its_file_or_an_operator_says() {
 /// etcd's recipe for a lost disk, without a pause between the steps, and through two members.
 #[tokio::test]
 async fn a_member_is_removed_wiped_and_added_again() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::with_one_group().await;
     let (leader, lost) = (cluster.leader(1).await, cluster.follower(1).await);
     let follower = NodeId(6 - leader.0 - lost.0);
-    let keys = ["kept".to_owned(), format!("{ROUTED}kept")];
-    for key in &keys {
-        cluster.kv(lost).await.put(put(key, "yes")).await.unwrap();
-    }
+    cluster.kv(lost).await.put(put("kept", "yes")).await.unwrap();
     cluster.stop_node(lost).await;
     fs::remove_dir_all(cluster.data(lost)).unwrap();
-    for group in [1, 3] {
-        cluster.leader(group).await;
-    }
+    cluster.leader(1).await;
 
     remove(&mut Members::new(cluster.channel(leader).await), lost.0.into()).await;
     let mut members = Members::new(cluster.channel(follower).await);
@@ -102,10 +97,8 @@ async fn a_member_is_removed_wiped_and_added_again() {
     cluster.launch(options).await;
 
     let kv = cluster.kv(lost).await;
-    for key in keys {
-        let read = until("the key", || async { kv.clone().range(get(&key)).await.ok() }).await;
-        assert_eq!(pairs(read.get_ref()), [(key, "yes".to_owned())]);
-    }
+    let read = until("the key", || async { kv.clone().range(get("kept")).await.ok() }).await;
+    assert_eq!(pairs(read.get_ref()), [("kept".to_owned(), "yes".to_owned())]);
     let peers = cluster.node(follower).status().await.unwrap().peers;
     assert_eq!(Vec::from_iter(peers.iter().map(|peer| peer.id)), [leader.0, 4]);
     cluster.shutdown().await;
@@ -115,7 +108,7 @@ async fn a_member_is_removed_wiped_and_added_again() {
 /// member that is removed while it runs keeps its id.
 #[tokio::test]
 async fn no_change_fails_on_its_own_effect_or_on_that_of_the_one_before() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_one_group().await;
     let (leader, moved) = (cluster.leader(1).await, cluster.follower(1).await);
     let mut one = Members::new(cluster.channel(leader).await);
     let mut other = Members::new(connect(cluster.address(NodeId(6 - leader.0 - moved.0))).await);

@@ -1,7 +1,7 @@
 //! What etcd refuses since 3.5.16, or never did and should: no comparison with it can show these.
 
 use crate::{
-    support::{Alone, Cluster, NODES, ROUTED, group, refusal, until},
+    support::{Alone, Cluster, NODES, group, refusal, until},
     users::{Client, DENIED, HASHED, INVALID, NOBODY, PASSWORD},
 };
 use roadstead::{
@@ -76,15 +76,13 @@ async fn users_may_do_what_the_newest_etcd_lets_them() {
     let (ann, guest) = (nobody.login("ann").await, nobody.login("guest").await);
     ann.grant(7, 600).await.unwrap();
     guest.renew(7).await.expect("it has no keys yet");
-    for key in [ROUTED, "/one"] {
-        ann.put_with(key, 7).await.unwrap();
-        until("this member to have the key", || async { guest.renew(7).await.err() }).await;
-        assert_eq!(refusal(guest.renew(7).await), DENIED, "{key}");
-        let list = |by: &Client| by.request(pb::LeaseLeasesRequest {});
-        assert_eq!(refusal(guest.leases().lease_leases(list(&guest)).await), DENIED, "{key}");
-        assert_eq!(ann.renew(7).await.unwrap(), 600);
-        ann.leases().lease_leases(list(&ann)).await.unwrap();
-    }
+    ann.put_with("/one", 7).await.unwrap();
+    until("this member to have the key", || async { guest.renew(7).await.err() }).await;
+    assert_eq!(refusal(guest.renew(7).await), DENIED);
+    let list = |by: &Client| by.request(pb::LeaseLeasesRequest {});
+    assert_eq!(refusal(guest.leases().lease_leases(list(&guest)).await), DENIED);
+    assert_eq!(ann.renew(7).await.unwrap(), 600);
+    ann.leases().lease_leases(list(&ann)).await.unwrap();
 
     let compact = pb::CompactionRequest { revision: 2, physical: false };
     assert_eq!(refusal(ann.kv().compact(ann.request(compact)).await), DENIED);
@@ -127,9 +125,9 @@ async fn users_may_do_what_the_newest_etcd_lets_them() {
 #[tokio::test]
 async fn streams_end_with_their_permission_and_their_user() {
     let cluster = Cluster::start().await;
-    let root = Client::at(&cluster, cluster.follower(3).await).await.turn_users_on().await;
+    let root = Client::at(&cluster, cluster.follower(1).await).await.turn_users_on().await;
     let ann = root.login("ann").await;
-    let (mut watch, mut roots) = (ann.watch(ROUTED).await, root.watch(ROUTED).await);
+    let (mut watch, mut roots) = (ann.watch("/one").await, root.watch("/one").await);
     ann.put("/election/1").await.unwrap();
     let observe = ann.request(LeaderRequest { name: "/election".into() });
     let mut elections = ElectionClient::new(ann.channel.clone());
@@ -137,7 +135,7 @@ async fn streams_end_with_their_permission_and_their_user() {
     next(&mut leaders).await.unwrap();
 
     root.add_user("bob").await.unwrap();
-    root.put(ROUTED).await.unwrap();
+    root.put("/one").await.unwrap();
     assert_eq!(next(&mut watch).await.unwrap().events.len(), 1, "other changes leave it alone");
     let revoke = pb::AuthUserRevokeRoleRequest { name: "ann".into(), role: "ann".into() };
     root.auth().user_revoke_role(root.request(revoke)).await.unwrap();
@@ -147,9 +145,9 @@ async fn streams_end_with_their_permission_and_their_user() {
 
     let grant = pb::AuthUserGrantRoleRequest { user: "ann".into(), role: "ann".into() };
     root.auth().user_grant_role(root.request(grant)).await.unwrap();
-    let mut watch = ann.watch(ROUTED).await;
+    let mut watch = ann.watch("/one").await;
     root.delete_user("ann").await.unwrap();
-    root.put(ROUTED).await.unwrap();
+    root.put("/one").await.unwrap();
     assert_eq!(refusal(next(&mut watch).await), "Unavailable etcdserver: invalid auth token");
     assert_eq!(refusal(ann.renew(7).await), INVALID);
     let mut seen = 0;
@@ -167,9 +165,7 @@ async fn a_member_that_missed_the_users_shows_nothing_written_after_them() {
     let mut cluster = Cluster::start().await;
     let late = cluster.follower(1).await;
     let others = Vec::from_iter(NODES.into_iter().filter(|node| *node != late));
-    cluster.etcd.routes.clear();
     cluster.stop_node(late).await;
-    cluster.leader(3).await;
     let root = Client::at(&cluster, others[0]).await.turn_users_on().await;
     root.put("secret").await.unwrap();
     for node in &others {

@@ -1,7 +1,7 @@
 //! A node serves groups that it has no member of, through its peers.
 
 use crate::{
-    support::{Cluster, NODES, REQUEST_TIMEOUT, get, group, refusal, routes, until},
+    support::{Cluster, NODES, default_group, get, group, refusal, until},
     users::{Client, DENIED, NOBODY},
 };
 use roadstead::{NodeId, config::Protocol};
@@ -16,7 +16,6 @@ use roadstead_spec::{
     Index,
     raft::{Goal, NodeSet},
 };
-use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Streaming};
 
@@ -24,10 +23,10 @@ const ONE: NodeId = NODES[0];
 const TWO: NodeId = NODES[1];
 const THREE: NodeId = NODES[2];
 
-/// Group 1 is the default group, and has no key under `/b/`: those are in group 2.
-async fn start(timeout: Duration, groups: &[(i32, &[NodeId])]) -> Cluster {
+/// Group 1 is the default group.
+async fn start(groups: &[(i32, &[NodeId])]) -> Cluster {
     let groups = groups.iter().map(|(id, members)| (*id, members.to_vec())).collect();
-    Cluster::laid_out(Protocol::Raft, timeout, groups, routes(1, &[("/b/", 2)])).await
+    Cluster::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await
 }
 
 pub(crate) async fn next_key(watch: &mut Streaming<pb::WatchResponse>) -> bytes::Bytes {
@@ -37,10 +36,10 @@ pub(crate) async fn next_key(watch: &mut Streaming<pb::WatchResponse>) -> bytes:
 
 #[tokio::test]
 async fn a_node_without_members_serves_keys_watches_leases_and_locks() {
-    let cluster = start(DEADLINE, &[(1, &[TWO, THREE]), (2, &[THREE]), (9, &[TWO, THREE])]).await;
+    let cluster = start(&[(1, &[TWO, THREE]), (9, &[TWO, THREE])]).await;
     let client = Client::at(&cluster, ONE).await;
     let named = Client { group: Some("9"), ..client.clone() };
-    for (client, key) in [(&client, "a"), (&client, "/b/a"), (&named, "c")] {
+    for (client, key) in [(&client, "a"), (&named, "c")] {
         until("a write", || async { client.put("first").await.ok() }).await;
         let mut watch = client.watch(key).await;
         client.grant(0, 600).await.unwrap();
@@ -79,43 +78,28 @@ async fn a_node_without_members_serves_keys_watches_leases_and_locks() {
 
 #[tokio::test]
 async fn the_member_checks_the_client_and_not_the_node_that_passes_it_on() {
-    let cluster = start(DEADLINE, &[(1, &[TWO]), (2, &[THREE])]).await;
-    let nobody = Client::at(&cluster, ONE).await;
-    until("a write", || async { nobody.put("/b/x").await.ok() }).await;
-    let mut unchecked = nobody.watch("/b/x").await;
-    let root = nobody.turn_users_on().await;
-    let ann = nobody.login("ann").await;
-    for key in ["/a", "/b/x"] {
-        assert_eq!(refusal(nobody.put(key).await), NOBODY);
-        assert_eq!(refusal(nobody.kv().range(get(key)).await), NOBODY);
-        ann.put(key).await.unwrap();
+    let cluster = start(&[(1, &[TWO]), (2, &[THREE])]).await;
+    for group in [None, Some("2")] {
+        let nobody = Client { group, ..Client::at(&cluster, ONE).await };
+        until("a write", || async { nobody.put("/a").await.ok() }).await;
+        let mut unchecked = nobody.watch("/a").await;
+        let root = nobody.turn_users_on().await;
+        let ann = nobody.login("ann").await;
+        assert_eq!(refusal(nobody.put("/a").await), NOBODY);
+        assert_eq!(refusal(nobody.kv().range(nobody.request(get("/a"))).await), NOBODY);
+        ann.put("/a").await.unwrap();
+        assert_eq!(refusal(ann.put("secret").await), DENIED);
+        root.put("secret").await.unwrap();
+        assert_eq!(refusal(ann.kv().range(ann.request(get("secret"))).await), DENIED);
+        let ended = timeout(DEADLINE, unchecked.message()).await.unwrap().unwrap().unwrap();
+        assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
     }
-    assert_eq!(refusal(ann.put("secret").await), DENIED);
-    root.put("secret").await.unwrap();
-    assert_eq!(refusal(ann.kv().range(ann.request(get("secret"))).await), DENIED);
-    let ended = timeout(DEADLINE, unchecked.message()).await.unwrap().unwrap().unwrap();
-    assert!(ended.canceled && ended.events.is_empty(), "{ended:?}");
-    cluster.shutdown().await;
-}
-
-/// Method: the default group, which has the users, is nowhere; so group 2 cannot get them.
-#[tokio::test]
-async fn a_group_that_waits_for_its_users_is_closed_through_other_nodes_too() {
-    let cluster = start(REQUEST_TIMEOUT, &[(2, &[THREE])]).await;
-    until("a leader", || async { cluster.node(THREE).handle().group(group(2)).await?.leader })
-        .await;
-    let client = Client::at(&cluster, ONE).await;
-    // Node 1 asks again until the deadline, and may not hear the last answer in time.
-    let refused = until("an answer of node 3", || async {
-        Some(refusal(client.put("/b/x").await)).filter(|it| !it.contains("timed out"))
-    });
-    assert_eq!(refused.await, "Unavailable etcdserver: no leader");
     cluster.shutdown().await;
 }
 
 #[tokio::test]
 async fn a_client_goes_on_at_its_node_while_the_group_moves_away_and_back() {
-    let cluster = start(DEADLINE, &[(1, &[ONE]), (2, &[ONE])]).await;
+    let cluster = start(&[(1, &[ONE])]).await;
     let client = Client::at(&cluster, ONE).await;
     until("a write", || async { client.put("a").await.ok() }).await;
     for (from, to) in [(ONE, TWO), (TWO, ONE)] {

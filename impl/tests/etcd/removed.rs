@@ -49,7 +49,7 @@ async fn remove(cluster: &Cluster, node: NodeId) {
 
 #[tokio::test]
 async fn a_removed_node_is_no_ready_endpoint_until_it_is_added_again() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_one_group().await;
     let gone = cluster.follower(1).await;
     let mut idle = dial(&cluster, gone).await;
     assert_eq!(next_frame(&mut idle).await, Some(SETTINGS));
@@ -95,7 +95,7 @@ async fn a_node_that_has_missed_its_removal_ends_its_watches() {
 #[tokio::test]
 #[ignore = "needs etcdctl"]
 async fn etcdctl_writes_although_an_endpoint_was_removed() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_one_group().await;
     remove(&cluster, cluster.follower(1).await).await;
     let endpoints = NODES.map(|it| cluster.url(it)).join(",");
     for _ in 0..30 {

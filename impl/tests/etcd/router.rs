@@ -4,7 +4,7 @@ use crate::{
     protocols,
     proxy::next_key,
     range_stream::merged,
-    support::{Alone, Cluster, NODES, connect, get, get_range, group, put, routes, until},
+    support::{Alone, Cluster, NODES, connect, default_group, get, get_range, group, put, until},
     users::Client,
     valve::Valve,
 };
@@ -14,10 +14,7 @@ use roadstead::{
 };
 use roadstead_harness::embedded::{DEADLINE, Nodes};
 use roadstead_proto::{
-    etcdserverpb::{
-        self as pb, maintenance_client::MaintenanceClient, watch_client::WatchClient,
-        watch_request::RequestUnion,
-    },
+    etcdserverpb::{self as pb, watch_client::WatchClient, watch_request::RequestUnion},
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
 use std::{
@@ -38,7 +35,7 @@ const THREE: NodeId = NODES[2];
 async fn start(nodes: &mut Nodes, id: NodeId, redirects: &[(NodeId, SocketAddr)]) {
     let mut options = nodes.options(id);
     options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
-    options.etcd = routes(1, &[]);
+    options.etcd = default_group(1);
     options.groups.extend((id == ONE).then(|| GroupOptions::raft(group(1), "kv", &[ONE])));
     options.peers.extend(redirects.iter().map(|(peer, address)| (*peer, address.to_string())));
     nodes.launch(options).await;
@@ -285,7 +282,7 @@ async fn a_watch_obeys_the_newest_users_when_its_node_gets_a_replica() {
 #[tokio::test]
 async fn a_proxied_watch_keeps_up_with_compaction() {
     let groups = vec![(1, vec![TWO])];
-    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, routes(1, &[])).await;
+    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await;
     let mut kv = cluster.kv(TWO).await;
     let mut watch = Client::at(&cluster, ONE).await.watch("a").await;
     for round in 0..20 {
@@ -311,7 +308,7 @@ async fn with_proxy() -> (Nodes, NodeId) {
     for id in &ids {
         let mut options = nodes.options(*id);
         options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
-        options.etcd = routes(1, &[]);
+        options.etcd = default_group(1);
         if id != proxy {
             options.groups.push(protocols::group(Protocol::Pbft, 1, "kv", members));
         }
@@ -365,49 +362,6 @@ async fn a_proxied_watch_receives_events_without_polling() {
     let watched = commit().await - before;
     assert!(2 * watched < 3 * unwatched, "{watched} entries with the watch, {unwatched} without");
     nodes.shutdown().await;
-}
-
-/// Background tasks query groups too, so each step counts with its cheapest round.
-#[tokio::test]
-async fn leases_logins_and_status_do_not_query_every_routed_group() {
-    const GROUPS: i32 = 40;
-    let prefixes = Vec::from_iter((2..=GROUPS).map(|id| (format!("/{id}/"), id)));
-    let etcd = routes(1, &Vec::from_iter(prefixes.iter().map(|(it, id)| (it.as_str(), *id))));
-    let groups = (1..=GROUPS).map(|id| (id, vec![ONE])).collect();
-    let cluster = Cluster::laid_out(Protocol::Raft, DEADLINE, groups, etcd).await;
-    let root = Client::at(&cluster, ONE).await.turn_users_on().await;
-    let queries = async || cluster.node(ONE).handle().observe().await.unwrap().counters.queries;
-    for node in [ONE, TWO] {
-        let root = root.moved(&cluster, node).await;
-        let mut fewest = [u64::MAX; 6];
-        for round in 0.. {
-            for (step, fewest) in fewest.iter_mut().enumerate() {
-                let before = queries().await;
-                match step {
-                    0 => drop(root.login("root").await),
-                    1 => root.grant(7, 600).await.unwrap(),
-                    2 => root.put_with("/2/a", 7).await.unwrap(),
-                    3 => assert_eq!(root.renew(7).await.unwrap(), 600),
-                    4 => {
-                        let revoke = root.request(pb::LeaseRevokeRequest { id: 7 });
-                        root.leases().lease_revoke(revoke).await.unwrap();
-                        let read = root.kv().range(root.request(get("/2/a"))).await.unwrap();
-                        assert_eq!(read.into_inner().count, 0);
-                    }
-                    _ => {
-                        let mut maintenance = MaintenanceClient::new(root.channel.clone());
-                        maintenance.status(root.request(pb::StatusRequest {})).await.unwrap();
-                    }
-                }
-                *fewest = (queries().await - before).min(*fewest);
-            }
-            if fewest.iter().all(|it| *it < prefixes.len() as u64) {
-                break;
-            }
-            assert!(round < 100, "queries of each step through node {node}: {fewest:?}");
-        }
-    }
-    cluster.shutdown().await;
 }
 
 /// Through the JSON gateway, since a gRPC client would enforce the deadline itself.

@@ -5,9 +5,8 @@ mod reference;
 pub(crate) use reference::Etcd;
 
 use crate::{
-    deployment::ROUTED_GROUP,
     language::Sent,
-    support::{ROUTED, connect, get, until},
+    support::{connect, get, until},
 };
 use roadstead::service::kv::{ROOT, prefix_end};
 use roadstead_proto::{
@@ -21,8 +20,9 @@ use roadstead_proto::{
 use std::net::SocketAddr;
 use tonic::{Request, Status, metadata::MetadataMap, transport::Channel};
 
-/// May read and write the keys under [`ROUTED`].
+/// May read and write the keys under [`PREFIX`].
 const USER: &str = "ann";
+const PREFIX: &str = "/orders/";
 const PASSWORD: &str = "secret";
 
 /// A client of the members of one of them.
@@ -30,7 +30,7 @@ pub(crate) struct Server {
     members: Vec<Channel>,
     /// The member that has acknowledged the last request. It shows all that has happened.
     last: Option<usize>,
-    /// With them all keys are moved under [`ROUTED`].
+    /// With them all keys are moved under [`PREFIX`].
     tokens: Option<Tokens>,
     /// How far the server's revisions are ahead of the script's.
     pub(crate) shift: i64,
@@ -62,8 +62,8 @@ impl Server {
             auth.role_add(pb::AuthRoleAddRequest { name }).await.unwrap();
             auth.user_grant_role(pb::AuthUserGrantRoleRequest { user, role }).await.unwrap();
         }
-        let range_end = prefix_end(ROUTED.as_bytes());
-        let perm = Permission { perm_type: Type::Readwrite as i32, key: ROUTED.into(), range_end };
+        let range_end = prefix_end(PREFIX.as_bytes());
+        let perm = Permission { perm_type: Type::Readwrite as i32, key: PREFIX.into(), range_end };
         let grant = pb::AuthRoleGrantPermissionRequest { name: USER.to_owned(), perm: Some(perm) };
         auth.role_grant_permission(grant).await.unwrap();
         auth.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
@@ -105,7 +105,7 @@ impl Server {
 
     /// A linearizable read.
     async fn catch_up(&self, member: usize) -> Result<(), Status> {
-        let read = get(&format!("{ROUTED}nothing"));
+        let read = get(&format!("{PREFIX}nothing"));
         let metadata = self.metadata(&Sent::Range(read.clone()));
         KvClient::new(self.members[member].clone()).range(with(metadata, read)).await.map(drop)
     }
@@ -116,25 +116,17 @@ impl Server {
         let needs_root = matches!(request, Sent::Compact(_) | Sent::HashKv(_));
         let token = if needs_root { &tokens.root } else { &tokens.user };
         metadata.insert("token", token.parse().unwrap());
-        // No route leads these to the group of the keys. Leases belong to the default group.
-        if request.lacks_key() && !matches!(request, Sent::Grant(_) | Sent::Revoke(_)) {
-            metadata.insert("roadstead-group", ROUTED_GROUP.into());
-        }
         metadata
     }
 
     async fn try_ask(&mut self, member: usize, mut request: Sent) -> Result<String, Status> {
-        let is_routed = self.tokens.is_some();
-        if is_routed {
-            request.move_under(ROUTED);
+        if self.tokens.is_some() {
+            request.move_under(PREFIX);
         }
         let (channel, shift) = (self.members[member].clone(), self.shift);
         let metadata = self.metadata(&request);
         let mut kv = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
-        // With a route, the revision of an answer about leases is that of another group.
-        let of_lease = |it| header(it, shift).filter(|_| !is_routed);
-        // With a route, another group than that of the keys acknowledges leases.
-        let shows_all = !(is_routed && matches!(request, Sent::Grant(_) | Sent::Revoke(_)));
+        let of_lease = |it| header(it, shift);
         let (header, text) = match request {
             Sent::Range(request) => {
                 let answer = range(kv.range(with(metadata, request)).await?.into_inner(), shift);
@@ -172,7 +164,7 @@ impl Server {
                 (None, format!("{:?}", of_lease(answer?.into_inner().header)))
             }
         };
-        self.last = shows_all.then_some(member);
+        self.last = Some(member);
         self.newest = self.newest.max(header.map_or(0, |header| header.revision));
         Ok(text)
     }

@@ -2,7 +2,7 @@
 
 use roadstead::{
     GroupId, NodeId,
-    config::{EtcdConfig, Protocol, Route, Timers},
+    config::{EtcdConfig, Protocol, Timers},
     node::{GroupOptions, NodeOptions},
 };
 use roadstead_harness::{
@@ -12,7 +12,6 @@ use roadstead_harness::{
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient};
 use std::{
     net::SocketAddr,
-    num::NonZero,
     ops::{Deref, DerefMut},
     time::Duration,
 };
@@ -30,32 +29,21 @@ pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// Those of a Raft cluster.
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-/// Keys under this prefix belong to group 3, all others to group 1.
-pub(crate) const ROUTED: &str = "/orders/";
-
 pub(crate) fn group(id: i32) -> GroupId {
     GroupId::new(id).unwrap()
 }
 
-/// A default group, and prefixes with their groups.
-pub(crate) fn routes(default: i32, routes: &[(&str, i32)]) -> EtcdConfig {
-    let route =
-        |(prefix, id): &(&str, i32)| Route { prefix: (*prefix).to_owned(), group: group(*id) };
-    let routes = routes.iter().map(route).collect();
-    EtcdConfig { default_group: Some(group(default)), routes, ..EtcdConfig::default() }
+pub(crate) fn default_group(id: i32) -> EtcdConfig {
+    EtcdConfig { default_group: Some(group(id)), ..EtcdConfig::default() }
 }
 
 pub(crate) struct Cluster {
     protocol: Protocol,
     timers: Timers,
     nodes: Nodes,
-    /// The groups, each with its members, and the routes of the nodes that start from now on.
+    /// The groups, each with its members, and the settings of the nodes that start from now on.
     pub(crate) groups: Vec<(i32, Vec<NodeId>)>,
     pub(crate) etcd: EtcdConfig,
-    /// Their `abandon_keys`.
-    pub(crate) abandoned: Option<(i32, &'static str)>,
-    /// The rate of copies to new members, for the nodes that start from now on.
-    pub(crate) copy_rate: Option<NonZero<u64>>,
 }
 
 impl Cluster {
@@ -73,15 +61,22 @@ impl Cluster {
     /// The same with nodes that let a request wait for so long.
     pub(crate) async fn with(protocol: Protocol, request_timeout: Duration) -> Self {
         let groups = [1, 3].map(|id| (id, protocols::nodes(protocol))).into();
-        let cluster =
-            Self::laid_out(protocol, request_timeout, groups, routes(1, &[(ROUTED, 3)])).await;
+        let cluster = Self::laid_out(protocol, request_timeout, groups, default_group(1)).await;
         for id in [1, 3] {
             cluster.leader(id).await;
         }
         cluster
     }
 
-    /// Nodes with any groups and routes. Nothing is waited for.
+    /// Three nodes with group 1 only, so that a node that leaves it has left the cluster.
+    pub(crate) async fn with_one_group() -> Self {
+        let groups = vec![(1, NODES.into())];
+        let cluster = Self::laid_out(Protocol::Raft, DEADLINE, groups, default_group(1)).await;
+        cluster.leader(1).await;
+        cluster
+    }
+
+    /// Nodes with any groups. Nothing is waited for.
     pub(crate) async fn laid_out(
         protocol: Protocol,
         request_timeout: Duration,
@@ -112,7 +107,7 @@ impl Cluster {
             ..Timers::fast()
         };
         let nodes = Nodes::new(protocols::nodes(protocol).len());
-        Self { protocol, timers, nodes, groups, etcd, abandoned: None, copy_rate: None }
+        Self { protocol, timers, nodes, groups, etcd }
     }
 
     /// A group of all nodes.
@@ -130,32 +125,7 @@ impl Cluster {
             etcd: self.etcd.clone(),
             ..self.options(id)
         };
-        let (abandoned, copy_rate) = (self.abandoned, self.copy_rate);
-        self.launch_with(options, |mut builder| {
-            if let Some((id, prefix)) = abandoned {
-                builder = builder.abandon_keys(group(id), prefix);
-            }
-            if let Some(rate) = copy_rate {
-                builder = builder.copy_bytes_per_second(rate);
-            }
-            builder
-        })
-        .await;
-    }
-
-    /// Restarts these nodes with other routes, one after the other.
-    pub(crate) async fn roll_out(&mut self, nodes: &[NodeId], etcd: EtcdConfig) {
-        self.etcd = etcd;
-        for node in nodes {
-            self.stop_node(*node).await;
-            self.start_node(*node).await;
-        }
-    }
-
-    /// Waits until a node has no alarm, so that it serves all keys.
-    pub(crate) async fn settled(&self, id: NodeId) {
-        let node = self.node(id).handle();
-        until("no alarm", || async { node.alarms().await.is_empty().then_some(()) }).await;
+        self.launch(options).await;
     }
 
     pub(crate) fn url(&self, id: NodeId) -> String {

@@ -91,20 +91,20 @@ impl Client {
     /// Returns root.
     pub(crate) async fn turn_users_on(&self) -> Self {
         let mut auth = self.auth();
-        auth.role_add(pb::AuthRoleAddRequest { name: "ann".into() }).await.unwrap();
+        auth.role_add(self.request(pb::AuthRoleAddRequest { name: "ann".into() })).await.unwrap();
         let perm = Permission {
             perm_type: Type::Readwrite.into(),
             key: "/".into(),
             range_end: "0".into(),
         };
         let grant = pb::AuthRoleGrantPermissionRequest { name: "ann".into(), perm: Some(perm) };
-        auth.role_grant_permission(grant).await.unwrap();
+        auth.role_grant_permission(self.request(grant)).await.unwrap();
         for name in ["root", "ann"] {
             self.add_user(name).await.unwrap();
             let grant = pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() };
-            auth.user_grant_role(grant).await.unwrap();
+            auth.user_grant_role(self.request(grant)).await.unwrap();
         }
-        auth.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
+        auth.auth_enable(self.request(pb::AuthEnableRequest {})).await.unwrap();
         self.login("root").await
     }
 

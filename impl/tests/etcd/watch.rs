@@ -3,7 +3,7 @@
 use crate::{
     protocols::on_both_protocols,
     recorded,
-    support::{Alone, Cluster, ROUTED, connect, put, refusal, with},
+    support::{Alone, Cluster, connect, put, refusal, with},
 };
 use roadstead::config::{EtcdConfig, Protocol};
 use roadstead_proto::{
@@ -405,22 +405,7 @@ async fn thousands_of_watches_are_created_at_once(protocol: Protocol) {
     ours.shutdown().await;
 }
 
-async fn a_watch_follows_its_route_and_spans_no_groups(protocol: Protocol) {
-    let cluster = Cluster::of(protocol).await;
-    let channel = cluster.channel(cluster.follower(3).await).await;
-    let mut session = Session::open(channel, watch(ROUTED, "/orders0")).await;
-    session.send(RequestUnion::CreateRequest(watch("\0", "\0"))).await;
-    let refused = session.next().await;
-    let names = |group| refused.cancel_reason.contains(group);
-    assert!(refused.canceled && names("group 1") && names("group 3"), "{refused:?}");
-    let key = format!("{ROUTED}7");
-    session.kv.put(put(&key, "paid")).await.unwrap();
-    assert_eq!(session.next().await.events[0].kv.as_ref().unwrap().key, key);
-    cluster.shutdown().await;
-}
-
 on_both_protocols! {
-    a_watch_follows_its_route_and_spans_no_groups,
     #[ignore = "step slow-tests"]
     watches_see_each_change_once_and_in_order,
     sessions_are_those_with_etcd,

@@ -493,13 +493,13 @@ fn a_ticket_is_sent_again_after_an_unknown_outcome() {
     assert!(cluster.does("kv get key --json").contains("\"version\":1"));
 }
 
-/// Through a follower, in all routed groups. `conformance/programs` compares the refusals with etcd's.
+/// Through a follower. `conformance/programs` compares the refusals with etcd's.
 #[test]
 fn clients_of_etcd_add_promote_and_remove_members() {
-    let routes = "[etcd]\ndefault_group = 1\n[[route]]\nprefix = \"a\"\ngroup = 2";
-    let mut cluster = Cluster::start(&[1, 2], routes);
+    let etcd = "[etcd]\ndefault_group = 1";
+    let mut cluster = Cluster::start(&[1, 2], etcd);
     let follower = cluster.follower(1);
-    let (asked, id) = (cluster.endpoint(follower).to_owned(), cluster.add_node(routes));
+    let (asked, id) = (cluster.endpoint(follower).to_owned(), cluster.add_node(etcd));
     let call =
         |verb, body| admin::send(&asked, "POST", &format!("/v3/cluster/member/{verb}"), &body);
     let new =
@@ -508,18 +508,14 @@ fn clients_of_etcd_add_promote_and_remove_members() {
     assert!(call("promote", json!({ "ID": 4 })).unwrap_err().to_string().contains("in sync"));
     cluster.node(id).start();
     until("the promotion", || call("promote", json!({ "ID": 4 })).ok());
-    for group in [1, 2] {
-        assert!(
-            cluster.shows(&format!("group members {group} --wait")).ends_with(": 1, 2, 3, 4\n")
-        );
-    }
+    assert!(cluster.shows("group members 1 --wait").ends_with(": 1, 2, 3, 4\n"));
     cluster.wait_until_level(); // the follower judges by its own log
     call("remove", json!({ "ID": follower })).unwrap();
-    until("it to leave both groups", || {
-        let has_left =
-            [1, 2].into_iter().all(|group| cluster.node(follower).group(group).is_none());
-        (has_left && cluster.deletions(follower) >= 2).then_some(())
+    until("it to leave the group", || {
+        let has_left = cluster.node(follower).group(1).is_none();
+        (has_left && cluster.deletions(follower) >= 1).then_some(())
     });
+    assert_eq!(cluster.node(follower).group(2).unwrap()["members"], json!([1, 2, 3]));
 }
 
 /// It must not lead an empty group of one beside the real one. Without it the other has no quorum.

@@ -18,8 +18,7 @@ use tonic::{
 const NEAR: u32 = 1;
 const FAR: u32 = 2;
 
-const ROUTES: &str = "[[group]]\nid = 3\nmembers = [1, 2]\nconsensus_protocol = \"raft\"\n\
-    [[route]]\nprefix = \"/orders/\"\ngroup = 3";
+const OTHER_GROUP: &str = "[[group]]\nid = 3\nmembers = [1, 2]\nconsensus_protocol = \"raft\"";
 
 /// Calls that show or change something, and need no arguments but these.
 const ARGUMENTS: &str = r#"{"key": "YQ==", "name": "YQ==", "TTL": 60}"#;
@@ -46,8 +45,8 @@ const CALLS: [&str; 19] = [
 ];
 
 #[tokio::test]
-async fn a_tenant_is_a_whole_etcd_beside_routed_groups() {
-    let fixture = Fixture::with(2, ROUTES);
+async fn a_tenant_is_a_whole_etcd_beside_other_groups() {
+    let fixture = Fixture::with(2, OTHER_GROUP);
     let [a, b] = ["a", "b"].map(|name| fixture.create(name, "--members 1 --quota 1MiB"));
     an_error_has_no_body(&a).await;
     keys_and_sizes_are_its_own(&fixture, &a, &b).await;

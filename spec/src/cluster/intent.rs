@@ -81,6 +81,22 @@ pub struct Settings {
     /// The [cluster version](crate::version), once it has risen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Release>,
+    /// See [`Mode::Closed`](crate::access::Mode::Closed).
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_closed: bool,
+    /// That of the default group, once it has been enabled in an open cluster. Every node needs it,
+    /// also while that group is down or lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authentication: Option<Authentication>,
+}
+
+/// Whether a group has authentication enabled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Authentication {
+    /// Whether it has.
+    pub is_enabled: bool,
+    /// The revision of its users at that time.
+    pub revision: u64,
 }
 
 /// A node's record.
@@ -133,7 +149,7 @@ pub struct Group {
     pub replicas: usize,
     /// Its members change only when an operator asks for that.
     pub is_pinned: bool,
-    /// It stays open to all clients when authentication is enabled.
+    /// It serves all clients, and not only operators. Its own users still apply.
     pub is_public: bool,
     /// The last committed members that a controller has seen.
     pub members: Goal,
@@ -176,6 +192,25 @@ pub enum Operator {
     Certificate,
     /// The operator presents a password. Contains its bcrypt hash.
     Password(String),
+    /// Like [`Self::Certificate`], for an operator that only reads the status.
+    ReadOnlyCertificate,
+    /// Like [`Self::Password`], for an operator that only reads the status.
+    ReadOnlyPassword(String),
+}
+
+impl Operator {
+    /// Returns the hash of the password, or `None` if the operator presents a certificate.
+    pub fn password(&self) -> Option<&str> {
+        match self {
+            Self::Password(hash) | Self::ReadOnlyPassword(hash) => Some(hash),
+            Self::Certificate | Self::ReadOnlyCertificate => None,
+        }
+    }
+
+    /// Returns whether the operator only reads the status.
+    pub const fn is_read_only(&self) -> bool {
+        matches!(self, Self::ReadOnlyCertificate | Self::ReadOnlyPassword(_))
+    }
 }
 
 /// Who changed what, and when.

@@ -30,8 +30,8 @@ mod tests;
 pub use action::{Action, Operation, Plan, Wait};
 pub use controller::{Controller, Task};
 pub use intent::{
-    AUDIT_MAX, AuditEntry, CATALOG, Group, GroupState, Intent, Node, NodeState, Operator, Record,
-    Settings,
+    AUDIT_MAX, AuditEntry, Authentication, CATALOG, Group, GroupState, Intent, Node, NodeState,
+    Operator, Record, Settings,
 };
 pub use observed::{NodeReport, Observed, Presence, Replica, ReplicaState};
 pub use placement::catalog_founders;

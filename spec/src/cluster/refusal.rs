@@ -57,6 +57,12 @@ pub enum Refusal {
     InvalidNode(NodeId),
     #[error("node {0} is in use, at {1:?}; choose another id, or remove that node first")]
     NodeExists(NodeId, String),
+    #[error(
+        "this needs cluster version {}; finish the upgrade of all nodes, and check `roadstead \
+         status`",
+        crate::version::Release::CURRENT
+    )]
+    OldVersion,
     #[error("the cluster has no operator {0:?}")]
     NoSuchOperator(String),
     #[error("`replace_after` must be at least one second, and `moves` must be 1 to 256")]

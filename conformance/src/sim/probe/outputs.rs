@@ -31,7 +31,6 @@ impl Cluster {
         }
         self.note_frames(life, outputs);
         self.count_chunks(id, &outputs.jobs);
-        self.count_bystander_jobs(id, outputs);
         self.spoil_tenants(node, &mut outputs.jobs);
         if let Some(input) = self.spoiler.outputs((id, life), Bug::is_due(self.events()), outputs) {
             self.running(id).observed.injected.push(input);

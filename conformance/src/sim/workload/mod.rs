@@ -37,7 +37,6 @@ pub(super) struct Workloads {
     running: std::collections::BTreeMap<&'static str, String>,
     /// What the controller has done to which replica. A node reports it again when it restarts.
     controlled: std::collections::BTreeSet<(Situation, NodeId, GroupId)>,
-    bystander_jobs: etcd::Jobs,
     shared_cache: etcd::tenants::SharedCache,
     library: library::Shared,
     /// What would survive the loss of this cluster.

@@ -1,20 +1,18 @@
 //! Cuts a source into the pieces of a restore, and works out their hashes beforehand. So all of
 //! the file has been read before anything is written, and a repeated restore has the same pieces.
 
-use super::{Error, Format, Part, Source, damaged, source::Event};
+use super::{Error, Part, Source, damaged, source::Event};
 use bytes::Bytes;
 use roadstead_base::{
     env::batch_size,
     restore::{Begin, Body, Hash, Message, link},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
-use roadstead_kv::restore::{Opening, is_item, lender};
+use roadstead_kv::restore::{Opening, is_item, is_lender};
 use sha2::{Digest, Sha256};
 
 /// Bytes of a piece. With what is around it, it stays below 1 MiB.
 const PIECE_BYTES: usize = 960 << 10;
-/// Bytes of the pieces that are filled side by side, while keys are spread over groups.
-const FILLING_BYTES: usize = 16 << 20;
 /// What an item takes beside its key and value, in memory and so also in a piece.
 const ITEM_BYTES: usize = 64;
 
@@ -109,14 +107,6 @@ impl Plan {
         self.chains.is_empty()
     }
 
-    /// Whether a record borrows a lease from a group that is not restored along with it. That group may
-    /// not have the lease, and the keys would be deleted at once. So the lease becomes the part's own.
-    fn lacks_lender(&self, part: usize, key: &[u8], value: &[u8]) -> bool {
-        let (all, own) = (self.parts(), &self.parts()[part]);
-        let is_missing = |lender| lender == own.group || all.iter().all(|it| it.group != lender);
-        own.has_keys() && lender(key, value).is_some_and(is_missing)
-    }
-
     /// Hands out each piece with the index of its part. For each part that ended, returns the
     /// number of its items.
     pub(super) fn pieces(
@@ -124,8 +114,7 @@ impl Plan {
         emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
     ) -> Result<Vec<Option<u64>>, Error> {
         let parts = self.parts();
-        let at_once = if self.source.format == Format::Etcd { parts.len().max(1) } else { 1 };
-        let room = (FILLING_BYTES / at_once).clamp(2 * KEY_BYTES_MAX, PIECE_BYTES);
+        let room = PIECE_BYTES;
         let mut fillings = Vec::from_iter(parts.iter().map(|_| Filling::default()));
         let mut ended = vec![None; parts.len()];
         self.source.read(&mut |part, event| {
@@ -136,7 +125,7 @@ impl Plan {
                 {
                     Err(damaged("it contains a key or value larger than any group can store"))
                 }
-                Event::Item(key, value) if self.lacks_lender(part, &key, &value) => Ok(()),
+                Event::Item(key, _) if parts[part].has_keys() && is_lender(&key) => Ok(()),
                 Event::Item(key, value) => {
                     filling.count += u64::from(!parts[part].has_keys() || is_item(&key));
                     filling.add((key, value), room, &mut |body| emit(part, body))

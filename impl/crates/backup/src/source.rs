@@ -46,7 +46,7 @@ pub enum Format {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Part {
-    /// The id that the file gives it. A snapshot of etcd has none, and says 1 until it is split.
+    /// The id that the file gives it. A snapshot of etcd may have none, and then says 1.
     pub group: i32,
     /// What only a [`Format::Backup`] says.
     pub saved: Option<(Header, Totals)>,
@@ -81,9 +81,6 @@ impl Part {
         &self.service
     }
 }
-
-/// Where each part of the key space begins, from the empty key on, and its group.
-pub type Routes = BTreeMap<Bytes, Option<i32>>;
 
 /// One or more files whose checksums are right.
 #[derive(Debug)]
@@ -216,22 +213,13 @@ impl Source {
         Self { etcd: Some(snapshot), ..source }
     }
 
-    /// Spreads the keys of a snapshot of etcd over groups. The first one grants the leases. A
-    /// node's snapshot of any other group stays that group.
-    #[cfg_attr(
-        not(feature = "etcd"),
-        expect(unused_variables, reason = "it is about etcd's files")
-    )]
-    pub fn split(&mut self, first: i32, routes: &Routes) {
+    /// Whether it is a snapshot that names no group, and so belongs in the default group.
+    pub fn is_for_default_group(&self) -> bool {
         #[cfg(feature = "etcd")]
-        if let Some(etcd) = &mut self.etcd
-            && etcd.group().is_none_or(|saved| saved == first)
-        {
-            let others = std::collections::BTreeSet::from_iter(routes.values().flatten().copied());
-            let groups = std::iter::once(first).chain(others.into_iter().filter(|it| *it != first));
-            self.parts = groups.enumerate().map(|(place, it)| Part::of_keys(place, it)).collect();
-            etcd.routes = Some((first, routes.clone()));
+        if let Some(etcd) = &self.etcd {
+            return etcd.group().is_none();
         }
+        false
     }
 
     /// Of a snapshot of etcd: its members, and the hash of the file.
@@ -269,7 +257,7 @@ impl Source {
     pub(super) fn read(&self, sink: Sink<'_>) -> Result<(), Error> {
         #[cfg(feature = "etcd")]
         if let Some(etcd) = &self.etcd {
-            return etcd.read(&Vec::from_iter(self.parts.iter().map(|it| it.group)), sink);
+            return if self.parts.is_empty() { Ok(()) } else { etcd.read(sink) };
         }
         let mut wanted = BTreeMap::<usize, Wanted>::new();
         for (index, &Part { place: (file, place), .. }) in self.parts.iter().enumerate() {

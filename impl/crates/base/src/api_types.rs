@@ -422,47 +422,11 @@ pub enum EntryKind {
     Members,
 }
 
-/// Response to `GET /v1/route?range=KEY,END&…`: the group that serves these keys when a request
-/// does not specify a group. Keys are hexadecimal. Without `,END` a range is one key, and an END of
-/// `00` means "to the last key". Without a range, the default group is returned.
+/// Response to `GET /v1/route`: the group that serves the requests that specify none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Routed {
+pub struct DefaultGroup {
     /// The group.
     pub group: i32,
-}
-
-/// Response to `GET /v1/routes?range=KEY,END`: the range, split at route boundaries, in ascending
-/// order. The range has the same format as for [`Routed`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RoutedParts {
-    /// The subranges. Each starts where the previous one ends.
-    pub parts: Vec<RoutedPart>,
-}
-
-impl FromIterator<RoutedPart> for RoutedParts {
-    fn from_iter<I: IntoIterator<Item = RoutedPart>>(parts: I) -> Self {
-        Self { parts: parts.into_iter().collect() }
-    }
-}
-
-/// A part of a range whose keys belong to one group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct RoutedPart {
-    /// The first key, in hexadecimal.
-    pub key: String,
-    /// The end of the subrange, in the same format as `END` in the request.
-    pub range_end: String,
-    /// Null if these keys are not routed to any group.
-    pub group: Option<i32>,
-}
-
-impl RoutedPart {
-    /// The keys of a range that one group serves, if any does.
-    pub fn new(key: String, range_end: String, group: Option<i32>) -> Self {
-        Self { key, range_end, group }
-    }
 }
 
 /// The body of every error response.

@@ -39,7 +39,6 @@ pub mod sha256;
 pub mod signing;
 pub mod state_machine;
 pub mod sync;
-pub mod tags;
 pub mod tenant_names;
 pub mod tenants;
 pub mod watermarks;

@@ -462,10 +462,6 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Where the key-value service reports its leases and alarms. Called once, before `open`.
-    #[doc(hidden)]
-    fn report_tags_to(&mut self, _tags: crate::tags::Tags) {}
-
     /// For `DatabaseMachine` alone, which the applier runs in another way.
     #[doc(hidden)]
     fn as_database(&mut self) -> Option<&mut dyn std::any::Any> {

@@ -43,6 +43,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         writer: Writer,
     },
+    Close(crate::operator::Close),
     Audit(crate::operator::Audit),
 }
 
@@ -55,6 +56,7 @@ fn millis(text: &str) -> Result<u64, &'static str> {
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     let (writer, is_paused, replace_after_ms, moves) = match command {
         Command::Init(command) => return init::run(command, output),
+        Command::Close(args) => return crate::operator::close(args, output),
         Command::Audit(args) => return crate::operator::audit(args, output),
         Command::Adopt { yes, rebuild, writer } => {
             return block_on(adopt(writer, *yes, *rebuild, output));

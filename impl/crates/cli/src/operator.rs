@@ -1,4 +1,4 @@
-//! `roadstead operator` and `roadstead cluster audit`.
+//! `roadstead operator`, `roadstead cluster close` and `roadstead cluster audit`.
 
 use clap::{Args, Subcommand};
 use roadstead_base::{catalog::Applied, input};
@@ -18,7 +18,7 @@ const BCRYPT_COST: u32 = 10;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Add an operator (a cluster administrator), or replace its credentials
+    /// Add an operator, or replace its credentials and its role
     #[command(after_help = "Example:\n  roadstead operator add oncall --new-password-file pw")]
     Add {
         /// The operator's name
@@ -29,6 +29,9 @@ pub(crate) enum Command {
         /// Authenticate the operator by the password in this file; `-` reads standard input
         #[arg(long, value_name = "FILE", conflicts_with = "certificate")]
         new_password_file: Option<PathBuf>,
+        /// Allow only the status, the metrics and the console [default: an administrator]
+        #[arg(long)]
+        read_only: bool,
         #[command(flatten)]
         writer: Writer,
     },
@@ -45,6 +48,18 @@ pub(crate) enum Command {
     List(Writer),
 }
 
+/// Admit only listed operators to the cluster, and to its groups that are not public
+#[derive(Debug, Args)]
+#[command(after_help = "The certificate that you present is listed as an administrator.\n\n\
+    Example:\n  roadstead cluster close --yes")]
+pub(crate) struct Close {
+    /// Confirm
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    writer: Writer,
+}
+
 /// List recent administrative changes, and who made them
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  roadstead cluster audit")]
@@ -55,22 +70,47 @@ pub(crate) struct Audit {
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     let (name, operator, writer, done) = match command {
-        Command::Add { name, new_password_file, writer, .. } => {
+        Command::Add { name, new_password_file, read_only, writer, .. } => {
             let hash = new_password_file.as_deref().map(hash).transpose()?;
-            (name, Some(hash.map_or(Operator::Certificate, Operator::Password)), writer, "added")
+            let operator = if *read_only {
+                hash.map_or(Operator::ReadOnlyCertificate, Operator::ReadOnlyPassword)
+            } else {
+                hash.map_or(Operator::Certificate, Operator::Password)
+            };
+            (name, Some(operator), writer, "added")
         }
         Command::Remove { name, writer } => (name, None, writer, "removed"),
         Command::List(writer) => {
-            return list(writer, output, ["operators"; 2], &["NAME", "CREDENTIAL"]);
+            return list(writer, output, ["operators"; 2], &["NAME", "CREDENTIAL", "ROLE"]);
         }
     };
-    let (admin, request) =
-        (Admin::writer(writer)?, Request::SetOperator { name: name.clone(), operator });
-    let applied: Applied = block_on(async {
-        let (node, _) = admin.get_any::<Value>(&writer.endpoints, "/v1/catalog/operators").await?;
-        Ok(admin.patient().post(&node, "/v1/catalog", &request).await?)
-    })?;
+    let applied = submit(writer, &Request::SetOperator { name: name.clone(), operator })?;
     output.value(&applied, |_| format!("{done} operator {name}"))
+}
+
+fn submit(writer: &Writer, request: &Request) -> Result<Applied, Failure> {
+    let admin = Admin::writer(writer)?;
+    block_on(async {
+        let (node, _) = admin.get_any::<Value>(&writer.endpoints, "/v1/catalog/operators").await?;
+        Ok(admin.patient().post(&node, "/v1/catalog", request).await?)
+    })
+}
+
+pub(crate) fn close(Close { yes, writer }: &Close, output: Output) -> Result<(), Failure> {
+    if !yes {
+        return Err(Failure::Usage(
+            "this cannot be undone: only listed operators, the admin token and the nodes will \
+             administer the cluster, read its status, and use groups that are not public, including \
+             the default group; tenants are not affected. First run `roadstead group set IDS \
+             --public` for the groups of your applications, and `roadstead operator add` for other \
+             operators and for monitoring; then add --yes to confirm"
+                .to_owned(),
+        ));
+    }
+    let applied = submit(writer, &Request::Close { operators: Vec::new() })?;
+    output.value(&applied, |_| {
+        "the cluster is closed; `roadstead operator list` shows its operators".to_owned()
+    })
 }
 
 pub(crate) fn audit(audit: &Audit, output: Output) -> Result<(), Failure> {

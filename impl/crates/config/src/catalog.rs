@@ -17,6 +17,9 @@ pub struct CatalogOptions {
     /// The nodes that create the catalog at their first start; the same on all nodes. Empty if the
     /// cluster gets its catalog later, or has none.
     pub founders: Vec<NodeId>,
+    /// If set, the cluster is closed. The certificates with these common names are its first
+    /// administrators. Once the catalog has recorded them, only its own list counts.
+    pub operators: Option<Vec<String>>,
     /// How long a node must be down before its replicas are rebuilt elsewhere.
     pub replace_after: Duration,
     /// The cluster had a catalog when this node joined it.
@@ -25,7 +28,12 @@ pub struct CatalogOptions {
 
 impl Default for CatalogOptions {
     fn default() -> Self {
-        Self { founders: Vec::new(), replace_after: Duration::from_secs(600), exists: false }
+        Self {
+            founders: Vec::new(),
+            operators: None,
+            replace_after: Duration::from_secs(600),
+            exists: false,
+        }
     }
 }
 
@@ -44,6 +52,12 @@ impl CatalogOptions {
                 .filter(|it| (1..=REPLACE_AFTER_SECONDS_MAX).contains(&it.as_secs()))
         })?;
         options.replace_after = replace_after.unwrap_or(options.replace_after);
+
+        if table.has("operators") {
+            let names =
+                table.strings("operators", "a list of common names, such as [\"client\"]")?;
+            options.operators = Some(names.into_iter().map(str::to_owned).collect());
+        }
 
         let mut ids = table.integers("founders", 1, NODE_MAX)?.unwrap_or_default();
         ids.sort_unstable();

@@ -114,12 +114,10 @@ pub fn shared_settings(
     tenant_domain: Option<&Domain>,
     tls: Option<&TlsOptions>,
 ) -> BTreeMap<String, String> {
-    let routes = etcd.routes.iter().map(|it| {
-        format!("{{ prefix = {}, group = {} }}", toml::Value::from(&*it.prefix), it.group)
-    });
     let values: [_; SHARED.len()] = [
         etcd.default_group.map(|it| it.to_string()),
-        Some(format!("[{}]", Vec::from_iter(routes).join(", "))),
+        // Routes that a node has inherited from release 0.4 must stop it, like its own.
+        None,
         etcd.history.map(|it| it.as_secs().div_ceil(60).max(1).to_string()),
         etcd.progress.map(|it| it.as_secs().max(1).to_string()),
         Some(timers.heartbeat.as_millis().to_string()),

@@ -41,7 +41,7 @@ pub use self::{
     backup::BackupSchedule,
     browsers::{BadName, HostName, Origin},
     catalog::CatalogOptions,
-    etcd::{EtcdConfig, Route},
+    etcd::EtcdConfig,
     genesis::{GENESIS_BYTES_MAX, genesis_sha256},
     group::{GroupConfig, GroupDraft, MEMBERS_MAX, Protocol},
     resources::COPY_BYTES_PER_SECOND,
@@ -264,7 +264,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "priority",
         ],
     ),
-    ("etcd", &["default_group", "history_minutes", "progress_seconds", "abandon_keys"]),
+    ("etcd", &["default_group", "history_minutes", "progress_seconds"]),
     ("route", &["prefix", "group"]),
     ("jwt", &["algorithm", "public_key", "private_key", "ttl_seconds"]),
     ("timers", &["profile"]),
@@ -288,7 +288,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "s3_temp_dir",
         ],
     ),
-    ("catalog", &["founders", "replace_after"]),
+    ("catalog", &["founders", "operators", "replace_after"]),
     ("tenants", &["domain"]),
 ];
 

@@ -2,7 +2,7 @@
 //! node's own alarms last as long as their cause. A tenant sees only the alarms in its group.
 
 use super::{Etcd, asked::Asked, shared::Answered};
-use roadstead_base::{api_types::Alarm as NodeAlarm, tags::Tag};
+use roadstead_base::api_types::Alarm as NodeAlarm;
 use roadstead_kv as kv;
 use roadstead_kv::{Alarm, AlarmRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
@@ -36,11 +36,11 @@ impl Etcd {
             }
         };
         alarms.retain(|alarm| named.is_none() || alarm.alarm == request.alarm);
-        let first = asked.group.map_or_else(|| self.0.first_group(), Ok)?;
-        let (revision, from) = match self.0.revision(asked, first, true).await {
+        let group = self.0.group_of(asked)?;
+        let (revision, from) = match self.0.revision(asked, group, true).await {
             // The group may have stopped for one of them.
             Err(status) if status.code() == Code::Unavailable && !alarms.is_empty() => {
-                (0, self.0.answerer(first, 0))
+                (0, self.0.answerer(group, 0))
             }
             answered => answered?,
         };
@@ -64,9 +64,8 @@ impl Etcd {
         let own = self.node_alarms().await.into_iter();
         for alarm in own.filter(|it| u64::from(it.node) == self.0.member_id) {
             match &*alarm.kind {
-                // The first is about the past: the member serves again. The second concerns some
-                // keys only, and a rolling change of routes raises it on node after node.
-                NodeAlarm::SET_ASIDE | NodeAlarm::ROUTES => {}
+                // It is about the past: the member serves again.
+                NodeAlarm::SET_ASIDE => {}
                 NodeAlarm::NO_SPACE => of_etcd.extend([Alarm::NoSpace(self.0.member_id)]),
                 kind => names.push(kind.to_uppercase()),
             }
@@ -87,11 +86,7 @@ impl Etcd {
         mut alarms: BTreeSet<Alarm>,
     ) -> Vec<pb::AlarmMember> {
         let list = Request::Alarm(AlarmRequest::List);
-        let groups = match self.0.tenancy.as_ref().map(|it| it.group).or(asked.group) {
-            Some(group) => vec![group],
-            None => self.0.groups_with(asked, &[Tag::Alarm], true).await,
-        };
-        for group in groups {
+        if let Ok(group) = self.0.group_of(asked) {
             let answered = self.0.query(&asked.by_node(), group, &list, true).await;
             alarms.extend(answered.and_then(listed).unwrap_or_default());
         }
@@ -103,11 +98,9 @@ impl Etcd {
         asked: &Asked,
         request: AlarmRequest,
     ) -> Result<Vec<pb::AlarmMember>, Status> {
-        let mut alarms = BTreeSet::new();
-        for group in self.0.remaining_groups_of(asked).await? {
-            alarms.extend(listed(self.0.write(asked, group, &Request::Alarm(request)).await?)?);
-        }
-        Ok(alarms.into_iter().map(described).collect())
+        let answered =
+            self.0.write(asked, self.0.group_of(asked)?, &Request::Alarm(request)).await?;
+        Ok(listed(answered)?.into_iter().map(described).collect())
     }
 }
 

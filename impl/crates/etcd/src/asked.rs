@@ -3,15 +3,15 @@
 //! because a client can write any metadata.
 
 use super::memory::Share;
-use axum::http::{HeaderMap, HeaderValue};
-use roadstead_kv::{Asker, jwt, jwt::Jwt};
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use roadstead_kv::{Asker, Tokens, jwt::Jwt};
 use roadstead_node::router::{Scope, Target};
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
-/// Names the group that is to serve a request, whatever its keys are.
+/// Names the group that is to serve a request.
 pub(super) const GROUP_KEY: &str = "roadstead-group";
 /// gRPC's own: how long the client waits.
 const TIMEOUT_KEY: &str = "grpc-timeout";
@@ -58,6 +58,7 @@ pub(super) struct Policy {
     pub(super) timeout: Duration,
     /// Keys of tokens.
     pub(super) jwt: Option<Jwt>,
+    pub(super) tokens: Arc<Tokens>,
     /// Whether [`GROUP_KEY`] is accepted.
     pub(super) may_name_group: bool,
 }
@@ -116,7 +117,7 @@ impl Asked {
         let Values { group, timeout, require_leader, tokens, gateway } = Values::of(headers);
         let token = tokens.into_iter().find_map(|token| token?.to_str().ok());
         let client = || client.filter(|_| gateway.is_none()).map(str::to_owned);
-        let asker = token.map(|token| jwt::asker(policy.jwt.as_ref(), token));
+        let asker = token.map(|token| policy.tokens.asker(policy.jwt.as_ref(), token));
         let group = group.map(|value| {
             if !policy.may_name_group {
                 return Err(Status::permission_denied(format!(
@@ -124,9 +125,7 @@ impl Asked {
                      request metadata"
                 )));
             }
-            let group =
-                value.to_str().ok().and_then(|text| text.parse().ok()).and_then(GroupId::new);
-            group.ok_or_else(|| {
+            parse_group(value).ok_or_else(|| {
                 Status::invalid_argument(format!(
                     "roadstead: {GROUP_KEY}: {value:?} is not a valid group id; expected an \
                      integer from 0 to 2147483647"
@@ -174,11 +173,6 @@ impl Asked {
         target
     }
 
-    /// What this node asks for itself in the course of this call.
-    pub(super) fn own(&self) -> Self {
-        Self { deadline: self.deadline, ..Self::by_this_node() }
-    }
-
     /// The same, waiting so long at most, and not for a leader.
     pub(super) fn within(&self, timeout: Duration) -> Self {
         Self { timeout: timeout.min(self.timeout), require_leader: true, ..self.clone() }
@@ -188,6 +182,24 @@ impl Asked {
     pub(super) fn by_node(&self) -> Self {
         Self { asker: Some(Arc::new(Asker::Node)), ..self.clone() }
     }
+}
+
+fn parse_group(value: &HeaderValue) -> Option<GroupId> {
+    GroupId::new(value.to_str().ok()?.parse().ok()?)
+}
+
+/// The group that a call of gRPC or of the JSON gateway names. Its handler refuses one that is
+/// malformed.
+pub fn named_group(headers: &HeaderMap, is_grpc: bool) -> Option<GroupId> {
+    if is_grpc {
+        return parse_group(headers.get(GROUP_KEY)?);
+    }
+    parse_group(headers.iter().find(|(name, _)| metadata_key(name) == GROUP_KEY)?.1)
+}
+
+/// `Grpc-Metadata-X` is how grpc-gateway's clients say X.
+pub(super) fn metadata_key(header: &HeaderName) -> &str {
+    header.as_str().strip_prefix("grpc-metadata-").unwrap_or(header.as_str())
 }
 
 /// The time until a deadline.
@@ -231,7 +243,7 @@ mod tests {
             if let Some(token) = token {
                 headers.insert("token", token.parse().unwrap());
             }
-            Asked::parse(&headers, client, &POLICY, Instant::now())
+            Asked::parse(&headers, client, &policy(), Instant::now())
                 .unwrap()
                 .asker
                 .map(|asker| Asker::clone(&asker))
@@ -242,12 +254,15 @@ mod tests {
     }
 
     const MAX: Duration = Duration::from_secs(5);
-    const POLICY: Policy = Policy { timeout: MAX, jwt: None, may_name_group: true };
+
+    fn policy() -> Policy {
+        Policy { timeout: MAX, jwt: None, tokens: Arc::default(), may_name_group: true }
+    }
 
     fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {
         let mut metadata = HeaderMap::new();
         pairs.iter().for_each(|(key, value)| drop(metadata.insert(*key, value.parse().unwrap())));
-        Asked::parse(&metadata, None, &POLICY, Instant::now())
+        Asked::parse(&metadata, None, &policy(), Instant::now())
     }
 
     #[test]

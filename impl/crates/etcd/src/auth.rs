@@ -1,7 +1,14 @@
 //! etcd's gRPC service `Auth`.
 
-use super::{Etcd, Share, asked::Asked, copies, error, monitor::outlast_election};
-use roadstead_kv::{Access, AuthError, AuthRequest, Permission};
+use super::{
+    Etcd, Share,
+    asked::Asked,
+    error::{self, Cause},
+    monitor::outlast_election,
+    users,
+};
+use roadstead_kv::{Access, AuthError, AuthRequest, KvError, Permission};
+use roadstead_node::log_failed_login;
 use roadstead_proto::{
     authpb::{self, permission::Type},
     etcdserverpb::{self as pb, auth_server},
@@ -22,8 +29,8 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthEnableRequest>,
     ) -> Answer<pb::AuthEnableResponse> {
-        let enable = AuthRequest::Enable { secret: copies::new_secret()? };
-        let (header, _) = self.users(&self.asked(&request)?, enable).await?;
+        let enable = AuthRequest::Enable { secret: users::new_secret()? };
+        let header = self.switch_users(&self.asked(&request)?, enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
 
@@ -31,11 +38,7 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthDisableRequest>,
     ) -> Answer<pb::AuthDisableResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let header = match asked.group {
-            Some(group) => self.give_up_users(asked, group).await?,
-            None => self.users(&self.asked(&request)?, AuthRequest::Disable).await?.0,
-        };
+        let header = self.switch_users(&self.asked(&request)?, AuthRequest::Disable).await?;
         Ok(Response::new(pb::AuthDisableResponse { header }))
     }
 
@@ -54,17 +57,22 @@ impl auth_server::Auth for Etcd {
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.password_account(&request);
-        let Asked { group, timeout, deadline, require_leader, share, .. } =
-            Asked::of(&request, &self.0.policy)?;
-        let asked = &Asked { timeout, deadline, require_leader, ..Asked::by_this_node() };
-        let pb::AuthenticateRequest { name, password } = request.into_inner();
-        let group = match group {
-            Some(group) if self.has_logins_of_its_own(group).await => group,
-            _ => self.0.first_group()?,
+        let client = Asked::of(&request, &self.0.policy)?;
+        // A JWT is valid in every group, so only a password of the default group may obtain one.
+        let group = match self.0.policy.jwt {
+            Some(_) => self.0.default_group()?,
+            None => self.0.group_of(&client)?,
         };
+        let Asked { timeout, deadline, require_leader, share, scope, .. } = client;
+        let asked = &Asked { timeout, deadline, require_leader, scope, ..Asked::by_this_node() };
+        let pb::AuthenticateRequest { name, password } = request.into_inner();
         // etcd's client logs in whenever it opens a stream, also to resume its watches.
         let login = || self.login(asked, group, &by, name.clone(), password.clone());
-        let (header, token) = outlast_election(asked, login).await?;
+        let (header, token) = outlast_election(asked, login).await.inspect_err(|why| {
+            if let Some(Cause::Service(KvError::Auth(why))) = Cause::of(why) {
+                log_failed_login(group, &name, why);
+            }
+        })?;
         if let Some(share) = &share {
             Share::prove_login(share, asked.left()).await?;
         }

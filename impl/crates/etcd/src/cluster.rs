@@ -1,11 +1,10 @@
-//! etcd's gRPC service `Cluster`. It lists the members of the default group; a change applies to
-//! all groups that keys are routed to, or to the one that the metadata names.
+//! etcd's gRPC service `Cluster`. It lists and changes the members of the default group, or of the
+//! one that the metadata names.
 
 use super::{
-    Etcd, asked::Asked, error, initial_cluster::has_address, replicas::Standing,
-    routed::SHORT_WAIT, tenant::Dialled,
+    Etcd, anywhere::SHORT_WAIT, asked::Asked, error, initial_cluster::has_address,
+    replicas::Standing, tenant::Dialled,
 };
-use futures_util::future::join_all;
 use roadstead_base::{
     api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
     input,
@@ -48,10 +47,8 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberListResponse> {
         let asked = Asked::of(&request, &self.0.policy)?;
         self.is_user(&asked).await?;
-        if request.get_ref().linearizable
-            && let Ok(listed) = self.0.group_without_keys(&asked)
-        {
-            self.catch_up(&Asked { group: Some(listed), ..asked }).await;
+        if request.get_ref().linearizable {
+            self.catch_up(&asked).await;
         }
         let seen = self.look(&request).await?;
         Ok(Response::new(pb::MemberListResponse { members: seen.members(), header: seen.header }))
@@ -162,7 +159,7 @@ impl Etcd {
     async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen, Status> {
         let asked = &Asked::of(request, &self.0.policy)?;
         self.0.named_group(asked)?;
-        let group = match self.0.group_without_keys(asked) {
+        let group = match self.0.group_of(asked) {
             Ok(group) => Some(self.0.standing(group).await?),
             Err(_) => None,
         };
@@ -198,7 +195,7 @@ impl Etcd {
 
     async fn stored_peer_urls(&self) -> Result<BTreeMap<u32, Vec<String>>, Status> {
         let asked = &Asked::by_this_node().within(SHORT_WAIT);
-        self.0.node_query(asked, self.0.first_group()?, &NodeRequest::PeerUrls, true).await
+        self.0.node_query(asked, self.0.default_group()?, &NodeRequest::PeerUrls, true).await
     }
 
     /// Peers dial one address, but the member list returns all URLs that an operator has given.
@@ -214,13 +211,13 @@ impl Etcd {
         let mut urls = urls.to_vec();
         urls.sort_unstable();
         let set = NodeRequest::SetPeerUrls { node, urls };
-        self.0.node_write(&Asked::by_this_node(), self.0.first_group()?, &set).await
+        self.0.node_write(&Asked::by_this_node(), self.0.default_group()?, &set).await
     }
 
-    /// Waits until a node votes in every group.
+    /// Waits until a node votes in the group.
     async fn has_vote(&self, asked: &Asked, id: u32) {
         let is_pending = |it: GroupStatus| !it.members.contains(&id) || !it.is_settled();
-        for group in self.0.groups_of(asked).unwrap_or_default() {
+        if let Ok(group) = self.0.group_of(asked) {
             while self.0.handle.group(group).await.is_some_and(is_pending) {
                 sleep(LOOK_AGAIN).await;
             }
@@ -230,9 +227,9 @@ impl Etcd {
     /// Lets this node learn of the changes that other members have acknowledged. Members must be
     /// listed without a quorum, too, so a failure changes nothing.
     async fn catch_up(&self, asked: &Asked) {
-        let (groups, asked) = (self.0.groups_of(asked), &asked.within(SHORT_WAIT));
-        let reads = groups.into_iter().flatten().map(|group| self.0.revision(asked, group, false));
-        join_all(reads).await;
+        if let Ok(group) = self.0.group_of(asked) {
+            let _ = self.0.revision(&asked.within(SHORT_WAIT), group, false).await;
+        }
     }
 
     /// Whether a node has had a data folder, does not run, and is in no group. Whoever is added at
@@ -251,12 +248,12 @@ impl Etcd {
         is_member_elsewhere != Some(true) && !local.iter().any(|it| it.everybody().contains(&id))
     }
 
-    /// Waits until no group lists a node any more, so that its address can be added again.
+    /// Waits until the group no longer lists a node, so that its address can be added again.
     async fn has_left(&self, asked: &Asked, id: u32) {
         let lists = |it: GroupStatus| {
             it.everybody().contains(&id) || it.configuration.is_some_and(|c| c.index > it.commit)
         };
-        for group in self.0.groups_of(asked).unwrap_or_default() {
+        if let Ok(group) = self.0.group_of(asked) {
             while self.0.handle.group(group).await.is_some_and(lists) {
                 sleep(LOOK_AGAIN).await;
             }
@@ -281,43 +278,31 @@ impl Etcd {
     }
 
     /// A call reaches one node, and has no room for a key. So for a PBFT group it changes nothing,
-    /// in no group, and names who must approve.
+    /// and names who must approve.
     async fn needs_no_approvals(&self, asked: &Asked, change: &str) -> Result<(), Status> {
-        for group in self.0.groups_of(asked)? {
-            let Some(status) = self.0.handle.group(group).await else { continue };
-            if status.consensus_protocol == Protocol::Pbft.name() {
-                let quorum = Protocol::Pbft.quorum(status.members.len());
-                let members = status.configuration.unwrap_or_default().text;
-                return Err(Status::failed_precondition(format!(
-                    "roadstead: group {group} uses pbft, so a membership change needs the \
+        let group = self.0.group_of(asked)?;
+        let is_pbft = |it: &GroupStatus| it.consensus_protocol == Protocol::Pbft.name();
+        if let Some(status) = self.0.handle.group(group).await.filter(is_pbft) {
+            let quorum = Protocol::Pbft.quorum(status.members.len());
+            let members = status.configuration.unwrap_or_default().text;
+            return Err(Status::failed_precondition(format!(
+                "roadstead: group {group} uses pbft, so a membership change needs the \
                      approval of {quorum} of its members ({members}); use `roadstead node replace \
                      OLD NEW`, or, if the group will still have 4 to 7 members, `roadstead group \
                      members {group} {change}`"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// The default group comes last: a change that was made in part can be asked for again.
-    async fn change_members(
-        &self,
-        asked: &Asked,
-        edit: impl Fn(MembersChange) -> MembersChange,
-    ) -> Result<(), Status> {
-        for group in self.0.remaining_groups_of(asked).await?.into_iter().rev() {
-            self.change_group(group, &edit).await?;
+            )));
         }
         Ok(())
     }
 
     /// The change before this one may take further steps by itself, each with a new configuration
     /// and the same goal. The caller has named none of them, so they outdate nothing.
-    async fn change_group(
+    async fn change_members(
         &self,
-        group: GroupId,
+        asked: &Asked,
         edit: impl Fn(MembersChange) -> MembersChange,
     ) -> Result<(), Status> {
+        let group = self.0.group_of(asked)?;
         let mut seen = self.0.status(group).await?.configuration.unwrap_or_default();
         loop {
             let goal = edit(seen.unchanged()).goal();

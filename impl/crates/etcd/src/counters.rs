@@ -31,7 +31,7 @@ impl Terms {
 impl Shared {
     /// Who answers for a group, in `term` or a later one.
     pub(super) fn answerer(&self, group: GroupId, term: u64) -> Answerer {
-        let is_default = self.keyspace.default_group() == Ok(group);
+        let is_default = self.default_group == Some(group);
         let of_group = if is_default { 0 } else { (group.get() as u64 + 1).wrapping_mul(SPREAD) };
         // The lineage of a group on other nodes is not known here, and so its id is this node's own.
         let elsewhere = || (self.member_id << 32).wrapping_mul(SPREAD);
@@ -48,7 +48,7 @@ impl Shared {
     pub(super) fn answerer_without_group(&self) -> Answerer {
         let alone =
             Answerer { cluster_id: self.cluster_id, member_id: self.member_id, raft_term: 0 };
-        self.keyspace.default_group().map_or(alone, |group| self.answerer(group, 0))
+        self.default_group.map_or(alone, |group| self.answerer(group, 0))
     }
 }
 

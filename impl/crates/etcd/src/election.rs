@@ -25,7 +25,7 @@ impl election::election_server::Election for Etcd {
     ) -> Answer<election::CampaignResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let election::CampaignRequest { name, lease, value } = request.into_inner();
-        let queue = Queue::new(self, asked, &name).await?;
+        let queue = Queue::new(self, asked, &name)?;
         let waiter = queue.join(lease, value.clone()).await?;
         if waiter.found.as_ref().is_some_and(|found| *found != value) {
             proclaim(&queue, (&waiter.key, waiter.created, waiter.lease), value).await?;
@@ -49,7 +49,7 @@ impl election::election_server::Election for Etcd {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(no_leader_key)?;
-        let queue = Queue::of_key(self, asked, &leader.key).await?;
+        let queue = Queue::of_waiter(self, asked)?;
         let header = proclaim(&queue, (&leader.key, leader.rev, leader.lease), value).await?;
         Ok(Response::new(election::ProclaimResponse { header }))
     }
@@ -59,7 +59,7 @@ impl election::election_server::Election for Etcd {
         request: Request<election::LeaderRequest>,
     ) -> Answer<election::LeaderResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let queue = Queue::new(self, asked, &request.into_inner().name).await?;
+        let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (header, _, leader) = queue.front().await?;
         let leader = leader.ok_or_else(|| Status::unknown("election: no leader"))?;
         Ok(Response::new(response(header, leader)))
@@ -71,7 +71,7 @@ impl election::election_server::Election for Etcd {
         request: Request<election::LeaderRequest>,
     ) -> Answer<BoxStream<election::LeaderResponse>> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let queue = Queue::new(self, asked, &request.into_inner().name).await?;
+        let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (out, responses) = mpsc::channel(1);
         roadstead_rt::spawn(async move {
             let observed = queue.guard(async { Err::<(), _>(observe(&queue, &out).await) });
@@ -90,7 +90,7 @@ impl election::election_server::Election for Etcd {
     ) -> Answer<election::ResignResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let leader = request.into_inner().leader.ok_or_else(no_leader_key)?;
-        let queue = Queue::of_key(self, asked, &leader.key).await?;
+        let queue = Queue::of_waiter(self, asked)?;
         let (header, _) = queue.txn(leave(leader.key, leader.rev)).await?;
         Ok(Response::new(election::ResignResponse { header }))
     }

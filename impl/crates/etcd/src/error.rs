@@ -14,7 +14,6 @@ pub(super) use self::tenant::{
     denied, is_denial, no_catalog, not_for_tenants, of_tenant, redact, reserved,
 };
 
-use super::keyspace::NoGroup;
 use roadstead_base::{
     outcome::{self, Reason},
     response::{Rejection, Response},
@@ -180,7 +179,7 @@ fn rejected(group: GroupId, rejection: &Rejection) -> Status {
     }
 }
 
-/// A routed group that was looked for on the peers, too.
+/// A group that was looked for on the peers, too.
 pub(super) fn nowhere(group: GroupId) -> Status {
     Cause::Absent.status(
         Code::Unavailable,
@@ -267,15 +266,6 @@ pub(super) fn of_change(error: &GroupError) -> Status {
     }
 }
 
-/// A routed group does not know yet who may use it.
-pub(super) fn waits_for_users(group: GroupId) -> Status {
-    Status::unavailable(format!(
-        "roadstead: group {group} cannot serve requests until it has copied the users of the \
-         default group; check that both groups have a leader (`roadstead group list`), and see \
-         this node's log"
-    ))
-}
-
 /// Something is full; nothing has happened.
 pub(super) fn too_many_requests() -> Status {
     Cause::Overloaded.status(Code::ResourceExhausted, TOO_MANY_REQUESTS)
@@ -303,13 +293,12 @@ pub(super) fn foreign_answer(group: GroupId) -> Status {
     ))
 }
 
-/// The request's keys tell no group, or two.
-pub(super) fn no_group(why: &NoGroup) -> Status {
-    let code = match why {
-        NoGroup::Spans { .. } => Code::InvalidArgument,
-        NoGroup::Unrouted(_) | NoGroup::NoDefault => Code::FailedPrecondition,
-    };
-    Status::new(code, why.to_string())
+/// The request names no group, and none is the default.
+pub(super) fn no_default_group() -> Status {
+    Status::failed_precondition(
+        "roadstead: this node has no default group; set default_group under [etcd] in its \
+         configuration, or select a group with the gRPC metadata key roadstead-group",
+    )
 }
 
 /// An operation of a transaction that is none. Source: etcd's `checkRequestOp`.

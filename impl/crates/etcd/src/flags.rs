@@ -20,7 +20,7 @@ const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 /// Starts the tasks. They end with the node.
 pub(super) fn start(etcd: &Etcd, config: &EtcdConfig) {
     let EtcdConfig { member, quota_bytes, history_revisions, .. } = config.clone();
-    let (Some(member), Ok(group)) = (member, etcd.0.first_group()) else { return };
+    let (Some(member), Ok(group)) = (member, etcd.0.default_group()) else { return };
     let shared = Arc::downgrade(&etcd.0);
     roadstead_rt::spawn(async move {
         let (mut is_published, mut compacted) = (false, Instant::now());
@@ -47,7 +47,7 @@ pub(super) fn start(etcd: &Etcd, config: &EtcdConfig) {
 /// `GET /v1/client-addresses`: where nodes serve clients, if that is not where they serve peers.
 pub(super) async fn client_addresses(State(etcd): State<Etcd>) -> Json<BTreeMap<u32, String>> {
     let mut published = BTreeMap::new();
-    if let (Some(_), Ok(group)) = (&etcd.0.published, etcd.0.first_group()) {
+    if let (Some(_), Ok(group)) = (&etcd.0.published, etcd.0.default_group()) {
         published = etcd.published(group).await.unwrap_or_default();
     }
     let first = |(node, it): (u32, Published)| {
@@ -68,7 +68,7 @@ impl Etcd {
     /// The same with this node's current entry; `None` unless it was started with etcd's flags.
     pub(super) async fn all_published(&self) -> Result<Option<BTreeMap<u32, Published>>, Status> {
         let Some(own) = &self.0.published else { return Ok(None) };
-        let mut all = self.published(self.0.first_group()?).await.unwrap_or_default();
+        let mut all = self.published(self.0.default_group()?).await.unwrap_or_default();
         all.insert(self.0.member_id as u32, own.clone());
         Ok(Some(all))
     }

@@ -1,5 +1,5 @@
-//! What access control in `roadstead-server` needs from the etcd API: the groups that hold users,
-//! the password hashing thread, and rejections in etcd's error format.
+//! What access control in `roadstead-server` needs from the etcd API: the password hashing thread,
+//! and rejections in etcd's error format.
 
 use super::{
     Etcd,
@@ -9,7 +9,6 @@ use super::{
 };
 use axum::response::{IntoResponse, Response};
 use roadstead_http::{error::ApiError, refusal::Refusal};
-use roadstead_spec::GroupId;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
@@ -26,11 +25,6 @@ impl PasswordCheck {
 }
 
 impl Etcd {
-    /// The groups that keys are routed to, the default group first.
-    pub fn routed_groups(&self) -> Vec<GroupId> {
-        self.0.all_groups().unwrap_or_default()
-    }
-
     /// The way to the thread that hashes passwords.
     pub fn password_check(&self) -> PasswordCheck {
         PasswordCheck(self.clone(), self.0.passwords.account())
@@ -48,7 +42,7 @@ pub fn status(refusal: Refusal) -> Status {
         Refusal::Unprotected { .. } => {
             return Status::unauthenticated(ApiError::from(refusal).to_string());
         }
-        Refusal::UsersUnknown => Code::Unavailable,
+        Refusal::Access(why) if why.is_uncertain() => Code::Unavailable,
         _ => Code::PermissionDenied,
     };
     Status::new(code, format!("roadstead: {}", ApiError::from(refusal)))

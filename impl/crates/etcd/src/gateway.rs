@@ -177,8 +177,7 @@ async fn call(
     let mut request =
         Request::post(grpc_path(method)).header(header::CONTENT_TYPE, "application/grpc");
     for (name, value) in headers {
-        // `Grpc-Metadata-X` is how grpc-gateway's clients say X.
-        let name = name.as_str().strip_prefix("grpc-metadata-").unwrap_or(name.as_str());
+        let name = super::asked::metadata_key(name);
         if ["roadstead-group", "hasleader", "grpc-timeout", "token", "authorization"]
             .contains(&name)
         {

@@ -11,7 +11,8 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
-use roadstead_http::health::Terse;
+use roadstead_base::api_types::{DefaultGroup, ErrorCode};
+use roadstead_http::{error::ApiError, health::Terse};
 use roadstead_node::router::Scope;
 use roadstead_proto::health::{
     HealthCheckRequest, HealthCheckResponse, health_check_response::ServingStatus, health_server,
@@ -21,7 +22,7 @@ use tonic::{Response, Status, async_trait};
 
 /// How long the read of a health check may take. Source: etcd.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
-/// Bounds the whole check, which reads the alarms of any number of groups.
+/// Bounds the whole check.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[async_trait]
@@ -68,7 +69,7 @@ impl Etcd {
         if let Some(alarm) = alarms.find(|alarm| !asks("exclude", alarm)) {
             return Some(format!("ALARM {alarm}"));
         }
-        let read = match self.0.group_without_keys(asked) {
+        let read = match self.0.group_of(asked) {
             Ok(group) => {
                 let asked = &self.0.without_detour(asked, group);
                 self.0.revision(asked, group, asks("serializable", "true")).await
@@ -98,15 +99,14 @@ impl Tenant {
     }
 }
 
-/// etcd's paths, and those that say how its clients' keys are routed.
+/// etcd's paths, and those that say where its clients go.
 pub fn router(etcd: Etcd) -> Router {
     let gateway = gateway::router(&etcd);
     Router::new()
         .route("/health", get(health))
         .route("/version", get(version))
         .route("/v1/client-addresses", get(super::flags::client_addresses))
-        .route("/v1/route", get(super::route::route))
-        .route("/v1/routes", get(super::route::routes))
+        .route("/v1/route", get(default_group))
         .with_state(etcd)
         .merge(gateway)
 }
@@ -128,6 +128,14 @@ async fn health(
     let code = if ill.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let healthy = ill.is_none().to_string();
     (code, Json(BTreeMap::from([("health", healthy), ("reason", ill.unwrap_or_default())])))
+}
+
+async fn default_group(State(etcd): State<Etcd>) -> Result<Json<DefaultGroup>, ApiError> {
+    let group = etcd.0.default_group.ok_or_else(|| {
+        ApiError::new(ErrorCode::NoSuchGroup, "this node has no default group")
+            .with_hint("specify a group, or set default_group under [etcd] in its configuration")
+    })?;
+    Ok(Json(DefaultGroup { group: group.get() }))
 }
 
 async fn version() -> impl IntoResponse {

@@ -104,13 +104,13 @@ pub(super) fn keep(etcd: &Etcd, kept: Duration, data: &Data) {
         loop {
             rounds.tick().await;
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };
-            let groups = etcd.0.all_groups().unwrap_or_default();
+            let default = etcd.0.default_group;
             let Some(tenants) = etcd.serving_tenants().await else { continue };
-            noted.retain(|group, _| groups.contains(group) || tenants.contains_key(group));
+            noted.retain(|group, _| default == Some(*group) || tenants.contains_key(group));
             for (group, replica) in tenants {
                 etcd.forget_in_tenant(group, &replica, noted.entry(group).or_default(), kept).await;
             }
-            for group in groups {
+            if let Some(group) = default {
                 etcd.forget(group, noted.entry(group).or_default(), kept).await;
             }
             let save = |(id, it): (&GroupId, &Noted)| (id.get(), it.save(Instant::now(), kept));

@@ -4,7 +4,6 @@
 mod pages;
 
 use super::{Etcd, answer, asked::Asked, limits::Work, shared::Answered};
-use bytes::Bytes;
 use prost_reflect::prost::Message;
 use roadstead_base::flow::Permit;
 use roadstead_kv as kv;
@@ -72,8 +71,7 @@ impl kv_server::Kv for Etcd {
     ) -> Answer<pb::CompactionResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let pb::CompactionRequest { revision, physical } = request.into_inner();
-        let group = self.0.group_without_keys(asked)?;
-        self.0.check_default(asked).await?;
+        let group = self.0.group_of(asked)?;
         let compact = Request::Compact(CompactRequest { revision });
         self.may(asked, group, &compact).await?;
         let answered = self.0.write(asked, group, &compact).await?;
@@ -98,21 +96,12 @@ impl Etcd {
         request: &Request,
         serializable: bool,
     ) -> Result<(KeyResponse, Option<Arc<Permit>>), Status> {
-        let group = {
-            let ranges: &[_] = match request {
-                Request::Range(it) => &[(&it.key, &it.range_end)],
-                Request::Put(it) => &[(&it.key, &Bytes::new())],
-                Request::DeleteRange(it) => &[(&it.key, &it.range_end)],
-                Request::Txn(txn) => &txn.ranges(),
-                _ => &[],
-            };
-            self.0.group_of_read(asked, ranges, serializable).await?
-        };
+        let group = self.0.admitted_group(asked)?;
         let work = Work::begin(asked, request).await?;
         let answered = if request.is_read_only() {
             self.0.query(asked, group, request, serializable).await
         } else {
-            self.write_keys(asked, group, request).await
+            self.0.write(asked, group, request).await
         };
         let (answered, response) = work.finish(answered, KeyResponse::of).await?;
         response.header(request).ok_or_else(|| answered.foreign())?;

@@ -1,8 +1,8 @@
 //! etcd's v3 gRPC API, so that etcd's clients and tools work against a group. `docs/use/etcd.md`
 //! says what is served and what differs.
 //!
-//! A call is decoded, its group is found (`keyspace`), the request is translated (`translate`)
-//! and handed to the group as any other client's, and the answer is translated back (`answer`,
+//! A call is decoded, the request is translated (`translate`)
+//! and handed to its group as any other client's, and the answer is translated back (`answer`,
 //! `error`). All of it happens on the connection's thread; other connections may have other ones.
 
 #![cfg_attr(
@@ -14,14 +14,12 @@
     )
 )]
 
-mod agreement;
 mod alarms;
 mod answer;
+mod anywhere;
 mod asked;
 mod auth;
-mod borrowed;
 mod cluster;
-mod copies;
 mod counters;
 mod election;
 mod error;
@@ -31,8 +29,6 @@ mod gateway;
 mod health;
 mod history;
 mod initial_cluster;
-mod keyspace;
-mod known_users;
 mod kv;
 mod lease;
 mod limits;
@@ -46,20 +42,17 @@ mod permission;
 mod protobuf;
 mod queue;
 mod replicas;
-mod route;
-mod routed;
 mod services;
 mod shared;
 mod snapshot;
 mod startup;
 mod tenant;
 mod translate;
-mod unrouted;
 mod upkeep;
 mod users;
 mod watch;
 
-use self::{keyspace::Keyspace, shared::Shared};
+use self::shared::Shared;
 use roadstead_base::{
     flow::AtomicQuota,
     memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
@@ -70,6 +63,7 @@ use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
 
 pub use self::{
+    asked::named_group,
     front::{PasswordCheck, json, status},
     gateway::{JSON_PREFIX, json_error, method_of, resolve_alias},
     health::router,
@@ -133,25 +127,10 @@ pub struct Etcd(Arc<Shared>);
 impl Etcd {
     /// For a node with these options, which others reach at `advertised`.
     pub fn new(handle: Handle, options: &NodeOptions) -> Self {
-        let mut kv = options
-            .groups
-            .iter()
-            .filter(|group| group.service == KV_SERVICE)
-            .map(|group| group.group);
-        let only = kv.next().filter(|_| kv.next().is_none());
-        let keyspace = Keyspace::new(&options.etcd, only);
-        for group in keyspace
-            .groups()
-            .filter(|group| !options.groups.iter().any(|here| here.group == *group))
-        {
-            roadstead_base::group_info!(
-                %group,
-                "keys are routed to a group that is not in this node's configuration; requests \
-                 for those keys fail unless some node hosts the group"
-            );
-        }
-        handle.internal().reserve_groups(keyspace.groups());
-        let cluster = options.cluster;
+        let default_group = options.default_group();
+        handle.internal().reserve_groups(default_group);
+        default_group.inspect(|it| handle.internal().set_default_group(*it));
+        let (cluster, tokens) = (options.cluster, handle.internal().tokens());
         let etcd = Self(Arc::new(Shared {
             handle,
             started: roadstead_rt::time::Instant::now(),
@@ -159,11 +138,7 @@ impl Etcd {
             passwords: Arc::new(passwords::Passwords::new(options.etcd.bcrypt_cost)),
             feeds: Arc::default(),
             watches: AtomicQuota::new(WATCHES_BYTES_MAX),
-            keyspace,
-            refusals: tokio::sync::watch::Sender::default(),
-            gates: replicas::Gates::default(),
-            copies: unrouted::copy_permits(),
-            lagging_copies: Default::default(),
+            default_group,
             meter: Arc::new(services::meter(options.etcd.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,
             terms: Arc::default(),
@@ -179,15 +154,13 @@ impl Etcd {
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
                 jwt: options.etcd.jwt.clone(),
+                tokens,
                 may_name_group: true,
             },
             tenancy: None,
             tenant_snapshots: Arc::default(),
         }));
         upkeep::start(&etcd);
-        known_users::start(&etcd, &options.data);
-        unrouted::start(&etcd);
-        agreement::start(&etcd, &options.data, options.etcd.abandon_keys.clone());
         flags::start(&etcd, &options.etcd);
         if let Some(kept) = options.etcd.history {
             history::keep(&etcd, kept, &options.data);
@@ -201,5 +174,5 @@ impl Etcd {
     }
 }
 
-/// Name of the service whose groups can be a default.
+/// The service that has keys and users.
 const KV_SERVICE: &str = "kv";

@@ -15,7 +15,7 @@ impl lock::lock_server::Lock for Etcd {
     ) -> Result<Response<lock::LockResponse>, Status> {
         let asked = &Asked::of(&request, &self.0.policy)?;
         let lock::LockRequest { name, lease } = request.into_inner();
-        let waiter = Queue::new(self, asked, &name).await?.join(lease, Bytes::new()).await?;
+        let waiter = Queue::new(self, asked, &name)?.join(lease, Bytes::new()).await?;
         let (header, waiter) = waiter.reach_front().await?;
         Ok(Response::new(lock::LockResponse { header, key: waiter.key.clone() }))
     }

@@ -18,13 +18,14 @@ impl maintenance_server::Maintenance for Etcd {
         request: tonic::Request<pb::StatusRequest>,
     ) -> Answer<pb::StatusResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_without_keys(asked)?;
+        let group = self.0.group_of(asked)?;
         let status = self.0.standing(group).await?;
         self.is_user(asked).await?;
         let (revision, _) = self.0.revision(asked, group, true).await?;
         let Sizes { bytes, in_use, quota } = self.sizes(asked).await?;
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let (node, has_replica) = (self.0.member_id as u32, self.0.is_here(group).await);
+        let (node, has_replica) =
+            (self.0.member_id as u32, self.0.handle.group(group).await.is_some());
         let is_member = has_replica || status.everybody().contains(&node);
         // A member that still waits for its replica must not report the progress of a peer.
         let own = |index| if is_member && !has_replica { 0 } else { index };
@@ -58,6 +59,12 @@ impl maintenance_server::Maintenance for Etcd {
         request: tonic::Request<pb::DefragmentRequest>,
     ) -> Answer<pb::DefragmentResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
+        if Some(self.0.group_of(asked)?) != self.0.default_group {
+            return Err(Status::invalid_argument(
+                "roadstead: defragmenting affects all groups of the node, so only clients of the \
+                 default group may ask for it; remove roadstead-group from the request metadata",
+            ));
+        }
         self.is_root(asked).await?;
         if let Some(tenancy) = &self.0.tenancy {
             self.sweep(asked, tenancy.group).await?;
@@ -78,7 +85,7 @@ impl maintenance_server::Maintenance for Etcd {
         }
         let asked = &Asked::of(&request, &self.0.policy)?.unshared();
         self.is_root(asked).await?;
-        let group = self.0.group_without_keys(asked)?;
+        let group = self.0.group_of(asked)?;
         // No member has an id that is too large for a node's.
         let to = NodeId(request.into_inner().target_id.try_into().unwrap_or(u32::MAX));
         let moved = self.0.handle.lead(group, to).await;
@@ -110,10 +117,8 @@ impl maintenance_server::Maintenance for Etcd {
         request: tonic::Request<pb::HashKvRequest>,
     ) -> Answer<pb::HashKvResponse> {
         let asked = &Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_without_keys(asked)?;
+        let group = self.0.group_of(asked)?;
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
-        // This read bypasses the gate.
-        self.prepare(group).await?;
         // A tenant does not choose the node behind its server name.
         let answered = if self.0.is_tenant() && self.0.member(group).is_none() {
             self.0.query(asked, group, &request, false).await?

@@ -52,8 +52,7 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(shared: &Shared, asked: &Asked) -> Self {
-        let member_of =
-            shared.group_without_keys(asked).ok().filter(|it| shared.member(*it).is_some());
+        let member_of = shared.group_of(asked).ok().filter(|it| shared.member(*it).is_some());
         Self {
             deadline: asked.deadline,
             require_leader: asked.require_leader,

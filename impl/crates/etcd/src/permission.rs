@@ -1,45 +1,44 @@
-//! Permission checks outside the state machine, for requests that no single group can decide.
+//! Permission checks outside the state machine, for requests that it does not execute.
 
-use super::{Etcd, asked::Asked, error, routed::SHORT_WAIT, shared::Answered};
+use super::{Etcd, anywhere::SHORT_WAIT, asked::Asked, error, shared::Answered};
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};
 use roadstead_spec::GroupId;
-use tonic::{Code, Status};
+use tonic::Status;
 
 impl Etcd {
-    /// Whether the asker may do what concerns the whole node.
+    /// Whether the asker may administer its group.
     pub(super) async fn is_root(&self, asked: &Asked) -> Result<(), Status> {
-        self.0.first_group()?;
-        self.may_on_node(asked, &Request::Auth(AuthRequest::Status)).await
+        let group = self.0.group_of(asked)?;
+        self.may_on_node(asked, group, &Request::Auth(AuthRequest::Status)).await
     }
 
     /// Requires a user if authentication is enabled. Source: etcd's `requireAuthInfo`.
     pub(super) async fn is_user(&self, asked: &Asked) -> Result<(), Status> {
+        // Without a group, authentication cannot be enabled.
+        let Some(group) = self.0.named_group(asked)?.or(self.0.default_group) else {
+            return Ok(());
+        };
         // Every user may ask for this lease, and there is none such.
-        self.may_on_node(asked, &Request::Lease(LeaseRequest::Get { id: 0, keys: false })).await
+        let request = Request::Lease(LeaseRequest::Get { id: 0, keys: false });
+        self.may_on_node(asked, group, &request).await
     }
 
     /// Checks against the newest users. Operators must be able to look at a cluster without a
     /// quorum and to repair it, so then the last users that this node has count.
-    async fn may_on_node(&self, asked: &Asked, request: &Request) -> Result<(), Status> {
-        // Without routed groups authentication cannot be enabled.
-        let Ok(first) = self.0.first_group() else { return Ok(()) };
+    async fn may_on_node(
+        &self,
+        asked: &Asked,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<(), Status> {
         let at_once = &asked.within(SHORT_WAIT);
-        let unanswered = match self.0.query_anywhere(at_once, first, request, false).await {
+        let unanswered = match self.0.query_anywhere(at_once, group, request, false).await {
             Ok(answered) => return verdict(&answered),
             Err(status) if error::is_denial(&status) => return Err(status),
             Err(status) => status,
         };
         let at_once = &asked.within(asked.timeout);
-        for group in self.0.all_groups()? {
-            if let Ok(answered) = self.0.query(at_once, group, request, true).await {
-                return verdict(&answered);
-            }
-        }
-        // A node that is starting has not opened its gates yet.
-        if unanswered.code() == Code::Unavailable && self.0.gates.is_closed(first) {
-            return verdict(&self.0.query(asked, first, request, true).await?);
-        }
-        Err(unanswered)
+        verdict(&self.0.query(at_once, group, request, true).await.or(Err(unanswered))?)
     }
 
     /// Whether a group would permit a request, by today's rules. Its state machine applies those to

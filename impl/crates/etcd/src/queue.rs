@@ -50,15 +50,15 @@ pub(super) struct Waiter {
 
 impl Queue {
     /// The queue of a name.
-    pub(super) async fn new(etcd: &Etcd, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
+    pub(super) fn new(etcd: &Etcd, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
         let prefix: Bytes = [name, b"/"].concat().into();
-        let group = etcd.0.group_of(asked, &[(&prefix, &prefix_end(&prefix))]).await?;
+        let group = etcd.0.admitted_group(asked)?;
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix })
     }
 
-    /// The queue of a waiter, which names its key.
-    pub(super) async fn of_key(etcd: &Etcd, asked: &Asked, key: &Bytes) -> Result<Self, Status> {
-        let group = etcd.0.group_of(asked, &[(key, &Bytes::new())]).await?;
+    /// The queue of a waiter, whose key says the rest.
+    pub(super) fn of_waiter(etcd: &Etcd, asked: &Asked) -> Result<Self, Status> {
+        let group = etcd.0.admitted_group(asked)?;
         Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix: Bytes::new() })
     }
 
@@ -118,7 +118,6 @@ impl Queue {
             max_create_revision,
             ..RangeRequest::prefix(self.prefix.clone())
         };
-        self.etcd.0.undisputed(&self.asked, &[(&range.key, &range.range_end)])?;
         let request = Request::Range(range);
         let query = || self.etcd.0.query(&self.asked, self.group, &request, false);
         let answered = outlast_election(&self.asked, query).await?;
@@ -140,18 +139,12 @@ impl Queue {
         &self,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let (shared, end) = (&self.etcd.0, prefix_end(&self.prefix));
-        let ranges = [(&self.prefix, &end)];
-        tokio::select! {
-            biased;
-            done = Monitor::new(shared, &self.asked).guard(shared, self.group, work) => done,
-            status = shared.disputed(&self.asked, &ranges) => Err(status),
-        }
+        Monitor::new(&self.etcd.0, &self.asked).guard(&self.etcd.0, self.group, work).await
     }
 
     /// Carries a transaction out.
     pub(super) async fn txn(&self, txn: TxnRequest) -> Result<(Header, kv::TxnResponse), Status> {
-        let answered = self.etcd.write_keys(&self.asked, self.group, &Request::Txn(txn)).await?;
+        let answered = self.etcd.0.write(&self.asked, self.group, &Request::Txn(txn)).await?;
         let answer: kv::Answer = kv::decode(&answered.bytes).map_err(|_| answered.foreign())?;
         // etcd gives these services' errors no code of their own.
         match answer.map_err(|error| Status::unknown(error.to_string()))? {

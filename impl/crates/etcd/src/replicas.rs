@@ -4,30 +4,7 @@ use super::{error, shared::Shared};
 use roadstead_base::api_types::GroupStatus;
 use roadstead_shard::{Condition, Summary, Trouble};
 use roadstead_spec::GroupId;
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
 use tonic::Status;
-
-/// The local replicas that serve nobody until they have the users.
-#[derive(Debug, Default)]
-pub(super) struct Gates(Mutex<BTreeSet<GroupId>>);
-
-impl Gates {
-    pub(super) fn is_closed(&self, group: GroupId) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&group)
-    }
-
-    pub(super) fn set_closed(&self, group: GroupId, is_closed: bool) {
-        let mut closed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if is_closed {
-            closed.insert(group)
-        } else {
-            closed.remove(&group)
-        };
-    }
-}
 
 /// What etcd's API reports of a group, wherever it is.
 #[derive(Debug)]
@@ -83,12 +60,5 @@ impl Shared {
         let report = self.handle.internal().remote_member(group).await;
         let report = report.ok_or_else(|| self.redact(error::nowhere(group)))?;
         Ok(Standing::elsewhere(group, report.summary))
-    }
-
-    /// Whether this node has a member of a group. To look for news, a stale read of that one will
-    /// do, and unlike a linearizable one it adds no entry to the log of a PBFT group. A peer's
-    /// member may be cut off from its group while others are not.
-    pub(super) async fn is_here(&self, group: GroupId) -> bool {
-        self.handle.group(group).await.is_some()
     }
 }

@@ -1,16 +1,13 @@
 //! State and helpers that the gRPC services share, to submit a request to its group and respond.
 
 use super::{
-    agreement::{Ranges, Refusals},
     answer::Answerer,
     asked::{Asked, Policy},
     counters::Terms,
     error,
     initial_cluster::InitialCluster,
-    keyspace::Keyspace,
     memory::{self, Accounts, Share},
     passwords::{Passwords, Requester},
-    replicas::Gates,
     snapshot::TenantSnapshots,
     tenant::Tenancy,
     watch::Feeds,
@@ -18,7 +15,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{
     flow::{AtomicQuota, Permit},
-    outcome::{Outcome, Reason},
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_http::metrics::EtcdMeter;
@@ -29,10 +26,7 @@ use roadstead_rt::time::Instant;
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, tenant::TENANT, wire::body::Consistency};
 use serde::Deserialize;
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tonic::Status;
 
 /// What the services share. The node has one, and so has each connection of a
@@ -52,14 +46,8 @@ pub(super) struct Shared {
     pub(super) feeds: Arc<Feeds>,
     /// Memory of all watches.
     pub(super) watches: AtomicQuota,
-    pub(super) keyspace: Keyspace,
-    /// The keys whose routes are not settled.
-    pub(super) refusals: tokio::sync::watch::Sender<Refusals>,
-    pub(super) gates: Gates,
-    /// For copies of the users to unrouted groups.
-    pub(super) copies: tokio::sync::Semaphore,
-    /// The users at the last login, by their digest, and the routed groups that lacked them.
-    pub(super) lagging_copies: Mutex<Option<([u8; 32], Vec<GroupId>)>>,
+    /// Serves the requests that name no group.
+    pub(super) default_group: Option<GroupId>,
     pub(super) meter: Arc<EtcdMeter>,
     /// What the cluster ids of all groups are made from.
     pub(super) cluster_id: u64,
@@ -151,78 +139,20 @@ impl Shared {
         if is_tenant == Some(true) { Err(error::reserved(group)) } else { Ok(Some(group)) }
     }
 
-    /// The group of a request without keys.
-    pub(super) fn group_without_keys(&self, asked: &Asked) -> Result<GroupId, Status> {
-        self.named_group(asked)?
-            .map_or_else(|| self.keyspace.default_group(), Ok)
-            .map_err(|why| error::no_group(&why))
+    /// The group of the requests that name none.
+    pub(super) fn default_group(&self) -> Result<GroupId, Status> {
+        self.default_group.ok_or_else(error::no_default_group)
     }
 
-    /// All groups that keys are routed to, the default group first.
-    pub(super) fn all_groups(&self) -> Result<Vec<GroupId>, Status> {
-        let default = self.keyspace.default_group();
-        let mut groups: Vec<GroupId> = default.iter().copied().collect();
-        groups.extend(self.keyspace.groups().filter(|group| Ok(*group) != default));
-        match default {
-            Err(why) if groups.is_empty() => Err(error::no_group(&why)),
-            _ => Ok(groups),
-        }
+    /// The group of a request.
+    pub(super) fn group_of(&self, asked: &Asked) -> Result<GroupId, Status> {
+        self.named_group(asked)?.map_or_else(|| self.default_group(), Ok)
     }
 
-    /// The first of [all](Self::all_groups): it decides about users, and grants leases.
-    pub(super) fn first_group(&self) -> Result<GroupId, Status> {
-        let lowest = |why| self.keyspace.groups().next().ok_or_else(|| error::no_group(&why));
-        self.keyspace.default_group().or_else(lowest)
-    }
-
-    /// Whether a group is one of the [others](Self::other_groups).
-    pub(super) fn is_other(&self, group: GroupId) -> bool {
-        self.keyspace.is_routed(group) && self.first_group().is_ok_and(|first| first != group)
-    }
-
-    /// The others.
-    pub(super) fn other_groups(&self) -> Vec<GroupId> {
-        self.all_groups().unwrap_or_default().into_iter().skip(1).collect()
-    }
-
-    /// The group that the metadata names, or else [all](Self::all_groups).
-    pub(super) fn groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
-        self.named_group(asked)?.map_or_else(|| self.all_groups(), |group| Ok(vec![group]))
-    }
-
-    /// The same without routed groups that were deleted.
-    pub(super) async fn remaining_groups_of(&self, asked: &Asked) -> Result<Vec<GroupId>, Status> {
-        let mut remaining = Vec::new();
-        for group in self.groups_of(asked)? {
-            let is_deleted = asked.group.is_none()
-                && self.is_other(group)
-                && self.standing(group).await.is_err_and(|it| error::is_absent(&it))
-                && self.handle.internal().was_deleted(group).await;
-            remaining.extend((!is_deleted).then_some(group));
-        }
-        Ok(remaining)
-    }
-
-    /// The group of a request with keys, if this member [admits](Self::admit) it.
-    pub(super) async fn group_of(
-        &self,
-        asked: &Asked,
-        ranges: Ranges<'_>,
-    ) -> Result<GroupId, Status> {
-        self.group_of_read(asked, ranges, false).await
-    }
-
-    /// The same for a read that may be stale.
-    pub(super) async fn group_of_read(
-        &self,
-        asked: &Asked,
-        ranges: Ranges<'_>,
-        serializable: bool,
-    ) -> Result<GroupId, Status> {
-        let group = asked.group.map_or_else(|| self.keyspace.group_of(ranges.iter().copied()), Ok);
-        let group = group.map_err(|why| error::no_group(&why))?;
-        self.admit(asked, group)?;
-        self.check_routes(asked, ranges, serializable).await.map(|()| group)
+    /// The same, if this member [admits](Self::admit) the request.
+    pub(super) fn admitted_group(&self, asked: &Asked) -> Result<GroupId, Status> {
+        let group = self.group_of(asked)?;
+        self.admit(asked, group).map(|()| group)
     }
 
     /// Replicates a request.
@@ -274,8 +204,7 @@ impl Shared {
     ) -> Result<Answered, Status> {
         let operation = query(encode(asked, request), true);
         // The request names the client, whichever way it takes.
-        let asked = if self.gates.is_closed(group) { asked.clone() } else { asked.by_node() };
-        self.ask(&Asked { scope: Scope::Replica, ..asked }, group, operation).await
+        self.ask(&Asked { scope: Scope::Replica, ..asked.by_node() }, group, operation).await
     }
 
     /// Waits for a leader while there is none, unless the client does not want to.
@@ -350,11 +279,6 @@ impl Shared {
                 || (asked.scope == Scope::Proxy && !handle.internal().has_left()))
         {
             return Err(error::nowhere(group));
-        }
-        if outcome.reason() == Some(Reason::AwaitsUsers)
-            && self.member(group).is_some_and(|it| it.leader.is_some())
-        {
-            return Err(error::waits_for_users(group));
         }
         self.answered(asked, group, outcome)
     }

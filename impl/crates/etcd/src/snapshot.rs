@@ -1,13 +1,8 @@
 //! The `Snapshot` call, which `etcdctl snapshot save` writes to a file.
-//!
-//! One group is sent in etcd's format. Routed groups count their revisions independently, so no
-//! etcd database can hold them together, and they are sent as a Roadstead backup.
 
-use super::{Etcd, asked::Asked, error, routed::QUORUM_WAIT};
-use futures_util::{StreamExt, future::try_join_all, stream};
-use roadstead_backup::{
-    EtcdInput, Fault, Manifest, WithTrailer, file::Writer, write_etcd_snapshot,
-};
+use super::{Etcd, anywhere::QUORUM_WAIT, asked::Asked, error};
+use futures_util::{StreamExt, stream};
+use roadstead_backup::{EtcdInput, Fault, write_etcd_snapshot};
 use roadstead_kv::{AuthRequest, Request};
 use roadstead_node::{Chunks, Handle};
 use roadstead_proto::etcdserverpb::SnapshotResponse;
@@ -55,23 +50,20 @@ fn failed(why: impl Display) -> Status {
 }
 
 impl Etcd {
-    /// Streams the group that the metadata names, or else all routed groups.
+    /// Streams the group that the metadata names, or else the default group.
     pub(super) async fn stream_snapshot(
         &self,
         asked: &Asked,
     ) -> Result<BoxStream<SnapshotResponse>, Status> {
-        let groups = self.0.remaining_groups_of(asked).await?;
-        let groups = try_join_all(groups.iter().map(|it| self.admit_snapshot(asked, *it))).await?;
+        let group = self.0.group_of(asked)?;
+        let consistency = self.admit_snapshot(asked, group).await?;
         let tenant = self.0.tenancy.as_ref().map(|it| it.group);
         let permit = tenant.map(|group| self.0.tenant_snapshots.admit(group)).transpose()?;
         let (etcd, asked, (to, chunks)) = (self.clone(), asked.clone(), Chunks::channel());
         let write = async move || {
             let _permit = permit;
             roadstead_node::lower_priority();
-            let written = match groups[..] {
-                [(group, consistency)] => etcd.write_snapshot(&asked, group, consistency, to).await,
-                _ => write_backup(&etcd.0.handle, &groups, to).await,
-            };
+            let written = etcd.write_snapshot(&asked, group, consistency, to).await;
             written.map_err(|why| etcd.0.redact(why))
         };
         let spawned = Executor::new("backup").spawn(write);
@@ -119,11 +111,7 @@ impl Etcd {
 
     /// Checks that the caller is root in a group, and returns how fresh its data can be. Without a
     /// quorum a member sends what it has, as in etcd, unless the caller requires a leader.
-    async fn admit_snapshot(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-    ) -> Result<(GroupId, Consistency), Status> {
+    async fn admit_snapshot(&self, asked: &Asked, group: GroupId) -> Result<Consistency, Status> {
         let root_only = &Request::Auth(AuthRequest::ListUsers);
         // A member that is joining or recovering has no data worth saving.
         let may_be_stale = !asked.require_leader
@@ -138,9 +126,9 @@ impl Etcd {
                 self.0.query(local, group, root_only, true).await?.response()?;
                 roadstead_base::group_warn!(%group, "the snapshot may be stale: no quorum has confirmed that this replica is up \
                      to date");
-                Ok((group, Consistency::Stale))
+                Ok(Consistency::Stale)
             }
-            answered => answered?.response().map(|_| (group, Consistency::Linearizable)),
+            answered => answered?.response().map(|_| Consistency::Linearizable),
         }
     }
 }
@@ -159,26 +147,4 @@ async fn read_group(
         Some(second) => EtcdInput::Twice(Box::new([saving.export, second])),
         None => EtcdInput::Once(Box::new(saving.export)),
     })
-}
-
-async fn write_backup(
-    node: &Handle,
-    groups: &[(GroupId, Consistency)],
-    to: Chunks,
-) -> Result<(), Status> {
-    tracing::info!(
-        "sending a snapshot of several groups, which only Roadstead can restore; for etcd, use \
-         `roadstead backup export --format etcd`"
-    );
-    let mut writer = Writer::new(WithTrailer::new(to)).map_err(failed)?;
-    for &(group, consistency) in groups {
-        let export =
-            node.internal().save_anywhere(group, consistency).await.map_err(failed)?.export;
-        // Another service's response may have looked like consent.
-        if export.header.service != "kv" {
-            return Err(error::foreign_answer(group));
-        }
-        writer.group(export).map_err(failed)?.map_err(failed)?;
-    }
-    writer.finish_with(&Manifest::of_selection()).and_then(WithTrailer::finish).map_err(failed)
 }

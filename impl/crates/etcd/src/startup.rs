@@ -6,7 +6,6 @@
 
 use super::{asked::Asked, shared::Shared};
 use roadstead_rt::time::{Instant, sleep};
-use roadstead_spec::GroupId;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -17,26 +16,15 @@ impl Shared {
         now.saturating_duration_since(self.started) < self.policy.timeout
     }
 
-    /// A routed group also needs the users before it serves.
-    fn is_opening(&self, group: GroupId) -> bool {
-        self.handle.internal().awaits_first_leader(group)
-            || (self.keyspace.is_routed(group)
-                && self.gates.is_closed(group)
-                && self.member(group).is_some())
-    }
-
-    /// Waits until the local replicas that the call may need are ready, the node is
+    /// Waits until the local replica of the call's group has a leader, the node is
     /// no longer [starting](Self::is_starting), or the client's deadline has passed.
     pub(super) async fn wait_for_first_leaders(&self, asked: &Asked) {
-        if !asked.require_leader {
+        let Some(group) = self.group_of(asked).ok().filter(|_| asked.require_leader) else {
             return;
-        }
-        let mut groups = self.groups_of(asked).unwrap_or_default();
-        // Logins go there, whichever group the call names.
-        groups.extend(self.first_group().ok());
+        };
         while self.is_starting(Instant::now())
             && !asked.left().is_zero()
-            && groups.iter().any(|it| self.is_opening(*it))
+            && self.handle.internal().awaits_first_leader(group)
         {
             sleep(POLL_INTERVAL.min(asked.left())).await;
         }

@@ -67,12 +67,13 @@ pub(super) async fn export(
     let (consistency, group) = (consistency(query)?, group_id(&id)?);
     let token = headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
     let certificate = client.map(|Extension(name)| Asker::Certificate(name.to_string()));
-    // Only root may list users. As a client's request it also passes the group's gate.
+    // Only root may list users.
     let request = Request::Auth(AuthRequest::ListUsers);
-    let bytes = match token.map(|it| kv::jwt::asker(None, it)).or(certificate) {
-        Some(asker) => request.encode_for(&asker),
-        None => request.encode(),
-    };
+    let bytes =
+        match token.map(|it| admin.handle.internal().tokens().asker(None, it)).or(certificate) {
+            Some(asker) => request.encode_for(&asker),
+            None => request.encode(),
+        };
     let mut target = Target::new(group, CHECK_TIMEOUT);
     target.scope = Scope::Proxy;
     let outcome =

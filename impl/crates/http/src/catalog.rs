@@ -17,9 +17,11 @@ use roadstead_base::{
     api_types::ErrorCode,
     catalog::{Applied, Listing, Progress},
 };
+use roadstead_net::tls::ClientName;
 use roadstead_node::Handle;
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
+    access::Denial,
     cluster::{Record, Request},
 };
 use serde::Deserialize;
@@ -46,9 +48,14 @@ impl std::ops::Deref for Caller {
     }
 }
 
-/// Marks the request of a caller that would also be accepted if the cluster had tenants.
+/// What the caller of an administrative request may do besides, for requests whose body matters.
 #[derive(Clone, Copy, Debug)]
-pub struct Insider;
+pub struct Rights {
+    /// Whether it may create tenants and operators.
+    pub entrust: Result<(), Denial>,
+    /// Whether it would still be an administrator in a closed cluster.
+    pub is_listed: bool,
+}
 
 /// Restricts a response to some groups.
 #[derive(Deserialize)]
@@ -102,14 +109,24 @@ pub(super) async fn progress(
 pub(super) async fn change(
     State(admin): State<Admin>,
     Extension(caller): Extension<Caller>,
-    insider: Option<Extension<Insider>>,
+    (Extension(rights), certificate): (Extension<Rights>, Option<Extension<ClientName>>),
     request: Result<Json<Request>, JsonRejection>,
 ) -> Answer<Applied> {
-    Ok(Json(match request.map_err(|it| bad(it.body_text()))?.0 {
-        // A listed operator keeps its rights when the first tenant comes.
-        Request::SetOperator { .. } if insider.is_none() => {
-            return Err(Refusal::Stranger { is_browser: false }.into());
-        }
+    let Json(mut request) = request.map_err(|it| bad(it.body_text()))?;
+    // A listed operator keeps its rights when the first tenant comes.
+    if matches!(request, Request::SetOperator { .. } | Request::Close { .. }) {
+        rights.entrust.map_err(Refusal::Access)?;
+    }
+    if let (Request::Close { operators }, false) = (&mut request, rights.is_listed) {
+        let Extension(name) = certificate.ok_or_else(|| {
+            bad("closing the cluster would lock you out, so nothing was changed".to_owned()).with_hint(
+                "run `roadstead operator add NAME --new-password-file FILE`, and try again with \
+                 --user NAME; or use a client certificate or the admin token",
+            )
+        })?;
+        operators.push(name.to_string());
+    }
+    Ok(Json(match request {
         Request::Adopt => admin.handle.adopt_cluster(&caller, false).await?,
         request => admin.handle.change_cluster(&caller, request).await?,
     }))

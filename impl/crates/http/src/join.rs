@@ -32,10 +32,8 @@ pub struct Template {
 impl Template {
     /// For the node with this configuration.
     pub fn new(options: &NodeOptions) -> Self {
-        let mut kv = options.groups.iter().filter(|it| it.service == roadstead_services::DEFAULT);
-        let only = kv.next().filter(|_| kv.next().is_none()).map(|it| it.group);
         let mut etcd = options.etcd.clone();
-        etcd.default_group = etcd.default_group.or(only);
+        etcd.default_group = options.default_group();
 
         let (mut it, keys) = (Admission::default(), options.keys.iter().flat_map(|it| &it.nodes));
         it.cluster = ClusterId(options.cluster).to_string();

@@ -6,14 +6,15 @@ use super::{
 };
 use axum::{Json, extract::State};
 use roadstead_base::api_types::ErrorCode;
-use roadstead_spec::cluster::{Intent, Operator};
+use roadstead_spec::cluster::Intent;
 use serde_json::{Value, json};
 
 pub(super) async fn list(State(admin): State<Admin>) -> Answer<Value> {
     read(&admin, |intent| {
         let operators = intent.operators().iter().map(|(name, it)| {
-            let credential = if *it == Operator::Certificate { "certificate" } else { "password" };
-            json!({"name": name, "credential": credential})
+            let credential = if it.password().is_none() { "certificate" } else { "password" };
+            let role = if it.is_read_only() { "read-only" } else { "administrator" };
+            json!({"name": name, "credential": credential, "role": role})
         });
         json!({"operators": Vec::from_iter(operators)})
     })

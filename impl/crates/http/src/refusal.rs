@@ -8,7 +8,7 @@ use axum::{
 use roadstead_base::api_types::ErrorCode;
 use roadstead_kv::AuthError;
 use roadstead_net::tls::Protection;
-use roadstead_spec::tenant::Denial;
+use roadstead_spec::{access, tenant::Denial};
 
 /// Why a request does not reach its handler.
 #[derive(Debug)]
@@ -34,18 +34,8 @@ pub enum Refusal {
     },
     /// Authentication is enabled, and the caller is not root.
     NotRoot(AuthError),
-    /// The admin token is missing or wrong.
-    NoToken,
-    /// The caller shows only what another member may have, too.
-    NotOwner,
-    /// The caller could be the node's owner, but authentication is enabled and it is not root.
-    OwnerNotRoot(AuthError),
-    /// The caller has shown no certificate.
-    NoCertificate,
-    /// It comes from another machine, and proves nothing.
-    NotNear,
-    /// This node cannot tell whether authentication is enabled.
-    UsersUnknown,
+    /// The access rule denies it.
+    Access(access::Denial),
     /// Too much waits for the disk, or for the check of passwords.
     Busy,
     /// The request selects no valid tenant.
@@ -56,17 +46,13 @@ pub enum Refusal {
     GroupOfTenant,
     /// The connection belongs to a tenant that the request does not select.
     OtherTenant,
-    /// The cluster has tenants, or the request is about them or about operators, and the caller may
-    /// be a tenant or an application.
-    Stranger {
-        /// It can ask its user for a password.
-        is_browser: bool,
-    },
+    /// The same as [`Self::Access`], for a browser that can ask its user for a password.
+    Challenge(access::Denial),
 }
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        if matches!(self, Self::Stranger { is_browser: true }) {
+        if matches!(self, Self::Challenge(_)) {
             let challenge = [(header::WWW_AUTHENTICATE, r#"Basic realm="Roadstead""#)];
             return (StatusCode::UNAUTHORIZED, challenge, ApiError::from(self)).into_response();
         }
@@ -113,58 +99,16 @@ impl From<Refusal> for ApiError {
                      by a CA in `[tls] ca`"
                 ),
             ),
-            Refusal::NotRoot(why) => forbidden(
-                &format!(
-                    "authentication is enabled, and this request requires the root role ({why})"
-                ),
-                "authenticate as a user with the root role or as an operator (--user \
-                 NAME:PASSWORD, or that user's certificate), or present the admin token (--token) \
-                 or a node's certificate (--cert and --key); with one of these, `roadstead \
-                 operator add COMMON_NAME --certificate` makes a client certificate an operator",
-            ),
-            Refusal::NoToken => forbidden(
-                "this node requires an admin token, and the request's token is missing or wrong",
-                "send `Authorization: Bearer TOKEN` with the token configured under [admin] \
-                 (--token), or present a node's certificate (--cert and --key); with one of \
-                 these, `roadstead operator add COMMON_NAME --certificate` makes a client \
-                 certificate an operator",
-            ),
-            Refusal::NotOwner => forbidden(
-                "only this node's own operator can approve a PBFT change on its behalf; another \
-                 node's certificate or root's password alone is not sufficient, because other \
-                 members may have those too",
-                "send this node's admin token (--token), or present this node's own certificate; \
-                 if the node has no admin token, present a client certificate, or send the \
-                 request from the node's machine",
-            ),
-            Refusal::OwnerNotRoot(why) => forbidden(
-                &format!(
-                    "authentication is enabled, and approving a PBFT change requires the root \
-                     role ({why}); operators in the catalog cannot approve, because any member \
-                     can add one"
-                ),
-                "also authenticate as a user with the root role (--user NAME:PASSWORD)",
-            ),
-            Refusal::NoCertificate => forbidden(
-                "administrative changes require a client certificate or the admin token",
-                "present a certificate signed by a CA in `[tls] ca` (--cert and --key), or set a \
-                 token under [admin] in the node's configuration and send it (--token)",
-            ),
-            Refusal::NotNear => forbidden(
-                "administrative changes are accepted only from the node's own machine, or with \
-                 the admin token",
-                "run the command on the node, or set a token under [admin] in the node's \
-                 configuration and send it (--token)",
-            ),
-            Refusal::UsersUnknown => Self::new(
-                ErrorCode::Unavailable,
-                "this node cannot determine whether authentication is enabled: the group that \
-                 stores the users is unreachable, recovering or unreadable",
-            )
-            .with_hint(
-                "try again later, or present the admin token (--token) or a node's certificate \
-                 (--cert and --key)",
-            ),
+            Refusal::NotRoot(why) => {
+                let (text, hint) = explain(access::Denial::NotRoot);
+                forbidden(&format!("{text} ({why})"), hint)
+            }
+            Refusal::Access(why) | Refusal::Challenge(why) => {
+                let code =
+                    if why.is_uncertain() { ErrorCode::Unavailable } else { ErrorCode::Forbidden };
+                let (text, hint) = explain(why);
+                Self::new(code, text).with_hint(hint)
+            }
             Refusal::Tenant(why) => Self::new(ErrorCode::Forbidden, why.to_string()),
             Refusal::NotForTenants => forbidden(
                 "tenants may not make this request",
@@ -178,21 +122,72 @@ impl From<Refusal> for ApiError {
                 "the request's host name does not match the tenant that this connection belongs to",
                 "open a separate connection for each host name",
             ),
-            Refusal::Stranger { .. } => forbidden(
-                "this request requires operator credentials, because it manages tenants or \
-                 operators, or the cluster may have tenants",
-                "present a node's certificate or one with the common name `client` or `root` \
-                 (--cert and --key), the admin token (--token; in a browser, as the password), or \
-                 the credentials of an operator from `roadstead operator add`; without TLS, you \
-                 can also use the node's loopback address. The root role is accepted only together \
-                 with one of these. Other certificates of the cluster's CA can read the status, \
-                 and become operators when one runs `roadstead operator add COMMON_NAME \
-                 --certificate`",
-            ),
             Refusal::Busy => Self::new(
                 ErrorCode::Busy,
                 "the node is too busy to authenticate the request; try again",
             ),
         }
+    }
+}
+
+/// What is wrong, and what to do.
+const fn explain(why: access::Denial) -> (&'static str, &'static str) {
+    use access::Denial::*;
+    const CREDENTIALS: &str = "present an operator's certificate (--cert and --key) or password \
+        (--user), the admin token (--token; in a browser, as the password), or a node's certificate; \
+        with one of these, `roadstead operator add COMMON_NAME --certificate` makes a client \
+        certificate an operator";
+    const LATER: &str = "try again later, or present the admin token (--token) or a node's \
+        certificate (--cert and --key)";
+    match why {
+        NoCatalog => (
+            "this node cannot tell who may make this request, because it cannot reach the catalog \
+             (cluster metadata)",
+            LATER,
+        ),
+        UsersUnknown => (
+            "this node cannot determine whether authentication is enabled: the default group is \
+             unreachable, recovering or unreadable",
+            LATER,
+        ),
+        NotListed => ("this request requires an operator's credentials", CREDENTIALS),
+        Stranger => (
+            "this request requires an operator's credentials, because it manages tenants or \
+             operators, or the cluster may have tenants; the root role alone is not sufficient",
+            CREDENTIALS,
+        ),
+        NotRoot => {
+            ("authentication is enabled, and this request requires the root role", CREDENTIALS)
+        }
+        NoToken => (
+            "this node requires an admin token, and the request's token is missing or wrong",
+            CREDENTIALS,
+        ),
+        Anonymous => (
+            "administrative changes need a client certificate or the admin token; without TLS, the \
+             node also accepts them from its own machine",
+            "present a certificate signed by a CA in `[tls] ca` (--cert and --key), or set a token \
+             under [admin] in the node's configuration and send it (--token)",
+        ),
+        ReadOnly => (
+            "a read-only operator may only read the status and the metrics",
+            "use an administrator's credentials; `roadstead operator list` shows the roles",
+        ),
+        NotMember => (
+            "the certificate belongs to a node that was removed from the cluster, or has not joined",
+            "use an operator's credentials; `roadstead node address ID ADDRESS` readmits a node",
+        ),
+        Private => (
+            "the group is not public, so it serves only operators",
+            "a tenant must present its certificate; for other clients, an operator can run \
+             `roadstead group set ID --public`",
+        ),
+        NotOwner => (
+            "only this node's own operator can approve a PBFT change on its behalf; another node's \
+             certificate or a password alone is not sufficient, because other members may have those too",
+            "send this node's admin token (--token), or present this node's own certificate; if the \
+             node has no admin token, present an operator's certificate, or send the request from the \
+             node's machine",
+        ),
     }
 }

@@ -162,7 +162,7 @@ struct Creation {
 
 async fn add_group(
     State(admin): State<Admin>,
-    insider: Option<Extension<catalog::Insider>>,
+    Extension(rights): Extension<catalog::Rights>,
     creation: Result<Query<Creation>, axum::extract::rejection::QueryRejection>,
     spec: Result<Json<GroupSpec>, JsonRejection>,
 ) -> Answer<GroupChanged> {
@@ -174,8 +174,8 @@ async fn add_group(
     let id = config.id;
     let options = GroupOptions { is_new: spec.is_new, ..GroupOptions::from(config) };
     // A restore adds such groups to a cluster that has no tenants yet.
-    if insider.is_none() && [TENANT, CATALOG].contains(&options.service.as_str()) {
-        return Err(Refusal::Stranger { is_browser: false }.into());
+    if [TENANT, CATALOG].contains(&options.service.as_str()) {
+        rights.entrust.map_err(Refusal::Access)?;
     }
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
     admin.handle.internal().check_added_group(&options, creation.closed).await?;

@@ -142,8 +142,8 @@ pub(super) async fn create(
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
         response.warnings.push(format!(
             "a tenant that omits its certificate can bypass isolation and use the groups that are \
-             open to anonymous clients (group {}{}); enable authentication, or require client \
-             certificates",
+             open to anonymous clients (group {}{}); close them with `roadstead cluster close`, and do not \
+             make them public",
             ids.join(", "),
             if open.len() > GROUPS_SHOWN { ", and more" } else { "" },
         ));

@@ -59,10 +59,6 @@ impl Alarms {
         alarms.map_err(|error| corrupt(format_args!("alarms cannot be read: {error}")))
     }
 
-    pub(super) fn is_raised(&self) -> bool {
-        !self.0.is_empty()
-    }
-
     pub(super) fn is_out_of_space(&self) -> bool {
         matches!(self.0.first(), Some(Alarm::NoSpace(_)))
     }

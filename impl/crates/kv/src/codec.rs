@@ -174,6 +174,10 @@ fn split_asker(bytes: &[u8]) -> Result<(Option<Asker<&str>>, &[u8]), Malformed> 
     }
 }
 
+pub(super) fn asker_of(bytes: &[u8]) -> Option<Asker<&str>> {
+    split_asker(bytes).ok()?.0
+}
+
 /// Whether a request says something of who asks that only a node may say.
 pub(super) fn is_for_nodes(bytes: &[u8]) -> bool {
     match bytes.split_first() {

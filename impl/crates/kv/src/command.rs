@@ -121,6 +121,15 @@ impl Request {
         codec::encode_asked(asker, self)
     }
 
+    /// The token in an encoded request.
+    #[doc(hidden)]
+    pub fn token_in(bytes: &[u8]) -> Option<&str> {
+        match codec::asker_of(bytes)? {
+            Asker::Token(text) => Some(text),
+            _ => None,
+        }
+    }
+
     /// The first bytes of every request that is made on behalf of `asker`.
     pub fn prefix_for(asker: &Asker) -> Bytes {
         // A sweep is its number alone, in the last byte.
@@ -336,25 +345,6 @@ impl<B> TxnRequest<B> {
             RequestOp::Range(_) | RequestOp::DeleteRange(_) => false,
             RequestOp::Txn(txn) => txn.puts(),
         })
-    }
-}
-
-impl TxnRequest {
-    /// Returns every key and range in the transaction's operations and comparisons, including
-    /// nested transactions.
-    pub fn ranges(&self) -> Vec<(&Bytes, &Bytes)> {
-        static ALONE: Bytes = Bytes::new();
-        let mut ranges: Vec<_> =
-            self.compare.iter().map(|compare| (&compare.key, &compare.range_end)).collect();
-        for op in self.success.iter().chain(&self.failure) {
-            match op {
-                RequestOp::Range(request) => ranges.push((&request.key, &request.range_end)),
-                RequestOp::Put(request) => ranges.push((&request.key, &ALONE)),
-                RequestOp::DeleteRange(request) => ranges.push((&request.key, &request.range_end)),
-                RequestOp::Txn(request) => ranges.extend(request.ranges()),
-            }
-        }
-        ranges
     }
 }
 

@@ -1,4 +1,4 @@
-//! Internal requests by which nodes share users and leases among groups. Clients may not send them.
+//! Internal requests of nodes. Clients may not send them.
 
 use bytes::Bytes;
 use roadstead_spec::tenant::Policy;
@@ -21,8 +21,7 @@ pub enum NodeRequest<B = Bytes> {
     /// Command: replaces the users, if they are still those that were `seen`. Answers whether they
     /// were.
     ReplaceUsers { seen: UsersVersion, provenance: Provenance, users: Box<Users> },
-    /// Command: takes in a lease of another group, for keys here. It does not expire here: a node
-    /// ends it when the lender has it no more. Answers `()`.
+    /// A command in logs of 0.4 and earlier: takes in a lease of another group.
     BorrowLease { id: i64, ttl: i64, lender: i32 },
     /// Query: the [`UsersVersion`].
     UsersVersion,
@@ -31,9 +30,9 @@ pub enum NodeRequest<B = Bytes> {
     /// Query: the [stamp](UsersVersion::stamp) of the users and the [`super::ChangesResponse`],
     /// both of one moment.
     Changes(ChangesRequest<B>),
-    /// Query: a [`HeldLease`] for each of these leases that is here.
+    /// A query of 0.4 about shared leases, which is refused.
     Leases(Vec<i64>),
-    /// Query: a [`HeldLease`] for each borrowed lease.
+    /// Another one.
     BorrowedLeases,
     /// Command: the last step of a restore. Answers `()`.
     Restored(Opening),
@@ -44,8 +43,7 @@ pub enum NodeRequest<B = Bytes> {
     /// Query: the bytes of all keys and values, history included. Of a tenant: the bytes that count
     /// against its quota.
     Size,
-    /// Command: ends borrowed leases, each with the index that borrowed it. Unlike an expiry it
-    /// rests on no timer of this group. Answers `()`.
+    /// A command in logs of 0.4 and earlier: ends borrowed leases, each with the index that borrowed it.
     ReturnLeases(Vec<(i64, u64)>),
     /// Command: sets the peer URLs of a node in the member list. Answers `()`.
     SetPeerUrls { node: u32, urls: Vec<String> },
@@ -58,19 +56,6 @@ pub enum NodeRequest<B = Bytes> {
     Policy,
     /// Command: gives a restored tenant a random key for tokens, unless it has one. Answers `()`.
     SetTokenKey([u8; 32]),
-}
-
-/// A lease in one group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeldLease {
-    /// The lease's id.
-    pub id: i64,
-    /// Index of the command that granted, borrowed or renewed it last.
-    pub renewed: u64,
-    /// How many keys it has here.
-    pub keys: usize,
-    /// The group that it is borrowed from.
-    pub lender: Option<i32>,
 }
 
 impl NodeRequest {

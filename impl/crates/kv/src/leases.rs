@@ -6,7 +6,8 @@
 //! saw, and has no effect if a later one precedes it in the log. So no lease expires early, even
 //! across leader changes. The rules are in [`roadstead_spec::lease`].
 //!
-//! A borrowed lease belongs to another group, which tracks its TTL. Here it only holds keys.
+//! Releases up to 0.4 let a group *borrow* another's lease. Their logs still apply, and such a lease
+//! expires like any other.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,13 +20,11 @@ use roadstead_spec::lease::{self, Timer};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, internal::HeldLease, item::corrupt,
-    response::KvError,
+    auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, item::corrupt, response::KvError,
 };
 use roadstead_base::{
     env::batch_size,
     state_machine::{StateMachineError, StateRead, StateWrite, Timed},
-    tags::{Tag, Tags},
 };
 
 /// What begins the keys of leases' records; they sort before all items.
@@ -155,8 +154,6 @@ pub(super) struct Leases {
     due: BTreeSet<(u64, i64)>,
     /// Whether renewals may have been impossible since the last reading of the clock.
     had_outage: bool,
-    /// The node's index of leases, which the machine also reports its alarms to.
-    pub(super) tags: Tags,
 }
 
 impl Leases {
@@ -186,7 +183,6 @@ impl Leases {
     }
 
     fn insert(&mut self, id: i64, record: Record) {
-        self.tags.set(Tag::Lease(id), true);
         self.all.insert(id, Lease { record, keys: BTreeSet::new(), timer: Timer::Renewed });
         self.due.insert((Timer::Renewed.due(), id));
     }
@@ -218,24 +214,6 @@ impl Leases {
         self.lenders.insert(id, lender);
     }
 
-    /// Those of these leases that are here.
-    pub(super) fn held<'a>(&self, ids: impl IntoIterator<Item = &'a i64>) -> Vec<HeldLease> {
-        let held = |id: &i64| {
-            let (lease, lender) = (self.all.get(id)?, self.lenders.get(id).copied());
-            Some(HeldLease {
-                id: *id,
-                renewed: lease.record.renewed,
-                keys: lease.keys.len(),
-                lender,
-            })
-        };
-        ids.into_iter().filter_map(held).collect()
-    }
-
-    pub(super) fn borrowed(&self) -> Vec<HeldLease> {
-        self.held(self.lenders.keys())
-    }
-
     /// The time to live that begins anew; `None` if there is no such lease.
     pub(super) fn renew(
         &mut self,
@@ -255,7 +233,6 @@ impl Leases {
     /// Takes a lease out; its keys are to be deleted.
     pub(super) fn remove(&mut self, id: i64, state: &mut dyn StateWrite) -> Option<Vec<Box<[u8]>>> {
         let lease = self.all.remove(&id)?;
-        self.tags.set(Tag::Lease(id), false);
         self.due.remove(&(lease.timer.due(), id));
         state.delete(record_key(id));
         if self.lenders.remove(&id).is_some() {
@@ -339,9 +316,6 @@ impl Leases {
             && let Some(&(_, id)) = self.due.first().filter(|(due, _)| *due <= self.now)
         {
             self.due.pop_first();
-            if self.lenders.contains_key(&id) {
-                continue;
-            }
             let Some(lease) = self.all.get_mut(&id) else { continue };
             let is_over = lease.timer.tick(self.now, lease.ttl_ms());
             self.due.insert((lease.timer.due(), id));
@@ -411,16 +385,10 @@ fn expire(leases: &mut Vec<(i64, u64)>) -> Bytes {
         .encode_for(&Asker::Node)
 }
 
-/// The records of a lease that no command of this log has granted.
-pub(super) fn stored(
-    id: i64,
-    ttl: i64,
-    lender: Option<i32>,
-) -> impl Iterator<Item = (Bytes, Bytes)> {
+/// The record of a lease that no command of this log has granted.
+pub(super) fn stored(id: i64, ttl: i64) -> (Bytes, Bytes) {
     let record = Record { ttl: ttl.clamp(LEASE_TTL_MIN, LEASE_TTL_MAX), renewed: 0 };
-    let record = (record_key(id), postcard::to_allocvec(&record).unwrap_or_default().into());
-    let lender = lender.map(|group| (lender_key(id), Bytes::copy_from_slice(&group.to_be_bytes())));
-    std::iter::once(record).chain(lender)
+    (record_key(id), postcard::to_allocvec(&record).unwrap_or_default().into())
 }
 
 /// The id and TTL of a lease; `None` if this is another record.

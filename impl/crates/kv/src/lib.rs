@@ -53,7 +53,7 @@ pub use auth::{
     Access, Asker, AuthError, AuthRequest, AuthResponse, Login, Permission, ROOT, USERS_BYTES_MAX,
     Users, accounts,
 };
-pub use auth::{Decider, LoginAnswer, Origin, Provenance, UsersVersion};
+pub use auth::{Decider, LoginAnswer, Origin, Provenance, Tokens, UsersVersion};
 pub use codec::{Malformed, decode};
 pub use command::{
     COMMAND_BYTES_MAX, ChangesRequest, CompactRequest, Compare, CompareResult, CompareTarget,
@@ -64,7 +64,7 @@ pub use compaction::SWEEP_COMMAND_MAX;
 pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
 pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
 pub use describe::holds_secrets;
-pub use internal::{HeldLease, NodeRequest};
+pub use internal::NodeRequest;
 pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
 pub use limits::RequestLimits;
 pub use machine::Kv;
@@ -76,4 +76,3 @@ pub use response::{
     TxnResponse,
 };
 pub use versions::{Conflict, history};
-pub use view::sort_range;

@@ -93,14 +93,14 @@ pub fn item(kv: &crate::KeyValue, sub: u32, is_deletion: bool) -> Option<Stored>
     is_sound(&key, &value).then_some((key, value))
 }
 
-/// The records of a lease with its time to live in seconds, which may be borrowed from a group.
-pub fn lease(id: i64, ttl: i64, lender: Option<i32>) -> impl Iterator<Item = Stored> {
-    leases::stored(id, ttl, lender)
+/// The record of a lease with its time to live in seconds.
+pub fn lease(id: i64, ttl: i64) -> Stored {
+    leases::stored(id, ttl)
 }
 
-/// If this record marks a lease as borrowed: the group that lends it.
-pub fn lender(key: &[u8], value: &[u8]) -> Option<i32> {
-    key.starts_with(leases::LENDERS).then(|| value.try_into().ok().map(i32::from_be_bytes))?
+/// Whether this record marks a lease as another group's.
+pub fn is_lender(key: &[u8]) -> bool {
+    key.starts_with(leases::LENDERS)
 }
 
 /// A user of another system: name, hash of the password by bcrypt, and roles.

@@ -287,7 +287,7 @@ fn passes(request: &RangeRequest<&[u8]>, kv: &KeyValue) -> bool {
 
 /// Sorts `kvs`, which must be in key order. Ties keep that order, so that members agree; etcd
 /// leaves their order unspecified.
-pub fn sort_range(kvs: &mut [KeyValue], order: SortOrder, target: SortTarget) {
+fn sort_range(kvs: &mut [KeyValue], order: SortOrder, target: SortTarget) {
     let by_target = |a: &KeyValue, b: &KeyValue| match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.version.cmp(&b.version),

@@ -32,13 +32,11 @@ impl StatusView<'_> {
         let flushes = self.data_dir.flushes.as_ref().and_then(FlushWatch::alarm);
         let set_aside = self.data_dir.set_aside.list(self.options.node);
         let not_applying = self.not_applying.alarm(self.options.node);
-        let routes = self.surveyed.routes.alarm(self.options.node);
         self.data_dir
             .alarm(self.options.node)
             .into_iter()
             .chain(flushes)
             .chain(set_aside)
-            .chain(routes)
             .chain(not_applying)
             .chain(self.shard.corruptions())
             .chain(self.shard.falling_behind())

@@ -22,20 +22,19 @@ pub struct Conditions {
     groups: BTreeMap<GroupId, Condition>,
     /// The groups whose replica has not known a leader since it was opened.
     never_led: BTreeSet<GroupId>,
-    /// The groups that keys are routed to, the default group first.
-    routed: Vec<GroupId>,
+    default_group: Option<GroupId>,
     leader_changes: u64,
 }
 
 impl Conditions {
     /// Returns the condition of the default group's replica, or `None` if this node has none.
     pub fn of_default_group(&self) -> Option<Condition> {
-        self.groups.get(self.routed.first()?).copied()
+        self.groups.get(&self.default_group?).copied()
     }
 
-    /// The group that serves etcd's clients first, wherever it is.
-    pub fn default_group(&self) -> Option<GroupId> {
-        self.routed.first().copied()
+    /// The group that serves etcd's clients, wherever it is.
+    pub const fn default_group(&self) -> Option<GroupId> {
+        self.default_group
     }
 
     /// How often its member here has found a leader.
@@ -49,14 +48,15 @@ impl Conditions {
     }
 
     /// Returns the reason why clients should use another node, or `None` if this node is ready. A
-    /// problem in any routed group makes the node unready, because etcd clients send any key to any
+    /// problem in the default group makes the node unready, because etcd clients send any key to any
     /// node. Other groups matter only if none of them is serving, so that one overloaded group
     /// cannot make all nodes unready. A disk problem always matters, because even an idle group
     /// would hit it on its next write. So does contact with a NuRaft leader, which must halt a
     /// rollout. A group that has moved to other nodes is served through a peer.
     pub fn unready(&self) -> Option<String> {
-        let routed = self.routed.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
-        let mut members = routed.filter(|(_, trouble)| *trouble != Some(Trouble::Removed));
+        let default =
+            self.default_group.iter().filter_map(|id| Some((*id, self.groups.get(id)?.trouble)));
+        let mut members = default.filter(|(_, trouble)| *trouble != Some(Trouble::Removed));
         let serves = |it: &Condition| it.trouble.is_none() && it.leader.is_some();
         let is_none_served = !self.groups.values().any(serves);
         let always_counts =
@@ -65,7 +65,7 @@ impl Conditions {
             .or_else(|| self.troubles().find(|(_, it)| is_none_served || always_counts(*it)))
             .map(|(group, trouble)| explain(group, trouble))
             .or_else(|| {
-                let group = self.routed.first().filter(|_| self.groups.is_empty())?;
+                let group = self.default_group.filter(|_| self.groups.is_empty())?;
                 Some(format!(
                     "this node is not a member of group {group} yet; add it with `roadstead group \
                      members {group} add NODE`"
@@ -88,7 +88,7 @@ impl Conditions {
             self.never_led.insert(group);
         }
         // A node does not become ready by deleting the data of a group that it was removed from.
-        let stays = self.routed.contains(&group)
+        let stays = self.default_group == Some(group)
             && self.groups.get(&group).is_some_and(|it| it.trouble == Some(Trouble::Removed));
         match condition {
             Some(condition) => drop(self.groups.insert(group, condition)),
@@ -116,8 +116,8 @@ impl Published {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn route(&self, groups: Vec<GroupId>) {
-        self.lock().routed = groups;
+    pub(crate) fn set_default_group(&self, group: GroupId) {
+        self.lock().default_group = Some(group);
     }
 
     /// Returns a receiver that is notified whenever a condition changes.
@@ -169,9 +169,9 @@ impl Internal<'_> {
         is_empty && if self.0.has_catalog() { self.0.is_leaving() } else { had_member }
     }
 
-    /// The groups that keys are routed to, the default group first.
-    pub fn routed_groups(self) -> Vec<GroupId> {
-        self.0.conditions.lock().routed.clone()
+    /// The group that serves etcd's clients.
+    pub fn default_group(self) -> Option<GroupId> {
+        self.0.conditions.lock().default_group
     }
 
     /// Those of all members.
@@ -240,7 +240,7 @@ impl ConditionHandler<'_> {
         }
         let mut published = self.conditions.lock();
         for (group, condition) in changed {
-            self.router.condition_changed(group, condition);
+            self.router.condition_changed(group);
             self.router.handle().cluster.journal.note(Some(group));
             let is_catalog = self.registry.group(group).is_some_and(|it| it.service == CATALOG);
             let leads = condition.is_some_and(|it| it.leader == Some(self.options.node));
@@ -301,9 +301,9 @@ mod tests {
         }
     }
 
-    /// Groups 1 and 2 are routed.
+    /// Group 1 is the default group.
     fn node(members: &[(i32, Option<Trouble>)]) -> Conditions {
-        let mut node = Conditions { routed: vec![id(1), id(2)], ..Conditions::default() };
+        let mut node = Conditions { default_group: Some(id(1)), ..Conditions::default() };
         for &(group, trouble) in members {
             let leader = (group != LEADERLESS).then_some(NodeId(1));
             node.set(
@@ -315,11 +315,11 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_ready_while_its_routed_groups_serve() {
+    fn a_node_is_ready_while_its_default_group_serves() {
         let (lag, removed) = (Some(Trouble::Lag), Some(Trouble::Removed));
         for (members, is_ready) in [
             (&[(1, None), (2, None), (3, lag)][..], true),
-            (&[(1, None), (2, lag)], false),
+            (&[(1, lag), (2, None)], false),
             (&[(1, None), (2, removed)], true),
             (&[(1, removed), (3, None)], true),
             (&[(1, removed)], false),

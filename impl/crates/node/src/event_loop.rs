@@ -89,6 +89,7 @@ pub struct EventLoop {
     pub(super) data_dir: DataDir,
     pub(super) conditions: Published,
     pub(super) calls: Calls,
+    pub(super) tokens: Arc<roadstead_kv::Tokens>,
     pub(super) router: Server,
     pub(super) surveyed: Surveyed,
     /// Where the run is recorded.

@@ -51,7 +51,6 @@ impl EventLoop {
                 let is_up = self.peers.introductions.stored(peer, ticket);
                 self.router.links_changed();
                 self.inbox.extend(is_up.then_some(Input::PeerUp(peer)));
-                self.surveyed.routes.linked.notify_one();
                 self.census.due.notify_one();
             }
             Some(Change::Forgot) => {
@@ -123,7 +122,6 @@ impl EventLoop {
                 if via == Via::Dialled && version == Version::Extended {
                     self.workers.save_watermarks();
                     self.note_peer(format!("connected to node {peer}"));
-                    self.surveyed.routes.linked.notify_one();
                     if self.peers.introductions.linked(peer) {
                         self.inbox.push(Input::PeerUp(peer));
                     }
@@ -178,7 +176,10 @@ impl EventLoop {
             PortEvent::PeerFrames { peer, frames, .. } => {
                 self.inbox.push(Input::PeerFrames { peer, frames })
             }
-            PortEvent::ClientFrames { conn, frames } => {
+            PortEvent::ClientFrames { conn, mut frames } => {
+                for frame in &mut frames {
+                    self.expire_token(frame);
+                }
                 if let Some(user) = self.port.client_name(conn) {
                     let asker = || roadstead_kv::Asker::Certificate(user.to_string());
                     self.shard.certify(conn, || roadstead_kv::Request::prefix_for(&asker()));

@@ -13,6 +13,7 @@
     )
 )]
 
+mod access;
 mod alarms;
 mod allowance;
 mod backup;
@@ -34,7 +35,6 @@ mod export;
 mod fatal;
 mod fence;
 mod files;
-mod gates;
 mod group;
 mod handle;
 mod inputs;
@@ -55,7 +55,6 @@ mod readers;
 mod relay;
 mod reply;
 pub mod router;
-mod routes;
 mod set_aside;
 mod status;
 mod stored_users;
@@ -70,13 +69,13 @@ mod watch;
 mod watermarks;
 mod workers;
 
+pub use access::log_failed_login;
 pub use backup::{Chunks, Restoring, Saving, keep_schedule, reserve_group};
 pub use calls::Call;
 pub use conditions::{Conditions, explain as explain_trouble};
 pub use data_dir::replace_store;
 pub use fatal::Fatal;
 pub use files::TooFewFiles;
-pub use gates::KnownUsers;
 pub use group::{Group, Leadership, Members, Ticket};
 pub use handle::{Handle, Internal, Observation};
 pub use members::Remembered;
@@ -85,7 +84,6 @@ pub use open_group::Opened;
 pub use options::{Data, Factory, GroupError, GroupOptions, NodeOptions, Services, StartError};
 pub use roadstead_applier::lower_priority;
 pub use roadstead_shard::NotApproved;
-pub use routes::{PeerRoutes, RouteBoard};
 pub use survey::{AlarmReport, MemberReport, NoReport, NodeReport};
 pub use typed::{Typed, TypedGroup, TypedMachine};
 pub use watch::{Events, MemberState, Role, Watch};

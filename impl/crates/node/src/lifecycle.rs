@@ -6,7 +6,6 @@ use super::{
     open::{self, millis},
     options::{GroupError, GroupOptions, NodeOptions},
     plan,
-    router::Server,
     waiting::{Added, Change, Waiting},
     workers::Workers,
 };
@@ -30,7 +29,6 @@ pub(crate) struct GroupHandler<'a> {
     pub(crate) workers: &'a mut Workers,
     pub(crate) port: &'a Port,
     pub(crate) options: &'a NodeOptions,
-    pub(crate) router: &'a Server,
     pub(crate) waiting: &'a mut Waiting,
     pub(crate) unclaimed: &'a mut BTreeMap<GroupId, OpenedGroup>,
     pub(crate) callers: &'a mut Callers,
@@ -64,8 +62,7 @@ impl GroupHandler<'_> {
         if first != group.record.incarnation {
             self.shard.supersede(id, first);
         }
-        let mut opening = open::opening(self.options, group, machine);
-        self.router.index(&mut opening);
+        let opening = open::opening(self.options, group, machine);
         self.waiting.opening.insert(id);
         let now = millis(self.started);
         if let Err(error) = self.shard.open(now, opening) {

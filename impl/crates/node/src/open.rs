@@ -106,9 +106,13 @@ pub async fn open_probed(
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
-    let handle =
-        Handle { cluster, duplicates: Arc::new(duplicates), ..Handle::new(commands_sender) };
-    surveyed.routes = handle.routes.clone();
+    let access = Arc::new(crate::access::Shared::open(&options));
+    let handle = Handle {
+        cluster,
+        access,
+        duplicates: Arc::new(duplicates),
+        ..Handle::new(commands_sender)
+    };
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
         let shrank = internal_sender.clone();
@@ -176,6 +180,7 @@ pub async fn open_probed(
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
         port.detect_rollbacks(watermarks.clone());
     }
+    crate::access::start(&handle, &port);
     if let Some((logins, tenants)) = others {
         port.serve_logins(logins);
         port.serve_tenants(tenants);
@@ -205,6 +210,7 @@ pub async fn open_probed(
         data_dir: DataDir { store_id, lock, space, reclaimer, flushes, set_aside, short_since },
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
+        tokens: handle.internal().tokens(),
         router: crate::router::Server::new(handle.clone()),
         surveyed,
         trace,
@@ -229,7 +235,7 @@ pub async fn open_probed(
     let follow = |it| Link::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
-    handle.gates.reservations.load(&node.options.data, &node.readers.state, generations).await;
+    handle.reservations.load(&node.options.data, &node.readers.state, generations).await;
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);

@@ -280,6 +280,14 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
+    /// Returns the group that serves etcd clients: [`EtcdConfig::default_group`], or else the only
+    /// `kv` group in [`Self::groups`].
+    pub fn default_group(&self) -> Option<GroupId> {
+        let mut kv = self.groups.iter().filter(|it| it.service == roadstead_services::DEFAULT);
+        let only = kv.next().filter(|_| kv.next().is_none());
+        self.etcd.default_group.or(only.map(|it| it.group))
+    }
+
     /// Returns default options for a node with this id, address and data directory.
     pub fn new(node: NodeId, listen: SocketAddr, data: impl Into<PathBuf>) -> Self {
         Self { data: Data::Folder(data.into()), ..Self::in_memory(node, listen) }

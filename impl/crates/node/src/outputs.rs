@@ -46,7 +46,6 @@ impl EventLoop {
         }
         self.callers.flush();
         outputs.calls.into_iter().for_each(|call| self.router.serve(call));
-        self.send_gate_tickets();
         for (group, index) in outputs.applied {
             self.callers.report_applied(group, index);
         }

@@ -1,4 +1,4 @@
-//! The router's access to [`roadstead_shard`]'s relay (requests via peers) and gates (on groups).
+//! The router's access to [`roadstead_shard`]'s relay, which sends requests via peers.
 
 use super::{
     event_loop::EventLoop,
@@ -7,7 +7,7 @@ use super::{
 };
 use crate::Internal;
 use roadstead_base::response::Response;
-use roadstead_shard::{GateTicket, Hop, Operation, PeerCall, ReplyTo, Request};
+use roadstead_shard::{Hop, Operation, PeerCall, ReplyTo, Request};
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -24,10 +24,7 @@ pub(crate) enum RelayCommand {
     Respond(PeerCall, Response),
     Connected(oneshot::Sender<Vec<NodeId>>),
     CanRelay(oneshot::Sender<bool>),
-    Route(Vec<GroupId>),
-    OpenGate(GroupId, u64, oneshot::Sender<()>),
-    ReleaseGate(GateTicket, bool),
-    WasDeleted(GroupId, oneshot::Sender<bool>),
+    SetDefault(GroupId),
 }
 
 impl Handle {
@@ -52,7 +49,7 @@ impl Handle {
 }
 
 impl Internal<'_> {
-    /// Submits a request to a peer, or to this node's replica past its gate.
+    /// Submits a request to a peer, or to this node's replica.
     pub async fn request_as_node(
         self,
         via: Option<Hop>,
@@ -68,25 +65,26 @@ impl Internal<'_> {
         self.0.ask(|reply| Command::Relay(RelayCommand::CanRelay(reply))).await.unwrap_or_default()
     }
 
-    /// Names the routed groups, the one that decides about users first. If there are several,
-    /// clients are kept out of them. To be called before the event loop runs: then the queue of
-    /// commands has room, and no request is ahead of this one.
-    pub fn route(self, groups: Vec<GroupId>) {
-        self.0.conditions.route(groups.clone());
-        let _ = self.0.commands.try_send(Command::Relay(RelayCommand::Route(groups)));
+    /// The peers that this node has a connection to.
+    pub(crate) async fn connected_peers(self) -> Vec<NodeId> {
+        self.0.ask(|reply| Command::Relay(RelayCommand::Connected(reply))).await.unwrap_or_default()
     }
 
-    /// Lets clients into one generation of a group.
-    pub async fn open_gate(self, group: GroupId, generation: u64) {
-        self.0.ask(|reply| Command::Relay(RelayCommand::OpenGate(group, generation, reply))).await;
+    /// Names the group that serves etcd's clients. To be called before the event loop runs: then the
+    /// queue of commands has room, and no request is ahead of this one.
+    pub fn set_default_group(self, group: GroupId) {
+        self.0.conditions.set_default_group(group);
+        let _ = self.0.commands.try_send(Command::Relay(RelayCommand::SetDefault(group)));
     }
 }
 
 impl EventLoop {
     /// Before each turn: tells the router about connections that have changed, and the shard
-    /// about gates.
+    /// about reservations.
     pub(super) fn update_links(&mut self) {
-        self.update_gates();
+        if let Some(reserved) = self.router.handle().reservations.take_change() {
+            self.shard.set_reserved(reserved);
+        }
         if self.router.has_stale_links() {
             let (node, peers) = (self.options.node, self.status_view().port_status().peers);
             let is_up =
@@ -111,25 +109,7 @@ impl EventLoop {
                     reply.send(peers.filter(|it| self.peers.introductions.is_up(*it)).collect());
             }
             RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
-            RelayCommand::Route(groups) => {
-                self.router.set_routed(&groups);
-                let shard = &mut self.shard;
-                groups.first().into_iter().for_each(|first| shard.set_users_group(*first));
-                if groups.len() > 1 {
-                    groups.into_iter().for_each(|group| shard.set_gate(group, None));
-                }
-            }
-            RelayCommand::WasDeleted(group, reply) => {
-                _ = reply.send(self.registry.was_deleted(group))
-            }
-            RelayCommand::ReleaseGate(ticket, is_prepared) => {
-                self.update_gates();
-                self.shard.release_gate(self.now(), ticket, is_prepared);
-            }
-            RelayCommand::OpenGate(group, generation, reply) => {
-                self.shard.set_gate(group, Some(generation));
-                let _ = reply.send(());
-            }
+            RelayCommand::SetDefault(group) => self.shard.set_default_group(group),
         }
     }
 }

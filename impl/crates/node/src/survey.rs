@@ -49,6 +49,7 @@ pub(crate) enum Question {
         from: i32,
     },
     Group(i32),
+    /// Only nodes of 0.4 ask this. The empty answer says that there are none to compare.
     Routes,
     Transfers,
     Census {
@@ -59,6 +60,7 @@ pub(crate) enum Question {
     Cluster,
     /// The answer is a string of JSON, so that later releases can add fields.
     Diagnostics {
+        /// Only nodes of 0.4 read this.
         lists_kv_groups: bool,
     },
     /// A call of [`crate::backup`] follows.
@@ -206,7 +208,6 @@ pub(crate) struct Surveyed {
     /// Of all addresses, that of the peers first.
     pub(crate) certificates: Vec<NodeTls>,
     pub(crate) events: Events,
-    pub(crate) routes: std::sync::Arc<super::RouteBoard>,
     /// Since when this node leads each membership change.
     changing: BTreeMap<GroupId, Millis>,
     /// The number of founders of each group that has had a forced recovery.
@@ -272,10 +273,10 @@ impl StatusView<'_> {
         match question {
             Question::Cluster | Question::Backup => None,
             Question::Ping => encode(&()),
-            Question::Routes => Some(self.surveyed.routes.report()),
+            Question::Routes => Some(Bytes::new()),
             Question::Node => encode(&self.report()),
-            Question::Diagnostics { lists_kv_groups } => {
-                encode(&serde_json::to_string(&self.diagnostics(lists_kv_groups)).ok()?)
+            Question::Diagnostics { .. } => {
+                encode(&serde_json::to_string(&self.diagnostics()).ok()?)
             }
             Question::Tenants { from } => {
                 encode(&serde_json::to_string(&self.tenants_page(GroupId::new(from)?)).ok()?)

@@ -1,6 +1,7 @@
 //! Serves the HTTP connections of the shared port: HTTP/1.1, and HTTP/2 with prior knowledge, which
 //! also carries gRPC.
 
+mod admitted;
 mod audit;
 mod cork;
 mod exclusion;
@@ -15,7 +16,7 @@ mod tenant;
 #[cfg(feature = "etcd")]
 mod turns;
 
-use super::access::{Access, Remote, Users, share_with};
+use super::access::{Access, Admission, Remote, Users, share_with};
 use axum::{
     Router,
     http::{Method, Request, Response, StatusCode, Version, header},
@@ -111,6 +112,7 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
         #[cfg(feature = "etcd")]
         tenant: Default::default(),
         dismissal: Default::default(),
+        admitted: Default::default(),
     });
     let service = Connection(Rc::clone(&visited));
     if is_probe {
@@ -154,7 +156,13 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
         stream.drive(serving.as_mut(), is_http2).await
     };
     let stall = timers.keepalive_interval + timers.keepalive_timeout;
-    let ended = if is_http2 { flow.drive(serve, stall).await } else { serve.await };
+    let ended = tokio::select! {
+        biased;
+        ended = async { if is_http2 { flow.drive(serve, stall).await } else { serve.await } } => ended,
+        () = visited.admitted.revoked(&visited.front.access, &visited.remote) => {
+            Err(io::Error::other("the client may no longer use its group"))
+        }
+    };
     if let Err(error) = ended.unwrap_or_else(|error| Err(error.into())) {
         tracing::debug!(%remote, %error, "an HTTP connection ended early");
     }
@@ -195,6 +203,7 @@ struct Visited {
     tenant: tokio::sync::OnceCell<tenant::Binding>,
     /// Closes a connection beyond its tenant's limit, once its calls have ended.
     dismissal: tokio::sync::Notify,
+    admitted: admitted::Admitted,
 }
 
 /// hyper's service for one connection.
@@ -240,7 +249,7 @@ impl Front {
             exclusion: Exclusion(handle.internal().watch_exclusion()),
             audit: AuditLog::new(handle.clone()),
             access: Arc::new(Access {
-                node: options.node,
+                default_group: options.default_group(),
                 token: options.admin_token.take(),
                 browsers,
                 users,
@@ -395,8 +404,11 @@ impl Visited {
         mut request: Request<Incoming>,
     ) -> Answering {
         let claim = match self.front.access.admit(&self.remote, &mut request, interface.is_grpc()) {
-            Ok(None) => return self.handled(interface, request, None),
-            Ok(Some(claim)) => claim,
+            Ok(Admission::Granted(group)) => {
+                group.inspect(|it| self.admitted.note(*it));
+                return self.handled(interface, request, None);
+            }
+            Ok(Admission::Claimed(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
         };
         let (call, visited) = (self.front.node.internal().begin_call(), Rc::clone(self));
@@ -407,6 +419,9 @@ impl Visited {
                 Ok(name) => name,
                 Err(refusal) => return Ok(interface.refuse(refusal)),
             };
+            if !claim.is_administrative() {
+                return visited.handled(interface, request, None).await;
+            }
             let change = audit::Change::begin(&visited.auditor, &name, &request);
             let response = visited.handled(interface, request, Some(&name)).await?;
             let Some(change) = change else { return Ok(response) };

@@ -248,13 +248,6 @@ impl LauncherBuilder {
         Self { replaces: Some(store), ..self }
     }
 
-    /// Allows a routing change although `group` still holds keys with this prefix. The keys remain,
-    /// but only requests that name the group explicitly can reach them.
-    pub fn abandon_keys(mut self, group: GroupId, prefix: impl Into<String>) -> Self {
-        self.options.etcd.abandon_keys.push((group, prefix.into()));
-        self
-    }
-
     /// Allows cross-origin (CORS) requests from these origins. Browser requests from any other
     /// origin, except the node's own, are rejected on every path.
     pub fn allow_origins(mut self, origins: impl IntoIterator<Item = Origin>) -> Self {

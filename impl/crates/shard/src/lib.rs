@@ -30,7 +30,6 @@ mod context;
 mod disk;
 mod forwards;
 mod frames;
-mod gates;
 mod growth;
 mod inflights;
 mod inputs;
@@ -56,6 +55,7 @@ mod raft;
 mod relay;
 mod relayed;
 mod requests;
+mod reserved;
 mod shutdown;
 mod slot;
 mod slowness;
@@ -72,7 +72,6 @@ mod transfers;
 
 pub use condition::{Condition, Trouble};
 pub use context::{Counters, Latencies, ShardOptions};
-pub use gates::GateTicket;
 pub use io::{
     ClientAnswers, Input, LegacyFrames, Lifecycle, LogRead, Operation, Outputs, ReadFor, ReplyTo,
     Request,
@@ -138,8 +137,8 @@ pub struct Shard {
     searches: locate::Searches,
     /// How many data folders the last announcement named.
     announced: usize,
-    gates: gates::Gates,
-    users_group: Option<GroupId>,
+    reserved: BTreeMap<GroupId, u64>,
+    default_group: Option<GroupId>,
     /// What peers have asked of this node in this turn.
     surveys: Vec<(ReplyTo, bytes::Bytes)>,
 }
@@ -166,8 +165,8 @@ impl Shard {
             announcement_due: Millis(0),
             searches: Default::default(),
             announced: 0,
-            gates: gates::Gates::default(),
-            users_group: None,
+            reserved: Default::default(),
+            default_group: None,
             surveys: Vec::new(),
         }
     }

@@ -37,12 +37,10 @@ pub(crate) enum Origin {
     Client,
     /// A peer's router.
     Peer {
-        /// Whether it comes from a client that no gate has checked yet.
-        is_gated: bool,
         /// Whether the peer cannot reach the leader itself.
         may_forward: bool,
     },
-    /// This node itself. No gate stops it, and its stale reads are about this very member.
+    /// This node itself. Its stale reads are about this very member.
     Node,
 }
 

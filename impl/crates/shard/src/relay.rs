@@ -70,8 +70,8 @@ pub struct PeerCall {
 
 impl Shard {
     /// Peers that ask for [`Relay::USERS`] reach this group.
-    pub fn set_users_group(&mut self, group: GroupId) {
-        self.users_group = Some(group);
+    pub fn set_default_group(&mut self, group: GroupId) {
+        self.default_group = Some(group);
     }
 
     /// Whether frames can be sent to a peer.
@@ -84,7 +84,7 @@ impl Shard {
         !self.ctx.peers.links.is_empty()
     }
 
-    /// Hands a request to this node's member of a group, past its gate, or to a peer.
+    /// Hands a request to this node's member of a group, or to a peer.
     /// A stale read is one about the member that is asked, and never goes on to the leader.
     pub fn request_as_node(
         &mut self,
@@ -177,13 +177,13 @@ impl Shard {
             self.ctx.out.calls.push(PeerCall { peer: node, group, purpose, bytes, reply });
             return Ok(());
         }
-        let origin = Origin::Peer { is_gated: kind == RelayKind::Proxy, may_forward };
+        let origin = Origin::Peer { may_forward };
         let deadline = self.ctx.now.plus(relay.timeout_ms.into());
         let request = Request { operation, deadline, reply };
         match kind {
             RelayKind::Own => {
                 let is_named = header.group != Relay::USERS || self.slot(header.group).is_some();
-                let group = self.users_group.filter(|_| !is_named).unwrap_or(header.group);
+                let group = self.default_group.filter(|_| !is_named).unwrap_or(header.group);
                 self.request(origin, group, request);
             }
             RelayKind::Proxy => self.request(origin, header.group, request),

@@ -38,9 +38,6 @@ impl Shard {
         if self.is_reserved(group, local) && !restore::is_message(request.operation.for_machine()) {
             return self.ctx.reply(group, request.reply, Reason::Restoring);
         }
-        // A group that is being restored cannot get its users, for which the gate waits.
-        let is_gated = self.is_gated(origin, group, local, request.reply)
-            && !restore::is_message(request.operation.for_machine());
         self.disturb(local, quiet::Event::Check);
         let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) else { return };
         // NuRaft may have acknowledged writes that the group lacks.
@@ -52,7 +49,6 @@ impl Shard {
             return self.ctx.reply(group, request.reply, Reason::FollowsNuRaft);
         }
         match slot.running() {
-            Some(_) if is_gated => self.hold(origin, group, local, request),
             Some(running) => {
                 running.member_mut().request(&mut self.ctx, origin, request);
                 if self.dirty.last() != Some(&local) {

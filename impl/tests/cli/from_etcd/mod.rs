@@ -192,14 +192,13 @@ fn a_snapshot_of_etcd_moves_in_whole() {
         assert_eq!(seen(&member.client), wanted);
     }
 
-    let routes = "[etcd]\ndefault_group = 1\n[[route]]\nprefix = \"/orders/\"\ngroup = 2";
-    let cluster = Cluster::new(&[1, 2], routes).start_steady();
-    assert_eq!(cluster.does(&format!("kv restore {file}")).lines().count(), 2);
+    let cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 2").start_steady();
+    assert_eq!(cluster.does(&format!("kv restore {file}")).lines().count(), 1);
     let follower = cluster.endpoint(cluster.follower(2));
     assert_eq!(seen(follower), wanted);
     let lease = wanted[4].lines().last().unwrap();
     does(follower, &format!("{ROOT} lease revoke {lease}"));
-    until("the routed key to go", || {
+    until("the leased key to go", || {
         does(follower, &format!("{ROOT} get /orders/1")).is_empty().then_some(())
     });
 }

@@ -77,12 +77,11 @@ fn a_survivor_is_forced_into_a_new_cluster_that_can_grow() {
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_snapshot_is_split_by_the_routes_in_an_offline_restore() {
+fn a_snapshot_goes_to_the_default_group_in_an_offline_restore() {
     require(Tool::Etcd);
     let dir = TempDir::new().unwrap();
     let (file, wanted) = snapshot(&Member::new(dir.path(), "a"));
-    let routes = "[etcd]\ndefault_group = 1\n[[route]]\nprefix = \"/orders/\"\ngroup = 2";
-    let mut cluster = Cluster::new(&[1, 2], routes).steady();
+    let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 2").steady();
     for node in [1, 2] {
         let config = cluster.node(node).config();
         cluster.does(&format!("backup restore {file} --config {}", config.display()));

@@ -4,6 +4,7 @@
 
 mod etcd;
 mod migration;
+mod routes;
 mod scenarios;
 mod tenants;
 mod trace;
@@ -218,6 +219,7 @@ struct Fixture {
     gateway: String,
     /// What precedes their paths: nothing, or the scheme and host of a tenant.
     origin: String,
+    had_route: bool,
 }
 
 impl Fixture {
@@ -228,16 +230,25 @@ impl Fixture {
         unpack(release, &folder, &[]);
         let files =
             cluster.nodes.iter().flat_map(|it| [it.config(), it.data().join("member.json")]);
+        let mut had_route = false;
         for file in files.filter(|file| file.exists()) {
             let mut text = fs::read_to_string(&file).unwrap();
             for (id, endpoint) in (1..).zip(&endpoints) {
                 text = text.replace(&format!("ADDRESS_{id}"), endpoint);
             }
-            fs::write(file, text).unwrap();
+            had_route |= text.contains(routes::ROUTE);
+            fs::write(file, text.replace(routes::ROUTE, "")).unwrap();
         }
         let recorded = serde_json::from_slice(&fs::read(folder.join("answers.json")).unwrap());
         let gateway = endpoints[nodes.min(3) - 1].clone();
-        Self { cluster, folder, recorded: recorded.unwrap(), gateway, origin: String::new() }
+        Self {
+            cluster,
+            folder,
+            recorded: recorded.unwrap(),
+            gateway,
+            origin: String::new(),
+            had_route,
+        }
     }
 
     fn start(&mut self) {
@@ -275,9 +286,11 @@ impl Fixture {
         }
     }
 
-    fn login(&self, question: &Value) -> Value {
+    fn login(&self, question: &Value, headers: &str) -> Value {
         let url = format!("{}/v3/auth/authenticate", self.origin);
-        until("a login", || admin::send(&self.gateway, "POST", &url, &question["user"]).ok())
+        until("a login", || {
+            admin::send_with(&self.gateway, "POST", &url, headers, &question["user"]).ok()
+        })
     }
 
     /// The default group, which answers logins, keeps the id that it had in its first answer.
@@ -287,7 +300,7 @@ impl Fixture {
         if let Some(question) =
             questions.find(|it| it["post"].is_string() && !id(&it["answer"]).is_null())
         {
-            assert_eq!(id(&self.login(question)), id(&question["answer"]));
+            assert_eq!(id(&self.login(question, "")), id(&question["answer"]));
         }
     }
 
@@ -296,12 +309,25 @@ impl Fixture {
     }
 
     fn answers(&self, question: &Value) {
+        if !self.had_route {
+            return self.answers_in(question, "");
+        }
+        for (is_routed, headers) in [(false, ""), (true, "roadstead-group: 12\r\n")] {
+            routes::part(question, is_routed).inspect(|it| self.answers_in(it, headers));
+        }
+    }
+
+    fn answers_in(&self, question: &Value, headers: &str) {
         let answer = if let Some(path) = question["post"].as_str() {
             let token = question.get("user").map_or_else(String::new, |_| {
-                format!("Authorization: {}\r\n", self.login(question)["token"].as_str().unwrap())
+                format!(
+                    "Authorization: {}\r\n",
+                    self.login(question, headers)["token"].as_str().unwrap()
+                )
             });
             let url = format!("{}{path}", self.origin);
-            admin::send_with(&self.gateway, "POST", &url, &token, &question["body"]).unwrap()
+            admin::send_with(&self.gateway, "POST", &url, &(token + headers), &question["body"])
+                .unwrap()
         } else {
             let ended = self.command(&words(&question["run"]));
             let said = String::from_utf8_lossy(&ended.stderr);
@@ -317,7 +343,7 @@ impl Fixture {
             lines.map(Result::unwrap).collect()
         };
         let mut recorded = question["answer"].clone();
-        // A routed or restored group counts for itself, and so has a cluster id of its own.
+        // A restored group has a cluster id of its own.
         let header = recorded.get_mut("header").and_then(Value::as_object_mut);
         header.and_then(|header| header.remove("cluster_id"));
         assert!(holds(&answer, &recorded), "{question}\nis answered with\n{answer}");

@@ -11,6 +11,7 @@ use std::{
 
 const DELETE: &str = "POST /v3/kv/deleterange";
 const REMOVE: &str = "DELETE /v1/groups/9";
+const STATUS: &str = "GET /v1/status";
 const LOG: &str = "GET /v1/groups/1/log";
 
 fn for_host(caller: &Caller, host: &str) -> Caller {
@@ -86,8 +87,8 @@ async fn with_tls_a_page_of_the_node_is_served_under_any_name() {
     let caller = for_host(&site.caller(Some("ann")).await, "db1.example");
     assert_eq!(caller.ask(REMOVE).await.status, 404);
     let page = caller.with("origin", "https://db1.example");
-    assert_eq!((page.ask(LOG).await.status, page.ask(REMOVE).await.status), (200, 403));
-    assert_eq!(caller.with("origin", "http://db1.example").ask(LOG).await.status, 403);
+    assert_eq!((page.ask(STATUS).await.status, page.ask(LOG).await.status), (200, 403));
+    assert_eq!(caller.with("origin", "http://db1.example").ask(STATUS).await.status, 403);
 }
 
 #[tokio::test]
@@ -97,13 +98,13 @@ async fn the_configuration_allows_origins_and_hosts() {
     let _node = builder.allow_hosts(["db1.example".parse().unwrap()]).bind(address).await.unwrap();
     let caller = for_host(&Caller::connect(address, None).await, "db1.example:7400");
     assert_eq!(caller.ask(REMOVE).await.status, 404);
-    assert_eq!(caller.with("origin", "http://db1.example:7400").ask(LOG).await.status, 200);
-    for (route, status) in [("OPTIONS /v3/kv/put", 204), (LOG, 200), (REMOVE, 403)] {
+    assert_eq!(caller.with("origin", "http://db1.example:7400").ask(STATUS).await.status, 200);
+    for (route, status) in [("OPTIONS /v3/kv/put", 204), (STATUS, 200), (LOG, 403), (REMOVE, 403)] {
         let answer = caller.with("origin", origin).ask(route).await;
         assert_eq!(answer.status, status, "{route}");
         assert_eq!(answer.headers["access-control-allow-origin"], origin);
     }
-    assert_eq!(caller.with("origin", "https://app.example:1").ask(LOG).await.status, 403);
+    assert_eq!(caller.with("origin", "https://app.example:1").ask(STATUS).await.status, 403);
 }
 
 #[test]

@@ -72,6 +72,10 @@ impl Caller {
         caller
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
     pub(super) async fn http(&self, method: &str, path: &str, body: &Value) -> Answer {
         let body = if method == "POST" { body.to_string().into() } else { Vec::new() };
         self.send(method, path, "application/json", body).await

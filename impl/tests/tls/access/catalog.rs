@@ -1,4 +1,4 @@
-//! Operators, closed groups and the audit log of a cluster with a catalog.
+//! Operators, private groups and the audit log of a cluster with a catalog.
 
 use super::{
     Answer, Caller, GROUP, PASSWORD, Site, base64, operators::basic, turn_users_on, walk::hashes,
@@ -7,7 +7,6 @@ use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
     config::{NodeConfig, Timers},
-    service::kv::{AuthRequest, ROOT, Request},
     tls::Demands,
 };
 use roadstead_harness::embedded::until;
@@ -15,16 +14,17 @@ use roadstead_tools::free_address;
 use serde_json::{Value, json};
 use std::{fs, time::Duration};
 
-const NINE: GroupId = GroupId::new(9).unwrap();
+pub(super) const NINE: GroupId = GroupId::new(9).unwrap();
 
-async fn add_group(site: &Site, id: GroupId) {
+pub(super) async fn add_group(site: &Site, id: GroupId) {
     site.node.handle().add_group(GroupOptions::raft(id, "kv", &[NodeId(1)]), None).await.unwrap();
     site.node.group(id).await.unwrap().query("").await.answer().unwrap();
 }
 
-/// A node with a catalog and the unrouted group 9, and an anonymous caller.
+/// A node with a catalog and the private group 9, and an anonymous caller.
 async fn start() -> (Site, Caller) {
     let site = Site::start(None, |_| {}).await.with_operators().await;
+    site.await_version().await;
     add_group(&site, NINE).await;
     let nobody = site.caller(None).await;
     (site, nobody)
@@ -44,7 +44,7 @@ async fn change(caller: &Caller, request: Value) {
 }
 
 #[tokio::test]
-async fn the_first_request_to_an_unrouted_group_is_checked_on_every_interface() {
+async fn the_first_request_to_a_private_group_is_checked_on_every_interface() {
     let (site, nobody) = start().await;
     let groups = [10, 11, 12, 13].map(|it| GroupId::new(it).unwrap());
     for group in groups {
@@ -58,55 +58,26 @@ async fn the_first_request_to_an_unrouted_group_is_checked_on_every_interface() 
     let query = json!({"query": r#"{ get(key: "a") { value } }"#});
     assert!(nobody.http("POST", "/v1/groups/13/graphql", &query).await.is_refusal());
     let kv = KvClient::new(Client::new(ClientOptions::of([site.address.to_string()])).group(NINE));
-    assert!(kv.get("a").await.unwrap_err().to_string().contains("user name is empty"));
+    assert!(kv.get("a").await.unwrap_err().to_string().contains("is not public"));
 }
 
 #[tokio::test]
-async fn a_closed_group_follows_the_users_and_its_record_when_it_is_used() {
+async fn an_open_cluster_shuts_its_private_groups_while_authentication_is_enabled() {
     let (site, nobody) = start().await;
     turn_users_on(&nobody).await;
     let (root, ann) = (site.logged_in("root").await, site.logged_in("ann").await);
-    assert_eq!(call(&ann, NINE, "kv/put").await.status, 200);
-    let commit = async || site.node.handle().group(NINE).await.unwrap().commit;
-    let before = commit().await;
-    root.etcd("auth/user/revoke", json!({"name": "ann", "role": "mine"})).await;
-    assert_eq!(commit().await, before, "an idle group is not written to");
-    assert!(call(&ann, NINE, "kv/range").await.is_refusal());
-
-    for (is_public, status) in [(true, 200), (false, 400)] {
+    assert!(call(&ann, NINE, "kv/put").await.is_refusal());
+    for (is_public, status) in [(true, 200), (false, 403)] {
         change(&root, json!({"set_groups": {"first": 9, "last": 9, "is_public": is_public}})).await;
-        assert_eq!(call(&nobody, NINE, "kv/range").await.status, status);
+        assert_eq!(call(&site.caller(None).await, NINE, "kv/range").await.status, status);
     }
     root.etcd("auth/disable", json!({})).await;
     assert_eq!(call(&nobody, NINE, "kv/range").await.status, 200);
 }
 
-#[tokio::test]
-async fn a_closed_group_keeps_its_own_users_until_its_root_gives_them_up() {
-    let (site, nobody) = start().await;
-    let group = site.node.group(NINE).await.unwrap();
-    for request in [
-        AuthRequest::AddUser { name: ROOT.into(), password: bcrypt::hash("own", 4).ok() },
-        AuthRequest::GrantRole { user: ROOT.into(), role: ROOT.into() },
-        AuthRequest::Enable { secret: [9; 32] },
-    ] {
-        group.write(Request::Auth(request).encode()).await.answer().unwrap();
-    }
-    turn_users_on(&nobody).await;
-    let (root, there) = (site.logged_in("root").await, nobody.with("roadstead-group", "9"));
-    assert_eq!(call(&root, NINE, "kv/range").await.status, 401);
-    let login = there.etcd("auth/authenticate", json!({"name": ROOT, "password": "own"})).await;
-    there
-        .with("authorization", login["token"].as_str().unwrap())
-        .etcd("auth/disable", json!({}))
-        .await;
-    assert!(call(&nobody, NINE, "kv/range").await.is_refusal());
-    assert_eq!(call(&root, NINE, "kv/range").await.status, 200);
-}
-
 /// Node 1 has the default group and the catalog. Node 2 has group 9, and restarts alone.
 #[tokio::test]
-async fn a_node_knows_without_any_quorum_whether_groups_are_closed() {
+async fn a_node_knows_without_any_quorum_whether_private_groups_are_shut() {
     let (directory, addresses) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
     let start = async |node: usize| {
         let ([first, second], own, group) = (addresses, addresses[node - 1], [1, 9][node - 1]);
@@ -123,26 +94,22 @@ async fn a_node_knows_without_any_quorum_whether_groups_are_closed() {
         let node = Launcher::builder(options).catalog([NodeId(1)]).bind(own).await.unwrap();
         (node, Caller::connect(own, None).await)
     };
-    let (second, there) = start(2).await;
-    assert_eq!(call(&there, NINE, "kv/put").await.status, 200);
+    let (second, _) = start(2).await;
     let (first, proxy) = start(1).await;
     until("the proxy", || async {
         (call(&proxy, NINE, "kv/range").await.status == 200).then_some(())
     })
     .await;
     turn_users_on(&proxy).await;
-    assert!(second.handle().internal().is_auth_enabled());
-    until("the file", || async { fs::metadata(directory.path().join("d2/users.json")).ok() }).await;
+    let recorded =
+        || second.handle().internal().with_catalog(|it| it.intent.settings().authentication);
+    until("the record", || async { recorded().flatten() }).await;
     for node in [first, second] {
         node.shutdown(Duration::ZERO).await.unwrap();
     }
 
     let (_second, there) = start(2).await;
-    assert_eq!(call(&there.with("hasleader", "true"), NINE, "kv/range").await.status, 503);
-    let (_first, proxy) = start(1).await;
-    let answered =
-        || async { Some(call(&proxy, NINE, "kv/range").await).filter(|it| it.status != 503) };
-    assert!(until("the users", answered).await.is_refusal());
+    assert_ne!(call(&there, NINE, "kv/range").await.status, 200);
 }
 
 #[tokio::test]
@@ -161,7 +128,7 @@ async fn operators_outlast_the_default_group_and_its_loss_opens_nothing() {
     for other in [with("otto", "guess"), with("olga", ""), site.caller(Some("otto")).await] {
         assert!(!passes(&other).await);
     }
-    assert_eq!(call(&nobody.with("hasleader", "true"), NINE, "kv/range").await.status, 503);
+    assert_ne!(call(&nobody, NINE, "kv/range").await.status, 200);
     change(&olga, json!({"set_operator": {"name": "otto"}})).await;
     assert!(!passes(&with("otto", PASSWORD)).await);
 }

@@ -7,8 +7,9 @@ use roadstead::{
     service::kv::{Asker, AuthError, AuthRequest, KvError, PutRequest, RangeRequest, Request},
     tls::Demands,
 };
+use roadstead_harness::embedded::until;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 impl Site {
     /// With the certificate of this user.
@@ -52,6 +53,39 @@ async fn a_native_client_logs_in_with_a_password() {
         root.etcd("auth/user/changepw", json!({"name": "ann", "password": password})).await;
         assert_eq!(put(&ann, "mine/a").await, expected);
     }
+}
+
+#[tokio::test]
+async fn an_unused_token_expires_on_each_interface() {
+    let site = Site::start(None, |it| it.etcd.token_ttl = Some(Duration::from_secs(1))).await;
+    let site = site.with_operators().await.with_users().await;
+    site.await_version().await;
+    let (nobody, native) = (site.caller(None).await, site.native(GROUP, None));
+    let ann = KvClient::new(native.clone()).with_user("ann", PASSWORD);
+    assert_eq!(put(&ann, "mine/a").await, Ok(()));
+    let login = json!({"name": "root", "password": PASSWORD});
+    let token = nobody.etcd("auth/authenticate", login).await["token"].take();
+    let (token, issued) = (token.as_str().unwrap(), Instant::now());
+    // A request would renew it.
+    until("its lifetime", || async { (issued.elapsed().as_secs() >= 2).then_some(()) }).await;
+
+    let root = nobody.with("authorization", token);
+    let request = json!({"key": "YQ==", "query": r#"{ get(key: "a") { value } }"#});
+    for route in [
+        "POST /v3/kv/range",
+        "POST /v1/groups/1/graphql",
+        "GET /v1/groups/1/export",
+        "GET /v1/groups/1/log",
+    ] {
+        let (method, path) = route.split_once(' ').unwrap();
+        let text = root.http(method, path, &request).await.text;
+        assert!(text.contains("invalid auth token"), "{route}: {text}");
+    }
+    let read = Request::Range(RangeRequest::key("a")).encode_for(&Asker::Token(token.to_owned()));
+    let answer = native.query(&read, Consistency::Linearizable).await.unwrap().bytes;
+    let refused = Err(KvError::Auth(AuthError::InvalidToken));
+    assert_eq!(roadstead_kv::decode::<roadstead_kv::Answer>(&answer), Ok(refused));
+    assert_eq!(put(&ann, "mine/a").await, Ok(()), "it logs in again");
 }
 
 /// Goal: a native client is the user of its certificate, and can name no other.

@@ -3,6 +3,7 @@
 mod browsers;
 mod caller;
 mod catalog;
+mod closed;
 mod frames;
 mod login;
 mod operators;

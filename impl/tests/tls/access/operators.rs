@@ -191,7 +191,7 @@ async fn with_an_admin_token_loopback_gives_no_rights() {
     assert!(is_operator(&caller.with("authorization", &format!("Bearer {ADMIN_TOKEN}"))).await);
 }
 
-/// Goal: users of a group that no key is routed to guard that group, and nothing else: whoever may
+/// Goal: users of another group than the default one guard that group, and nothing else: whoever may
 /// write there can make himself its root.
 #[tokio::test]
 async fn the_root_of_another_group_is_no_operator() {
@@ -210,11 +210,11 @@ async fn the_root_of_another_group_is_no_operator() {
     let its_root = site.caller(None).await.with("authorization", &basic("root", PASSWORD));
     let (ann, both) = (site.caller(Some("ann")).await, site.caller(Some("root")).await);
     for (caller, route, expected) in [
-        (&ann, "GET /v1/groups/2/log", 403),
-        (&ann, "DELETE /v1/groups/2", 403),
-        (&its_root, "GET /v1/groups/2/log", 200),
+        (&ann, "GET /v1/groups/2/export", 403),
+        (&its_root, "GET /v1/groups/2/log", 403),
         (&its_root, "DELETE /v1/groups/1", 403),
         (&its_root, "DELETE /v1/groups/2", 403),
+        (&both, "GET /v1/groups/2/export", 200),
         (&both, "DELETE /v1/groups/2", 200),
     ] {
         assert_eq!(caller.ask(route).await.status, expected, "{route}");

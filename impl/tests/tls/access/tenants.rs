@@ -33,7 +33,7 @@ impl Site {
         self.certificates.authority.tenant(&name.parse().unwrap(), "root", 1).unwrap()
     }
 
-    async fn showing(&self, signed: Signed) -> Caller {
+    pub(super) async fn showing(&self, signed: Signed) -> Caller {
         let tls = config_showing(&self.certificates, Some(signed), &["h2"]);
         Caller::connect(self.address, Some(tls)).await
     }
@@ -141,7 +141,7 @@ async fn the_table_holds_for_a_tenants_host_name() {
     }
     turn_users_on(&root).await;
     walk((&named, &root), &secrets, |rule, asked| {
-        Some(open.contains(asked) && ["probe", "client"].contains(&rule))
+        Some(open.contains(asked) && ["probe", "discovery", "client"].contains(&rule))
     })
     .await;
     let login =
@@ -165,8 +165,9 @@ async fn the_table_holds_for_anonymous_clients_beside_tenants() {
         let ask = async |id| nobody.ask(&route.replace("ID", id)).await.text.replace(id, "ID");
         assert_eq!(ask(&secrets[2]).await, ask("12345").await, "{route}");
     }
-    let is_welcome =
-        |rule: &str, _: &str| Some(["probe", "client", "user", "keys", "root"].contains(&rule));
+    let is_welcome = |rule: &str, _: &str| {
+        Some(["probe", "discovery", "client", "user", "keys", "root"].contains(&rule))
+    };
     walk((&nobody, &nobody), &secrets, is_welcome).await;
     turn_users_on(&nobody).await;
     let root = site.logged_in("root").await;
@@ -175,7 +176,7 @@ async fn the_table_holds_for_anonymous_clients_beside_tenants() {
 
 /// What an application may ask beside tenants: the status, and whatever concerns the default group.
 fn is_for_applications(rule: &str) -> bool {
-    ["probe", "status", "client", "user", "keys", "root"].contains(&rule)
+    ["probe", "discovery", "status", "client", "user", "keys", "root"].contains(&rule)
 }
 
 #[tokio::test]

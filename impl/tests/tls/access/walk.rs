@@ -18,10 +18,12 @@ enum Who {
 /// The least that passes a rule while users are on. `prefix` begins the keys of the request.
 fn least(rule: &str, prefix: &str) -> Who {
     match (rule, prefix) {
-        ("probe" | "status" | "client", _) => Who::Nobody,
+        ("probe" | "discovery" | "status" | "client", _) => Who::Nobody,
         ("user", _) => Who::Guest,
         ("keys", "mine/") => Who::Ann,
-        ("keys" | "log" | "operator" | "owner" | "backup" | "members" | "root", _) => Who::Root,
+        ("keys" | "join" | "operator" | "entrust" | "owner" | "backup" | "members" | "root", _) => {
+            Who::Root
+        }
         _ => panic!("no such rule: {rule}"),
     }
 }
@@ -30,8 +32,8 @@ fn least(rule: &str, prefix: &str) -> Who {
 fn demanded(rule: &str, Demands { admin, clients, .. }: Demands) -> Protection {
     match rule {
         "probe" => Protection::Plain,
-        "status" | "operator" | "owner" => admin,
-        "log" | "backup" => admin.max(clients),
+        "status" | "join" | "operator" | "entrust" | "owner" => admin,
+        "backup" => admin.max(clients),
         _ => clients,
     }
 }
@@ -221,13 +223,12 @@ async fn the_table_holds_with_certificates() {
 }
 
 #[tokio::test]
-async fn an_operator_of_the_catalog_is_neither_an_owner_nor_a_user() {
+async fn an_operator_of_the_catalog_is_not_a_user() {
     let site = Site::start(Some(Demands::STRICT), |_| {}).await;
     let site = site.with_operators().await.with_users().await;
     let (olga, root) = (site.caller(Some("olga")).await, site.caller(Some("root")).await);
     for (rule, _, asked, answer) in answers(&olga, &root).await {
-        let is_welcome =
-            ["probe", "status", "client", "log", "operator", "backup"].contains(&&*rule);
+        let is_welcome = !["members", "user", "keys", "root"].contains(&&*rule);
         assert_ne!(answer.is_refusal(), is_welcome, "{asked}: {answer:?}");
         assert!(rule == "backup" || !hashes().iter().any(|it| answer.text.contains(it)), "{asked}");
     }
@@ -248,8 +249,6 @@ async fn a_node_without_users_token_and_tls_refuses_nothing_to_its_own_machine()
 async fn what_has_no_row_is_refused() {
     let routes = BTreeSet::from_iter(rows("HTTP routes").into_iter().map(|row| row[0].clone()));
     let api = ["http/src", "etcd/src", "server/src"].map(source).concat();
-    // `Handle::route` is not the router's.
-    let api = api.replace("handle.internal().route(", "");
     let routed = api.split(".route(").skip(1).filter_map(|call| call.split('"').nth(1));
     let paths = BTreeSet::from_iter(routes.iter().map(|it| it.split_once(' ').unwrap().1));
     assert_eq!(BTreeSet::from_iter(routed.filter(|it| *it != "/v3/{*path}")), paths);

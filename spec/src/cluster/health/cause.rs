@@ -72,8 +72,10 @@ pub enum Cause {
     Restored,
     /// An operator has paused all moves.
     Paused,
-    /// Keys are routed to a group that does not exist.
-    RouteWithoutGroup,
+    /// Nodes serve the same keys from different groups.
+    DefaultGroupsDiffer,
+    /// The default group does not exist.
+    NoDefaultGroup,
     /// The group should exist, and no running node has it.
     Missing,
     /// Too few voters take part.
@@ -110,7 +112,7 @@ pub enum Cause {
     Pinned(NodeId),
     /// The group's replica is to move off this dead or draining node.
     Evacuating(NodeId),
-    /// The group needs no login although authentication is enabled.
+    /// The cluster is not closed.
     Open,
     /// The group serves anonymous clients, and so any tenant that omits its certificate.
     OpenToTenants,
@@ -156,7 +158,8 @@ impl Cause {
         match self {
             Self::Isolated
             | Self::Alarm(_)
-            | Self::RouteWithoutGroup
+            | Self::DefaultGroupsDiffer
+            | Self::NoDefaultGroup
             | Self::Diverged
             | Self::OtherGroup(_)
             | Self::Equivocation => true,
@@ -181,7 +184,8 @@ impl Cause {
             Self::NoController => "no_controller",
             Self::Restored => "restored",
             Self::Paused => "paused",
-            Self::RouteWithoutGroup => "route_without_group",
+            Self::DefaultGroupsDiffer => "default_groups_differ",
+            Self::NoDefaultGroup => "route_without_group",
             Self::Missing => "missing",
             Self::NoQuorum => "no_quorum",
             Self::Unheard => "unheard",

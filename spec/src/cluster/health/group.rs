@@ -163,7 +163,9 @@ impl<'a> View<'a> {
         !self.is_stale()
             || self.record.is_some()
             || self.newest.is_some_and(is_unrefuted)
-            || (survey.routed.contains(&self.id) && any(Presence::Down) && !any(Presence::Silent))
+            || (survey.default_groups.contains(&self.id)
+                && any(Presence::Down)
+                && !any(Presence::Silent))
     }
 
     fn replica(&self, node: NodeId) -> Option<&'a ReplicaFacts> {

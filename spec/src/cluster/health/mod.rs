@@ -54,18 +54,23 @@ pub fn health(intent: Option<&Intent>, survey: &Survey) -> Verdict {
     let judge = |id| group::judge(id, intent.and_then(|it| it.groups().get(&id)), survey, &zones);
     let listed = intent.iter().flat_map(|it| it.groups()).filter(|it| it.1.is_listed());
     let mut ids = BTreeSet::from_iter(listed.map(|it| *it.0));
-    ids.extend(survey.replicas.keys().chain(&survey.routed));
+    ids.extend(survey.replicas.keys().chain(&survey.default_groups));
     ids.retain(|id| survey.catalog != Some(*id) && survey.only.is_none_or(|only| only == *id));
     let have_all_responded = survey.nodes.values().all(|it| it.presence == Presence::Up);
     for id in ids {
         if let Some(group) = judge(id) {
             group.causes.iter().for_each(|cause| verdict.add(*cause, [id]));
             verdict.groups.insert(id, group);
-        } else if survey.routed.contains(&id) && have_all_responded {
-            verdict.add(Cause::RouteWithoutGroup, [id]);
+        } else if survey.default_groups.contains(&id) && have_all_responded {
+            verdict.add(Cause::NoDefaultGroup, [id]);
         }
     }
-    survey.open.difference(&survey.anonymous).for_each(|id| verdict.add(Cause::Open, [*id]));
+    if survey.is_open {
+        verdict.add(Cause::Open, []);
+    }
+    if survey.default_groups.len() > 1 {
+        verdict.add(Cause::DefaultGroupsDiffer, survey.default_groups.iter().copied());
+    }
     verdict.check_nodes(intent, survey);
     if let Some(intent) = intent {
         verdict.catalog = survey.catalog.and_then(judge);

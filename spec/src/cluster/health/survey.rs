@@ -29,11 +29,11 @@ pub struct Survey {
     pub alarms: BTreeMap<(NodeId, String, Option<GroupId>), String>,
     /// Groups whose replicas serve different data, with no majority for either.
     pub diverged: BTreeSet<GroupId>,
-    /// Groups that keys are routed to.
-    pub routed: BTreeSet<GroupId>,
-    /// Groups that need no login although authentication is enabled.
-    pub open: BTreeSet<GroupId>,
-    /// In a cluster with tenants, the other groups that need neither a certificate nor a login.
+    /// The default group of each node that has one.
+    pub default_groups: BTreeSet<GroupId>,
+    /// Whether the cluster is not closed, although other machines can reach a node.
+    pub is_open: bool,
+    /// In a cluster with tenants, the other groups that admit a client without a certificate.
     pub anonymous: BTreeSet<GroupId>,
     /// What the nodes that are up report about each tenant.
     pub tenants: BTreeMap<GroupId, BTreeMap<NodeId, TenantFacts>>,

@@ -148,7 +148,7 @@ fn outages() {
         (|it| _ = it.stop(N2).stop(N3), &[NodeDown(N2), NodeDown(N3), NoQuorum]),
         (|it| (it.on(N2).term, it.on(N2).leader) = (Term(5), None), &[NoLeader]),
         (|it| it.on(N1).fault = Some(Fault::NoSpace), &[Closed(Fault::NoSpace)]),
-        (|it| it.stop(N4).survey.routed = [OTHER].into(), &[NodeDown(N4), Missing]),
+        (|it| it.stop(N4).survey.default_groups = [OTHER].into(), &[NodeDown(N4), Missing]),
         (
             |it| it.stop(N2).stop(N3).stop(N4).survey.is_from_one_node = true,
             &[Isolated, NodeDown(N2), NodeDown(N3), NodeDown(N4), NoQuorum],
@@ -175,8 +175,15 @@ fn weaknesses_that_need_no_catalog() {
         (|it| it.on(N3).fault = Some(Fault::Lagging), &[Member(N3, Fault::Lagging)]),
         (|it| it.on(N3).has_equivocation = true, &[Equivocation]),
         (|it| it.survey.diverged = [ID].into(), &[Diverged]),
-        (|it| it.survey.routed = [ID, OTHER].into(), &[RouteWithoutGroup]),
-        (|it| it.lose(N4, Presence::Silent).survey.routed = [OTHER].into(), &[NodeSilent(N4)]),
+        (|it| it.survey.default_groups = [OTHER].into(), &[NoDefaultGroup]),
+        (
+            |it| it.survey.default_groups = [ID, OTHER].into(),
+            &[DefaultGroupsDiffer, NoDefaultGroup],
+        ),
+        (
+            |it| it.lose(N4, Presence::Silent).survey.default_groups = [OTHER].into(),
+            &[NodeSilent(N4)],
+        ),
         (|it| it.place(ID, &[N1]).survey.recovered = [(ID, 3)].into(), &[UnderReplicated]),
         (|it| _ = it.zones("aabc"), &[QuorumInOneZone]),
         (|it| _ = it.zones("aabb").stop(N4), &[NodeDown(N4)]),
@@ -234,7 +241,7 @@ fn what_is_no_ill_health() {
         (|it| it.edit(|it| it.state = GroupState::Deleted).all().clear(), &[]),
         (|it| it.wait(Wait::Moving, 599_999, None), &[]),
         (|it| it.survey.changes = [(ID, (4_999, NodeSet::of(N4)))].into(), &[]),
-        (|it| it.survey.open = [ID].into(), &[Cause::Open]),
+        (|it| it.survey.is_open = true, &[Cause::Open]),
         (|it| it.declare_dead(N4), &[Cause::NodeReplaced(N4)]),
         (
             |it| it.record(Record::Settings(Settings { is_paused: true, ..Settings::default() })),

@@ -7,10 +7,10 @@ mod tenants;
 pub use tenants::decide_tenant;
 
 use super::{
-    Intent, Observed, Operator, Production, Record, Refusal, Settings, Tenant, rebalance,
-    reconcile::node_records,
+    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings, Tenant,
+    rebalance, reconcile::node_records,
 };
-use crate::{GroupId, Incarnation, NodeId, raft::NodeSet, tenant::TENANT};
+use crate::{GroupId, Incarnation, NodeId, raft::NodeSet, tenant::TENANT, version::Release};
 use alloc::{boxed::Box, string::String, vec, vec::Vec};
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,12 @@ pub enum Request {
     Set { is_paused: Option<bool>, replace_after_ms: Option<u64>, moves: Option<u16> },
     /// Adds or updates an operator, or removes it if `operator` is `None`.
     SetOperator { name: String, operator: Option<Operator> },
+    /// Closes the cluster, and lists the certificates with these common names as administrators.
+    /// From then on only listed operators administer it, and use its groups that are not public.
+    Close { operators: Vec<String> },
+    /// Records that the default group has enabled or disabled authentication.
+    #[doc(hidden)]
+    SetAuthentication(Authentication),
     /// Gives a group that is being restored the record of its tenant from the backup.
     #[doc(hidden)]
     RestoreTenant { group: GroupId, tenant: Box<Tenant> },
@@ -86,7 +92,7 @@ pub struct NewGroups {
     /// The number of members per group. Used only if `members` is empty.
     #[serde(default)]
     pub replicas: usize,
-    /// Whether they stay open to all clients when authentication is enabled.
+    /// Whether they serve all clients, and not only operators.
     #[serde(default)]
     pub is_public: bool,
     /// The first argument of [`Incarnation::of`]. The node computes it, so callers need not set it.
@@ -104,7 +110,23 @@ pub fn decide(
     request: &Request,
 ) -> Result<Vec<Record>, Refusal> {
     let cluster = Cluster { intent, observed };
+    let is_new = match request {
+        Request::SetOperator { operator: Some(it), .. } => it.is_read_only(),
+        _ => matches!(request, Request::Close { .. } | Request::SetAuthentication(_)),
+    };
     match *request {
+        _ if is_new && intent.version() < Release::CURRENT => Err(Refusal::OldVersion),
+        Request::Close { ref operators } => {
+            let listed =
+                |name: &String| Record::Operator(name.clone(), Some(Operator::Certificate));
+            // The settings come last, since a request can be cut short.
+            let closed = Settings { is_closed: true, ..intent.settings().clone() };
+            Ok(operators.iter().map(listed).chain([Record::Settings(closed)]).collect())
+        }
+        Request::SetAuthentication(it) => Ok(vec![Record::Settings(Settings {
+            authentication: Some(it),
+            ..intent.settings().clone()
+        })]),
         Request::Adopt => Ok([node_records(intent, observed), cluster.adopt_groups()].concat()),
         Request::AddGroups(ref new) if new.service == TENANT => Err(Refusal::TenantService),
         Request::AddGroups(ref new) => cluster.add_groups(new),

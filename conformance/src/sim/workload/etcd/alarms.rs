@@ -69,7 +69,7 @@ impl Etcd {
     }
 
     async fn check_alarm(&self, alarm: Option<AlarmMember>, is_only_one: bool) {
-        let (mut session, space, begun) = (self.session(), self.any_space(), now());
+        let (mut session, space, begun) = (self.session(), &self.space, now());
         let expected = match alarm.unwrap_or_default().alarm() {
             AlarmType::None => [None; 2],
             AlarmType::Nospace => [Some(Error::NoSpace), None],
@@ -107,7 +107,7 @@ impl Etcd {
 
     /// Fills the default group until it refuses puts, and recovers as an operator would.
     pub(super) async fn exceed_quota(&self) {
-        let (mut session, space) = (self.session(), &self.spaces[0]);
+        let (mut session, space) = (self.session(), &self.space);
         let (ballast, key) = (space.key("ballast"), space.key(0));
         self.had_alarm.set(true);
         retry(async || {

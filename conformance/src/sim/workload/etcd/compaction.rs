@@ -1,4 +1,4 @@
-//! Compacts the groups, and knows how far they may be compacted.
+//! Compacts the group, and knows how far it may be compacted.
 
 use super::{
     Etcd, Space, chance, conditions::jumps, connection::rpc, error::Error, history::EMPTY, pause,
@@ -34,7 +34,7 @@ impl Etcd {
         while think(400).await {
             // A watch that is up to date is protected from only one compaction at a time.
             pause(400).await;
-            let space = self.any_space();
+            let space = &self.space;
             session.group = Some(space.group);
             for _ in 0..draw(0..4) {
                 let _ = session.put(space, &space.key(0), 0).await;

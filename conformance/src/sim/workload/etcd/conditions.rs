@@ -4,12 +4,12 @@ use super::Etcd;
 use crate::sim::{
     liveness::FOREVER,
     plan::{Fault, FaultKind, MILLI, Micros},
-    workload::{now, with_cluster},
+    workload::with_cluster,
 };
 use roadstead_spec::NodeId;
 use std::{ops::RangeInclusive, time::Duration};
 
-/// By then, a new cluster without faults has its leaders, routes and users.
+/// By then, a new cluster without faults has its leaders and users.
 pub(super) const STARTED: Micros = 2_500 * MILLI;
 
 /// The faults that have begun, except those that concern only other groups.
@@ -56,16 +56,6 @@ pub(super) fn may_be_dead(node: NodeId, opened: Micros) -> bool {
         || faults()
             .iter()
             .any(|it| it.node == node && it.kind == FaultKind::Forgotten && it.at >= opened)
-}
-
-/// Whether nothing has been slow since then, and the same nodes and links have been down.
-pub(super) fn is_steady(since: Micros) -> bool {
-    use FaultKind::{Deaf, Isolated, Kill, Moved, Mute, Partition, Pause};
-    faults().iter().all(|&Fault { at, lasts, kind, .. }| {
-        let is_down =
-            matches!(kind, Kill | Moved | Pause | Partition { .. } | Isolated | Mute | Deaf);
-        at + lasts < since || (is_down && at < since && now() < at + lasts)
-    })
 }
 
 impl Etcd {

@@ -1,7 +1,7 @@
 //! A client's session. It reconnects after a failure, and judges every error.
 
 use super::{
-    Etcd, chance, conditions,
+    Etcd, GROUPS, chance, conditions,
     error::{Error, PRECONDITION},
     members::ADMIN_TOKEN,
     pick,
@@ -20,7 +20,7 @@ use roadstead_proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient
 use roadstead_rt::time::timeout;
 use roadstead_spec::NodeId;
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
-use tonic::Status;
+use tonic::{Code, Status};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -38,7 +38,7 @@ pub(super) use rpc;
 pub(super) enum User {
     /// Logs in whenever that is necessary.
     Root,
-    /// The `root` of a group that has its own users. It logs in on each connection.
+    /// The `root` of another group than the default one. It logs in on each connection.
     RootOf(i32),
     /// The `root` of a tenant, which it selects by the server name.
     Tenant(Rc<Tenant>),
@@ -145,6 +145,9 @@ impl Session<'_> {
                 etcd.swarm.authentication && !matches!(self.user, User::Tenant(_))
             }
             Error::Denied => matches!(self.user, User::Guest(_)),
+            Error::Other(Code::PermissionDenied) => {
+                matches!(self.user, User::Guest(_)) && self.uses_private_group()
+            }
             _ => false,
         };
         check(Check::EtcdError, is_explained || expected.contains(&error), || {
@@ -162,6 +165,10 @@ impl Session<'_> {
             self.disconnect();
         }
         error
+    }
+
+    fn uses_private_group(&self) -> bool {
+        self.etcd.swarm.private_groups && self.group.is_some_and(|it| it != GROUPS[0].0)
     }
 
     pub(super) fn disconnect(&mut self) {
@@ -185,9 +192,7 @@ impl Session<'_> {
                 .then(|| format!("{}m", draw(1..300)).parse().expect("it is ASCII"));
             let leader = (self.is_hasty && chance(4)).then(|| HeaderValue::from_static("true"));
             let group = self.group.map(HeaderValue::from);
-            let admin = self
-                .is_admin
-                .then(|| format!("Bearer {ADMIN_TOKEN}").parse().expect("it is ASCII"));
+            let admin = self.is_admin.then(admin_token);
             for (name, value) in [
                 ("grpc-timeout", timeout),
                 ("hasleader", leader),
@@ -213,6 +218,9 @@ impl Session<'_> {
             User::Tenant(tenant) => return tenant.enter(channel).await,
             User::RootOf(group) => {
                 channel.metadata.insert("roadstead-group", (*group).into());
+                if self.uses_private_group() {
+                    channel.metadata.insert("authorization", admin_token());
+                }
                 authenticate(&channel, PASSWORD).await.ok()?
             }
         };
@@ -231,6 +239,10 @@ impl Session<'_> {
         }
         Ok(token.borrow().clone())
     }
+}
+
+fn admin_token() -> HeaderValue {
+    format!("Bearer {ADMIN_TOKEN}").parse().expect("it is ASCII")
 }
 
 /// Logs in as `root`. `None` if authentication is not enabled.

@@ -46,7 +46,7 @@ impl Etcd {
             if self.is_protected.get() {
                 let guest = Guest {
                     etcd: self,
-                    space: self.any_space(),
+                    space: &self.space,
                     name: format!("guest-{}", self.unique()),
                     user: User::Guest(None),
                     permissions: BTreeMap::new(),
@@ -239,7 +239,7 @@ impl<'a> Guest<'a> {
     /// Tries something that no guest may do.
     async fn trespass(&self, root: &mut Session<'_>) -> Option<()> {
         let (mut session, begun, private) = (self.session(), now(), self.space.key("private"));
-        // The other requests may be checked by a replica that lags, or skip a group out of reach.
+        // The other requests may be checked by a replica that lags.
         const LINEARIZABLE: u32 = 3;
         let kind = draw(0..if self.etcd.is_calm(begun) { 12 } else { LINEARIZABLE });
         let error = match kind {
@@ -254,8 +254,8 @@ impl<'a> Guest<'a> {
                 .err(),
             6 => session.snapshot().await.err(),
             _ => {
-                // A lease is protected by its keys in any group.
-                let (id, space) = (root.grant().await?, self.etcd.any_space());
+                // A lease is protected by its keys.
+                let (id, space) = (root.grant().await?, self.space);
                 root.put(space, &space.key(format!("lease/{id}")), id).await.ok()?;
                 pause(300).await;
                 match kind {

@@ -34,7 +34,7 @@ impl Etcd {
                     .await;
                 check(Check::EtcdError, result.is_err(), || format!("{request:?} is accepted"));
             }
-            let space = self.any_space();
+            let space = &self.space;
             session.group = chance(8).then_some(space.group);
             let _ = session.send(space, self.any_request(space, self.shared_lease.get())).await;
         }

@@ -1,33 +1,25 @@
-//! Grants leases, attaches keys in both groups, renews them for a while, and then revokes or
-//! abandons them.
+//! Grants leases, attaches keys, renews them for a while, and then revokes or abandons them.
 
 use super::{
     Etcd, Space, chance,
-    conditions::{faults, is_steady},
-    connection::{Session, User, choose_node, rpc},
+    connection::{Session, choose_node, rpc},
     error::{Error, PRECONDITION},
     pause, pick,
     requests::{below, only, read},
 };
 use crate::sim::{
-    aims::Thread,
-    plan::{FaultKind, MILLI, Micros, SECOND},
+    plan::{Micros, SECOND},
     tally::Check,
-    workload::{check, draw, group_id, now, think, with_cluster},
+    workload::{check, draw, now, think},
 };
 use bytes::Bytes;
-use futures_util::{StreamExt, TryStreamExt, future::join, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use roadstead_proto::etcdserverpb::{self as pb, lease_client::LeaseClient};
-use roadstead_spec::NodeId;
-use std::cell::Cell;
 
 const TTL_MIN: i64 = 2;
 
 /// How late a lease may expire without faults: the documented second, and one for the requests.
 const LATE: Micros = 2 * SECOND;
-
-/// A group that serves every read this fast is in reach. A node gives up on it after 500 ms.
-const PROMPT: Micros = 200 * MILLI;
 
 impl Session<'_> {
     pub(super) async fn grant(&mut self) -> Option<i64> {
@@ -80,16 +72,14 @@ impl Session<'_> {
         }
     }
 
-    /// Returns the keys of a lease. Those of the default group must be exactly the model's.
+    /// Returns the keys of a lease. They must be exactly the model's.
     pub(super) async fn time_to_live(&mut self, id: i64) -> Result<Vec<Bytes>, Error> {
         let (begun, request) = (now(), pb::LeaseTimeToLiveRequest { id, keys: true });
         let lease = rpc!(self, LeaseClient::lease_time_to_live(request)).await?;
         self.etcd.leases.observe(id, lease.granted_ttl, begun);
         let left = if lease.granted_ttl == 0 { -1..=-1 } else { 0..=lease.granted_ttl };
-        let (home, mut keys, what) =
-            (&self.etcd.spaces[0], lease.keys.clone(), format!("{lease:?}"));
-        keys.retain(|it| it.starts_with(home.prefix.as_bytes()));
-        home.claim_at(
+        let (keys, what) = (lease.keys.clone(), format!("{lease:?}"));
+        self.etcd.space.claim_at(
             lease.header.unwrap_or_default().revision,
             Check::EtcdLease,
             what,
@@ -111,7 +101,7 @@ impl Etcd {
                 ids.extend(session.grant().await);
             }
             while !ids.is_empty() && think(600).await && !chance(6) {
-                let (id, space) = (pick(&ids), self.any_space());
+                let (id, space) = (pick(&ids), &self.space);
                 self.shared_lease.set(id);
                 let _ = match draw(0..8) {
                     0 => session.revoke(id).await,
@@ -146,22 +136,21 @@ impl Etcd {
         }
     }
 
-    /// Attaches a key in the routed group, and at once uses the lease through another node.
+    /// Attaches a key, and at once uses the lease through another node.
     pub(super) async fn share_leases(&self) {
-        let (mut writer, space) = (self.session(), &self.spaces[1]);
+        let (mut writer, space) = (self.session(), &self.space);
         while think(200).await {
             let Some(id) = writer.grant().await else { continue };
             let (key, node) = (space.key(format!("lease/{id}")), choose_node());
             if writer.put(space, &key, id).await.is_err() {
                 continue;
             }
-            let (mut session, mut witness) = (self.session_at(node), self.session_at(node));
+            let mut session = self.session_at(node);
             if chance(3) {
-                if in_reach(&mut witness, space, session.revoke(id)).await == Some(Ok(())) {
+                if session.revoke(id).await.is_ok() {
                     writer.check_revoked(space, &key).await;
                 }
-            } else if let Some(Ok(keys)) =
-                in_reach(&mut witness, space, session.time_to_live(id)).await
+            } else if let Ok(keys) = session.time_to_live(id).await
                 && self.leases.must_live(id, now())
             {
                 check(Check::EtcdLease, keys == [key], || {
@@ -171,32 +160,11 @@ impl Etcd {
         }
     }
 
-    /// Ends the calm: revokes a lease through a follower that has not applied its key yet, and
-    /// that a node outside the group does not answer. The group still responds within a second.
-    pub(super) async fn revoke_through_laggard(&self) -> Option<()> {
-        const LAG: Micros = 850 * MILLI;
-        pause(6_700).await;
-        let (space, last) = (&self.spaces[1], *self.spaces[1].hosts.end());
-        let leader = with_cluster(|it| it.status(NodeId(1), group_id(space.group)))?.leader?;
-        let (mut writer, node) = (self.session_at(NodeId(leader)), NodeId(leader % last + 1));
-        let id = writer.grant().await.filter(|_| self.is_calm(now()))?;
-        let own =
-            [FaultKind::Stalled(Thread::Applier), FaultKind::Partition { other: NodeId(last + 1) }];
-        with_cluster(|it| own.into_iter().for_each(|kind| it.inflict(0, LAG, node, kind)));
-        let key = space.key(format!("lease/{id}"));
-        writer.put(space, &key, id).await.ok()?;
-        let mut session =
-            self.session_at(node).with_user(&User::Guest(self.token.borrow().clone()));
-        session.revoke(id).await.ok().filter(|()| faults().len() == own.len())?;
-        writer.check_revoked(space, &key).await;
-        Some(())
-    }
-
     /// Grants an id again as soon as its lease has expired. The old keys must not pass to the new
-    /// lease, although the routed group deletes them later than the default group.
+    /// lease.
     pub(super) async fn reuse_lease_id(&self) {
         self.await_start().await;
-        let (mut session, space, begun) = (self.session(), &self.spaces[1], now());
+        let (mut session, space, begun) = (self.session(), &self.space, now());
         let request = pb::LeaseGrantRequest { id: self.unique(), ttl: TTL_MIN };
         let keys = format!("{}reused/", space.prefix);
         while self.is_calm(begun) && think(100).await {
@@ -214,33 +182,4 @@ impl Etcd {
             pause(1_800).await;
         }
     }
-}
-
-/// The result of a call, if the witness's node had the group in reach all the time: it served reads
-/// promptly and in one term before, during and after the call.
-async fn in_reach<T>(
-    witness: &mut Session<'_>,
-    space: &Space,
-    call: impl Future<Output = T>,
-) -> Option<T> {
-    let mut term = async || {
-        let begun = now();
-        let (header, _) = witness.send(space, read(only(&space.key("none")))).await.ok()?;
-        (now() < begun + PROMPT).then_some(header.raft_term)
-    };
-    let (begun, first, is_done) = (now(), term().await, Cell::new(false));
-    let call = async {
-        let result = call.await;
-        is_done.set(true);
-        result
-    };
-    let reads = async {
-        while !is_done.get() {
-            term().await.filter(|it| Some(*it) == first)?;
-            pause(20).await;
-        }
-        term().await.filter(|it| Some(*it) == first)
-    };
-    let (result, last) = join(call, reads).await;
-    (last.is_some() && is_steady(begun)).then_some(result)
 }

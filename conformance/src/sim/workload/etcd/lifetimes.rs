@@ -1,6 +1,6 @@
 //! How long each lease must live, and when it must be gone.
 
-use super::{Etcd, conditions::jumps, pause};
+use super::{Etcd, Space, conditions::jumps, pause};
 use crate::sim::{
     plan::{MILLI, Micros, SECOND},
     tally::Check,
@@ -74,7 +74,7 @@ impl Lifetimes {
         id == 0 || self.get(id).is_some_and(|it| at < it.until.min(it.revoking))
     }
 
-    /// Some group lacks the lease.
+    /// The group lacks the lease.
     pub(super) fn check_ended(&self, id: i64) {
         check(Check::EtcdLease, !self.must_live(id, now()), || {
             format!("lease {id} is gone too early: {:?}", self.get(id))
@@ -106,8 +106,9 @@ impl Lifetimes {
 impl Etcd {
     /// Adds the grace periods that are due after a leader change, or a pause of all members.
     pub(super) async fn follow_outages(&self) {
-        let (group, hosts) =
-            (group_id(self.spaces[0].group), self.swarm.hosts[0].clone().map(NodeId));
+        let Space { group, hosts, .. } = &self.space;
+        let last = hosts.end() + u32::from(self.swarm.members);
+        let (group, hosts) = (group_id(*group), (*hosts.start()..=last).map(NodeId));
         let mut newest = 0;
         loop {
             let before = now();

@@ -5,15 +5,14 @@ use super::{
     connection::{Session, rpc},
     error::{Error, PRECONDITION},
     history::EMPTY,
+    restore::backup::{contents, open},
 };
 use crate::sim::{
     tally::Check,
     workload::{check, draw, now, think},
 };
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use futures_util::{TryStreamExt, future::join_all};
-use roadstead_backup::file::{Reader, Record};
-use roadstead_kv::export::Record as Stored;
 use roadstead_proto::{
     etcdserverpb::{self as pb, maintenance_client::MaintenanceClient},
     health::{
@@ -51,13 +50,12 @@ impl Etcd {
     pub(super) async fn maintain(&self) {
         let mut leaders = BTreeMap::new();
         while think(300).await {
-            let (space, mut session) = (self.any_space(), self.session());
+            let (space, mut session) = (&self.space, self.session());
             let _ = match draw(0..12) {
                 0..3 => self.check_status(space, &mut leaders).await,
                 3 | 4 => self.check_snapshot().await,
                 5 | 6 => self.check_health().await,
-                7 => self.check_members(space).await,
-                8 => self.check_routes(space).await,
+                7 | 8 => self.check_members(space).await,
                 9 => rpc!(session, MaintenanceClient::defragment(pb::DefragmentRequest {}))
                     .await
                     .map(drop),
@@ -131,64 +129,15 @@ impl Etcd {
         Ok(())
     }
 
-    /// A snapshot has each group's keys at one revision. Only a fault can make it stale, and then it
-    /// says so.
+    /// A snapshot has the keys of one revision. Only a fault can make it stale.
     async fn check_snapshot(&self) -> Result<(), Error> {
-        let (floors, begun) = (self.spaces.each_ref().map(Space::highest), now());
-        let mut groups = saved_groups(&self.session().snapshot().await?).unwrap_or_default();
-        for (space, floor) in self.spaces.iter().zip(floors) {
-            let Saved { is_stale, revision, keys } =
-                groups.remove(&space.group).unwrap_or_default();
-            let floor = if is_stale && !self.is_calm(begun) { EMPTY } else { floor.max(EMPTY) };
-            let what = format!("a snapshot of {} keys after revision {floor}", keys.len());
-            space.claim_at(revision, Check::EtcdStatus, what, move |store| {
-                revision >= floor
-                    && keys.len() == store.keys.len()
-                    && store.values().all(|it| keys.get(&it.key) == Some(&it.value))
-            });
-        }
+        let (floor, begun) = (self.space.highest(), now());
+        let (revision, keys) = contents(&open([&self.session().snapshot().await?]));
+        let floor = if self.is_calm(begun) { floor } else { EMPTY };
+        let what = format!("a snapshot of {} keys after revision {floor}", keys.len());
+        self.space.claim_at(revision, Check::EtcdStatus, what, move |store| {
+            revision >= floor && store.values().eq(&keys)
+        });
         Ok(())
     }
-}
-
-#[derive(Default)]
-struct Saved {
-    is_stale: bool,
-    revision: i64,
-    keys: BTreeMap<Bytes, Bytes>,
-}
-
-impl Saved {
-    fn replay(&mut self, mut items: Bytes) -> Option<()> {
-        let next = |items: &mut Bytes| items.try_get_u64().ok().map(|it| items.split_to(it as _));
-        while let Some(key) = next(&mut items) {
-            let value = next(&mut items)?;
-            if let Stored::Change { kv, is_deletion, .. } = Stored::decode(&key, &value).ok()? {
-                self.revision = kv.mod_revision;
-                if is_deletion {
-                    self.keys.remove(kv.key);
-                } else {
-                    self.keys.insert(value.slice_ref(kv.key), value.slice_ref(kv.value));
-                }
-            }
-        }
-        Some(())
-    }
-}
-
-/// With routes, a snapshot is a backup file.
-fn saved_groups(file: &[u8]) -> Option<BTreeMap<i32, Saved>> {
-    let (mut reader, mut groups, mut is_stale) = (Reader::new(file).ok()?, Vec::new(), false);
-    while let Some(record) = reader.record().ok()? {
-        match record {
-            Record::Provenance(provenance) => is_stale = provenance.is_stale,
-            Record::Group(header) => {
-                groups
-                    .push((header.group, Saved { is_stale, revision: EMPTY, ..Saved::default() }));
-            }
-            Record::Items(items) => groups.last_mut()?.1.replay(items)?,
-            _ => {}
-        }
-    }
-    Some(BTreeMap::from_iter(groups))
 }

@@ -1,4 +1,4 @@
-//! Lists members, and moves the routed group to the last node and away again. That node then
+//! Lists members, and moves the group to the last node and away again. That node then
 //! switches between proxying and serving, with requests and watches under way.
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::sim::{
     tally::Check,
-    workload::{check, draw, now, think, with_cluster},
+    workload::{check, draw, now, think},
     world::network::name_of,
 };
 use roadstead_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
@@ -17,7 +17,7 @@ use tonic::Code;
 
 const NO_MEMBER: Error = Error::Other(Code::NotFound);
 
-/// While a cluster has tenants, `root` may not change members without it.
+/// While a cluster has tenants, `root` needs it to change members and to use private groups.
 pub(super) const ADMIN_TOKEN: &str = "token-of-the-operator";
 
 pub(super) fn url(id: u64) -> String {
@@ -54,12 +54,12 @@ impl Etcd {
 
     /// Only `root` may do so from another machine.
     pub(super) async fn change_members(&self) {
-        let space = &self.spaces[1];
+        let space = &self.space;
         while think(1_500).await {
             if self.is_protected.get() {
                 let mut session =
                     self.session_at(NodeId(draw(space.hosts.clone()))).in_group(space.group);
-                session.is_admin = with_cluster(|it| it.plan.has_tenants);
+                session.is_admin = self.swarm.private_groups;
                 let _ = self.change_member(&mut session, space).await;
             }
         }

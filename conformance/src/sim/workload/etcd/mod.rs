@@ -1,8 +1,7 @@
-//! Clients of etcd's API, with a default group and a routed one. Some nodes lack a replica, and
-//! forward. Each seed draws [which activities run](swarm).
+//! Clients of etcd's API, which use the default group. Some nodes lack a replica, and forward. Each
+//! seed draws [which activities run](swarm).
 
 mod alarms;
-mod bystanders;
 mod compaction;
 mod conditions;
 mod connection;
@@ -18,7 +17,6 @@ mod members;
 mod model;
 mod requests;
 pub(in crate::sim) mod restore;
-mod routes;
 mod swarm;
 pub(in crate::sim) mod tenants;
 mod transport;
@@ -26,14 +24,13 @@ mod users;
 mod watch_stream;
 mod watches;
 
-pub(super) use bystanders::Jobs;
 pub(in crate::sim) use swarm::{configure, configure_flags};
 
 use super::{awaits, draw, expect, now, retry};
 use crate::sim::{plan::Plan, tally::Check};
 use futures_util::{
     FutureExt, StreamExt,
-    future::{LocalBoxFuture, join, join_all, select},
+    future::{LocalBoxFuture, join, select},
     stream::FuturesUnordered,
 };
 use history::History;
@@ -50,10 +47,10 @@ use swarm::Swarm;
 
 pub(super) const NAME: &str = "the etcd workload";
 
-/// The default group and the routed one, with the prefixes of their keys.
+/// The default group and the second one of the [restore] workload, with the prefixes of their keys.
 const GROUPS: [(i32, &str); 2] = [(10, "/a/"), (11, "/b/")];
 
-/// The keys of one group.
+/// The keys of the default group.
 struct Space {
     group: i32,
     prefix: &'static str,
@@ -63,7 +60,7 @@ struct Space {
 
 struct Etcd {
     swarm: Swarm,
-    spaces: [Space; 2],
+    space: Space,
     leases: Lifetimes,
     /// The lease that random puts use.
     shared_lease: Cell<i64>,
@@ -93,8 +90,7 @@ pub(super) async fn run(plan: Plan) {
     expect(&[Check::EtcdCompaction, Check::EtcdPermission, Check::EtcdError]);
     let etcd = Etcd::new(Swarm::of(&plan));
     tracing::info!("{:?}", etcd.swarm);
-    let recording =
-        join(join_all(etcd.spaces.iter().map(|it| etcd.record(it))), etcd.follow_outages());
+    let recording = join(etcd.record(&etcd.space), etcd.follow_outages());
     let clients = async {
         etcd.act(&plan).await;
         etcd.finish(&plan).await;
@@ -108,12 +104,9 @@ pub(super) async fn run(plan: Plan) {
 
 impl Etcd {
     fn new(swarm: Swarm) -> Self {
-        let space = |number: usize| {
-            let ((group, prefix), hosts) = (GROUPS[number], swarm.hosts[number].clone());
-            Space { group, prefix, hosts, history: RefCell::default() }
-        };
+        let ((group, prefix), hosts) = (GROUPS[0], swarm.hosts[0].clone());
         Self {
-            spaces: std::array::from_fn(space),
+            space: Space { group, prefix, hosts, history: RefCell::default() },
             swarm,
             leases: Lifetimes::default(),
             shared_lease: Cell::new(0),
@@ -122,10 +115,6 @@ impl Etcd {
             had_alarm: Cell::new(false),
             counter: Cell::new(1),
         }
-    }
-
-    fn any_space(&self) -> &Space {
-        &self.spaces[draw(0..GROUPS.len())]
     }
 
     fn unique(&self) -> i64 {
@@ -141,7 +130,7 @@ impl Etcd {
 
     /// Runs the seed's activities until the faults are over.
     async fn act<'a>(&'a self, plan: &Plan) {
-        let (swarm, queue) = (&self.swarm, self.any_space());
+        let (swarm, queue) = (&self.swarm, &self.space);
         let (mut names, mut running) = (Vec::new(), FuturesUnordered::new());
         let mut start = |is_on: bool, check: Check, activity: LocalBoxFuture<'a, ()>| {
             if is_on {
@@ -165,17 +154,12 @@ impl Etcd {
         start(swarm.compaction, Check::EtcdCompaction, Box::pin(self.compact()));
         start(swarm.leases, Check::EtcdLease, Box::pin(self.hold_leases()));
         start(swarm.leases, Check::EtcdLease, Box::pin(self.list_leases()));
-
         start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(self.reuse_lease_id()));
-        let laggard = self.revoke_through_laggard().map(drop);
-        start(swarm.leases && swarm.calm, Check::EtcdLease, Box::pin(laggard));
         start(swarm.authentication, Check::EtcdPermission, Box::pin(self.enable_authentication()));
         start(swarm.guests, Check::EtcdPermission, Box::pin(self.host_guests()));
         start(swarm.alarms, Check::EtcdAlarm, Box::pin(self.raise_alarms()));
         start(swarm.maintenance, Check::EtcdStatus, Box::pin(self.maintain()));
         start(swarm.members, Check::EtcdStatus, Box::pin(self.change_members()));
-        start(swarm.new_route, Check::EtcdRoute, Box::pin(self.add_route()));
-        start(swarm.bystanders, Check::EtcdCost, Box::pin(self.measure_bystanders()));
         while let Some(ended) = running.next().await {
             names.remove(names.iter().position(|it| *it == ended).expect("it was started"));
             awaits(NAME, format!("the clients of {names:?}"));
@@ -188,32 +172,28 @@ impl Etcd {
             awaits(NAME, "authentication to be disabled");
             self.disable_authentication().await;
         }
-        for space in &self.spaces {
-            for node in plan.members() {
-                awaits(
-                    NAME,
-                    format!("node {node} to serve {}, without expired keys", space.prefix),
-                );
-                let mut session = self.session_at(node);
-                retry(async || {
-                    session.disarm().await?;
-                    session.put(space, &space.key(0), 0).await.ok()
-                })
-                .await;
-                retry(async || {
-                    let (_, all) = session.send(space, read(below(space.prefix))).await.ok()?;
-                    all.kvs().iter().all(|it| it.lease == 0).then_some(())
-                })
-                .await;
-            }
-            if self.swarm.auto_compaction {
-                awaits(NAME, format!("the auto-compaction of {}", space.prefix));
-                self.await_auto_compaction(space).await;
-            }
-            awaits(NAME, format!("a watch to deliver all of {}", space.prefix));
-            let is_complete = |it: &History| it.is_truncated || it.recorded() >= it.highest;
-            retry(async || is_complete(&space.history.borrow()).then_some(())).await;
-            space.history.borrow_mut().judge(&self.leases);
+        let space = &self.space;
+        for node in plan.members() {
+            awaits(NAME, format!("node {node} to serve {}, without expired keys", space.prefix));
+            let mut session = self.session_at(node);
+            retry(async || {
+                session.disarm().await?;
+                session.put(space, &space.key(0), 0).await.ok()
+            })
+            .await;
+            retry(async || {
+                let (_, all) = session.send(space, read(below(space.prefix))).await.ok()?;
+                all.kvs().iter().all(|it| it.lease == 0).then_some(())
+            })
+            .await;
         }
+        if self.swarm.auto_compaction {
+            awaits(NAME, format!("the auto-compaction of {}", space.prefix));
+            self.await_auto_compaction(space).await;
+        }
+        awaits(NAME, format!("a watch to deliver all of {}", space.prefix));
+        let is_complete = |it: &History| it.is_truncated || it.recorded() >= it.highest;
+        retry(async || is_complete(&space.history.borrow()).then_some(())).await;
+        space.history.borrow_mut().judge(&self.leases);
     }
 }

@@ -156,32 +156,21 @@ impl Etcd {
         };
         let [success, failure] =
             [5, 3].map(|most| (0..draw(0..most)).filter_map(&mut operation).collect());
-        // Without any key, it would go to the default group.
         txn((0..draw(1..3)).map(|_| space.any_compare(lease)).collect(), success, failure)
     }
 
     /// A request that must fail with *InvalidArgument*.
     pub(super) fn any_invalid_request(&self) -> Request {
-        let [one, other] = self.spaces.each_ref().map(|it| it.key(draw(0..KEYS)));
+        let one = self.space.key(draw(0..KEYS));
         let write = |key| put(key, self.unique().to_string().into(), 0);
         let all = |requests| txn(Vec::new(), requests, Vec::new());
-        match draw(0..10) {
-            // These span both groups.
-            0 => read((one, other)),
-            1 => delete((pick(&[one, other]), Bytes::from_static(&[0]))),
-            2 => read((one, "/z".into())),
-            3 => txn(Vec::new(), vec![write(&one)], vec![all(vec![write(&other)])]),
-            4 => txn(
-                vec![equals(only(&other), TargetUnion::Version(0))],
-                vec![write(&one)],
-                Vec::new(),
-            ),
-            5 => all(vec![write(&other), all(vec![write(&other)])]),
-            6 => all(vec![delete(only(&one)), write(&one)]),
-            7 => all(vec![read(only(&one)); 129]),
-            8 => write(&Bytes::new()),
+        match draw(0..5) {
+            0 => all(vec![write(&one), all(vec![write(&one)])]),
+            1 => all(vec![delete(only(&one)), write(&one)]),
+            2 => all(vec![read(only(&one)); 129]),
+            3 => write(&Bytes::new()),
             _ => Request::RequestRange(pb::RangeRequest {
-                key: other,
+                key: one,
                 sort_order: 3,
                 ..Default::default()
             }),

@@ -1,7 +1,7 @@
 //! What a seed draws for this workload. Each run has only some activities, so that these are intense
 //! (Groce et al., "Swarm Testing", 2012).
 
-use super::{GROUPS, alarms, bystanders, compaction, members, routes, watches};
+use super::{GROUPS, alarms, compaction, members, watches};
 use crate::sim::{
     plan::{Fault, FaultKind, MILLI, Micros, Plan, SECOND},
     workload::group_id,
@@ -9,7 +9,7 @@ use crate::sim::{
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead::{
     NodeOptions,
-    config::{Limits, Route, Token},
+    config::{Limits, Token},
 };
 use roadstead_kv::Published;
 use roadstead_spec::NodeId;
@@ -22,7 +22,6 @@ const CALM_UNTIL: Micros = 8 * SECOND;
 pub(super) struct Swarm {
     /// The run begins without faults, and nothing may fail meanwhile.
     pub(super) calm: bool,
-    pub(super) bystanders: bool,
     /// The founders of each of [`GROUPS`].
     pub(super) hosts: [RangeInclusive<u32>; 2],
     pub(super) think_ms: u64,
@@ -38,7 +37,8 @@ pub(super) struct Swarm {
     pub(super) quota: bool,
     pub(super) maintenance: bool,
     pub(super) members: bool,
-    pub(super) new_route: bool,
+    /// The cluster has a catalog, so the default group's users make the other groups private.
+    pub(super) private_groups: bool,
 }
 
 impl Swarm {
@@ -51,27 +51,30 @@ impl Swarm {
         let calm = rng.random_ratio(35, 100) && !has_own_clients && !plan.has_tenants;
         let authentication = rng.random_ratio(45, 100);
         let mut on = |percent| rng.random_ratio(percent, 100) && !has_own_clients;
-        let (bystanders, large_values) = (calm && on(30), !calm && on(20));
-        Self {
+        let large_values = !calm && on(20);
+        let mut swarm = Self {
             calm,
-            bystanders,
             hosts: [first..=last, 1..=last - 1],
             think_ms,
             large_values,
             watches: on(50),
-            leases: on(55) || bystanders,
+            leases: on(55),
             locks: on(35),
             compaction: on(60),
             authentication,
             quota: !large_values && on(15),
             members: !calm && authentication && on(40),
-            new_route: !calm && on(20),
-            // These concern all routed groups.
-            auto_compaction: !bystanders && on(15),
-            guests: !bystanders && authentication && on(80),
-            alarms: !bystanders && on(15),
-            maintenance: !bystanders && on(35),
+            private_groups: authentication && plan.has_tenants,
+            auto_compaction: on(15),
+            guests: authentication && on(80),
+            alarms: on(15),
+            maintenance: on(35),
+        };
+        // Only a group without the last node can gain it as a member.
+        if swarm.members || on(25) {
+            swarm.hosts[0] = 1..=last - 1;
         }
+        swarm
     }
 }
 
@@ -105,27 +108,18 @@ impl Plan {
 }
 
 pub(in crate::sim) fn configure(plan: &Plan, options: &mut NodeOptions) {
-    let (swarm, [(default, _), (routed, prefix)]) = (Swarm::of(plan), GROUPS);
-    for ((group, _), hosts) in GROUPS.into_iter().zip(swarm.hosts) {
+    let (swarm, count) = (Swarm::of(plan), if plan.has_restores { GROUPS.len() } else { 1 });
+    for ((group, _), hosts) in GROUPS.into_iter().zip(swarm.hosts).take(count) {
         options.groups.push(plan.workload_group(group, "kv", hosts));
-    }
-    let mut route = |prefix, id| options.etcd.routes.push(Route { prefix, group: group_id(id) });
-    route(prefix.to_owned(), routed);
-    if swarm.new_route && routes::is_configured() {
-        route(routes::PREFIX.to_owned(), routed);
-    }
-    for group in bystanders::GROUPS.filter(|_| swarm.bystanders) {
-        options.groups.push(plan.workload_group(group, "kv", 1..=1));
-        route(bystanders::prefix(group), group);
     }
     if swarm.calm {
         // A few large values fill a lowered queue, and the node then rightly rejects writes.
         options.limits.apply_queue_bytes = Limits::default().apply_queue_bytes;
     }
-    if swarm.members && plan.has_tenants {
+    if swarm.private_groups {
         options.admin_token = Token::parse(members::ADMIN_TOKEN);
     }
-    options.etcd.default_group = Some(group_id(default));
+    options.etcd.default_group = Some(group_id(GROUPS[0].0));
     options.etcd.progress = Some(watches::PROGRESS);
     options.etcd.history = swarm.auto_compaction.then_some(compaction::RETENTION);
 }

@@ -69,13 +69,12 @@ impl Etcd {
         {
             check(Check::EtcdPermission, status.enabled == is_enabled, || format!("{status:?}"));
         }
-        for space in &self.spaces {
-            let mut session = self.session().with_user(&User::Guest(None));
-            let error = session.send(space, read(only(&space.key(0)))).await.err();
-            let wrong = if is_enabled { None } else { Some(Error::Unauthenticated) };
-            check(Check::EtcdPermission, error != wrong, || {
-                format!("an anonymous read of {} ends with {error:?}", space.prefix)
-            });
-        }
+        let space = &self.space;
+        let mut session = self.session().with_user(&User::Guest(None));
+        let error = session.send(space, read(only(&space.key(0)))).await.err();
+        let wrong = if is_enabled { None } else { Some(Error::Unauthenticated) };
+        check(Check::EtcdPermission, error != wrong, || {
+            format!("an anonymous read of {} ends with {error:?}", space.prefix)
+        });
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn revision_of(event: &Event) -> i64 {
 }
 
 pub(super) struct Watch<'a> {
-    pub(super) space: &'a Space,
+    space: &'a Space,
     request: pb::WatchCreateRequest,
     requested: Micros,
     /// The last write on its connection before it was requested.
@@ -109,10 +109,10 @@ impl<'a> WatchStream<'a> {
         self.send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
     }
 
-    /// Whether all watches exist, and have reached these revisions.
-    pub(super) fn has_reached(&self, goal: impl Fn(&Space) -> i64) -> bool {
+    /// Whether all watches exist, and have reached this revision.
+    pub(super) fn has_reached(&self, goal: i64) -> bool {
         self.pending.is_empty()
-            && self.watches.values().all(|it| !it.is_canceling && it.through >= goal(it.space))
+            && self.watches.values().all(|it| !it.is_canceling && it.through >= goal)
     }
 
     /// How far each watch is, for the report of a violation.

@@ -72,7 +72,7 @@ impl Etcd {
     pub(super) async fn watch_idle_keys(&self, session: Session<'_>) {
         self.await_start().await;
         let Some(mut stream) = WatchStream::open(session).await else { return };
-        self.spaces.iter().for_each(|it| stream.create(it, watch(only(&it.key(IDLE)), 0)));
+        stream.create(&self.space, watch(only(&self.space.key(IDLE)), 0));
         while stream.is_open() && think(1).await {
             stream.next(PROGRESS).await;
         }
@@ -88,7 +88,7 @@ impl Etcd {
             {
                 match draw(0..6) {
                     0 => stream.request_progress(),
-                    _ if stream.watches.len() < 4 && stream.has_reached(|_| 0) => {
+                    _ if stream.watches.len() < 4 && stream.has_reached(0) => {
                         self.add_watches(&mut stream).await
                     }
                     1..4 if !stream.watches.is_empty() => {
@@ -104,7 +104,7 @@ impl Etcd {
 
     /// Adds watches of the same keys from different revisions, which the node serves together.
     async fn add_watches<'a>(&'a self, stream: &mut WatchStream<'a>) {
-        let space = self.any_space();
+        let space = &self.space;
         if chance(3) {
             let _ = stream.session.put(space, &space.key(1), 0).await;
         }
@@ -125,15 +125,14 @@ impl Etcd {
 
     /// Waits until all watches have delivered what has been written, unless the stream fails.
     async fn catch_up(&self, stream: &mut WatchStream<'_>) {
-        let (begun, goals) = (now(), self.spaces.each_ref().map(Space::highest));
-        let goal = |space: &Space| goals[usize::from(space.group != self.spaces[0].group)];
+        let (begun, goal) = (now(), self.space.highest());
         while stream.is_open()
             && !stream.has_reached(goal)
             && !may_be_dead(stream.session.node, stream.opened)
         {
             check(Check::EtcdWatch, now() < begun + 3 * SECOND || !self.is_calm(begun), || {
                 let (node, positions) = (stream.session.node, stream.positions());
-                format!("watches on node {node} do not reach {goals:?}: {positions}")
+                format!("watches on node {node} do not reach {goal}: {positions}")
             });
             stream.request_progress();
             think(400).await;

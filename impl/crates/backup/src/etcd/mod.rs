@@ -1,4 +1,4 @@
-//! Reads an etcd snapshot as groups of keys; [`encoder`] writes one. Source: etcd's
+//! Reads an etcd snapshot as a group of keys; [`encoder`] writes one. Source: etcd's
 //! `server/storage/schema`, and `restore` in `server/storage/mvcc/kvstore.go`.
 
 mod bolt;
@@ -13,7 +13,7 @@ pub use self::wal::EtcdBootstrap;
 
 use self::bolt::Database;
 use super::{
-    Error, Routes, damaged,
+    Error, damaged,
     source::{Event, Sink},
     trailer::{BLOCK, HASH_BYTES},
 };
@@ -23,11 +23,7 @@ use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
 use sha2::{Digest, Sha256};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io::Read,
-    ops::Bound,
-};
+use std::{collections::BTreeMap, io::Read};
 
 /// Marks a database's note as the id of the group that a node has saved.
 const GROUP_NOTE: u64 = u64::from_le_bytes(*b"\0\0\0\0road");
@@ -46,8 +42,6 @@ pub(super) struct Snapshot {
     database: Database,
     /// Identifies the data. Members that import it must agree on this.
     pub(super) sha256: [u8; 32],
-    /// The group that grants leases, and where keys go; `None`: all goes to one group.
-    pub(super) routes: Option<(i32, Routes)>,
 }
 
 /// etcd's `leasepb.Lease`, which is not part of its API.
@@ -92,7 +86,7 @@ fn content_hash(database: &Database) -> Result<[u8; 32], Error> {
 impl Snapshot {
     /// For a file that has been verified, and whose hash is known.
     pub(super) fn with_hash(file: File, sha256: [u8; 32]) -> Result<Self, Error> {
-        Ok(Self { database: Database::open(file)?, sha256, routes: None })
+        Ok(Self { database: Database::open(file)?, sha256 })
     }
 
     pub(super) fn open(mut file: File, needs_hash: bool) -> Result<Self, Error> {
@@ -118,7 +112,7 @@ impl Snapshot {
             ));
         }
         let sha256 = if has_hash { sha256 } else { content_hash(&database)? };
-        Ok(Self { database, sha256, routes: None })
+        Ok(Self { database, sha256 })
     }
 
     /// The group that it was saved from; `None` if etcd or `backup export` has written it.
@@ -141,22 +135,15 @@ impl Snapshot {
         EtcdMembership::read(&listed?, &removed?, &meta?)
     }
 
-    /// Every group gets the revision of the snapshot, its compaction and its users. So no client
-    /// sees a revision go back, and no group opens unguarded.
-    pub(super) fn read(&self, groups: &[i32], sink: Sink<'_>) -> Result<(), Error> {
-        let parts = BTreeMap::from_iter(groups.iter().enumerate().map(|(at, it)| (*it, at)));
-        let first = self.routes.as_ref().map(|(first, _)| *first).or(groups.first().copied());
-        let mut ttls = Vec::new();
+    /// Yields the events of part 0.
+    pub(super) fn read(&self, sink: Sink<'_>) -> Result<(), Error> {
         self.database.scan("lease", &mut |_, value| {
             let Lease { id, ttl } = decode("a lease", value)?;
-            ttls.push((id, ttl));
-            let Some(part) = first.and_then(|it| parts.get(&it)) else { return Ok(()) };
-            restore::lease(id, ttl, None)
-                .try_for_each(|(key, value)| sink(*part, Event::Item(key, value)))
+            let (key, value) = restore::lease(id, ttl);
+            sink(0, Event::Item(key, value))
         })?;
-        ttls.sort_unstable();
 
-        let (mut newest, mut borrowed) = (1, BTreeSet::new());
+        let mut newest = 1;
         let has_keys = self.database.scan("key", &mut |key, value| {
             let (main, sub, is_deletion) = revision(&key)?;
             newest = newest.max(main);
@@ -166,15 +153,6 @@ impl Snapshot {
             }
             let mvccpb::KeyValue { key, create_revision, version, value, lease, .. } =
                 decode("a key", value)?;
-            let group = self.group_of(&key)?.or(first);
-            let Some(&part) = group.and_then(|it| parts.get(&it)) else { return Ok(()) };
-            if group != first
-                && let Ok(at) = ttls.binary_search_by_key(&lease, |(id, _)| *id)
-                && borrowed.insert((part, lease))
-            {
-                let mut records = restore::lease(lease, ttls[at].1, first);
-                records.try_for_each(|(key, value)| sink(part, Event::Item(key, value)))?;
-            }
             let kv = KeyValue { key, create_revision, mod_revision: main, version, value, lease };
             let item = restore::item(&kv, sub, is_deletion);
             let (key, value) = item
@@ -187,7 +165,7 @@ impl Snapshot {
                     VALUE_BYTES_MAX >> 20
                 )));
             }
-            sink(part, Event::Item(key, value))
+            sink(0, Event::Item(key, value))
         })?;
         if !has_keys {
             return Err(Error::Unfit(
@@ -203,19 +181,7 @@ impl Snapshot {
         }
         let opening =
             Opening { users: self.users()?, revision: newest.max(compacted), compacted, bump: 0 };
-        (0..groups.len()).try_for_each(|part| sink(part, Event::End(Some(opening.clone()))))
-    }
-
-    fn group_of(&self, key: &[u8]) -> Result<Option<i32>, Error> {
-        let Some((_, routes)) = &self.routes else { return Ok(None) };
-        let route = routes.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
-        let nowhere = || {
-            Error::Unfit(format!(
-                "no group is configured for {}; set default_group under [etcd] on all nodes",
-                shown(key)
-            ))
-        };
-        route.and_then(|(_, group)| *group).map(Some).ok_or_else(nowhere)
+        sink(0, Event::End(Some(opening)))
     }
 
     /// `None` if there never were any. The key for tokens comes from the file, since a repeated

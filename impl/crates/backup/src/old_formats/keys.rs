@@ -50,7 +50,7 @@ pub(super) fn read(from: &Location, wanted: &Wanted, sink: Sink<'_>) -> Result<(
         if !page.items.iter().all(|(key, value)| restore::is_sound(key, value)) {
             return Err(damaged("a key-value record cannot be decoded"));
         }
-        let leases = page.leases.into_iter().flat_map(|(id, ttl)| restore::lease(id, ttl, None));
+        let leases = page.leases.into_iter().map(|(id, ttl)| restore::lease(id, ttl));
         leases
             .chain(page.items)
             .try_for_each(|(key, value)| sink(part, Event::Item(key, value)))?;

@@ -37,9 +37,6 @@ impl Alarm {
     /// A replica on the node discarded a diverged history that may contain acknowledged writes. The
     /// alarm stays active until an operator clears it.
     pub const SET_ASIDE: &'static str = "set_aside";
-    /// The node rejects requests for some keys, because nodes disagree about their route, or a
-    /// route change would hide existing keys.
-    pub const ROUTES: &'static str = "routes";
     /// A storage engine on the node has stopped flushing its memtables to disk.
     pub const FLUSH_STALLED: &'static str = "flush_stalled";
     /// A replica on the node is not applying committed entries.
@@ -52,7 +49,6 @@ impl Alarm {
         Self::FLUSH_STALLED,
         Self::NOT_APPLYING,
         Self::SET_ASIDE,
-        Self::ROUTES,
     ];
 
     /// An alarm about a node, without a group, a duration or a reason.

@@ -378,10 +378,14 @@ impl<'a> Explainer<'a> {
             None => "",
         };
         Some(match cause {
-            Cause::RouteWithoutGroup => say!(
-                "keys are routed to {groups}, which no node hosts",
-                "requests for those keys fail; run `roadstead group add {first} --replicas COUNT`, \
-                 or correct [etcd] in the configuration",
+            Cause::DefaultGroupsDiffer => say!(
+                "the nodes disagree about the default group, and serve etcd clients from {groups}",
+                "set the same default_group under [etcd] on all nodes",
+            ),
+            Cause::NoDefaultGroup => say!(
+                "no node hosts the default group, {groups}",
+                "etcd clients get errors; run `roadstead group add {first} --replicas COUNT`, or \
+                 correct [etcd] in the configuration",
             ),
             Cause::UnderReplicated => say!(
                 "there are too few voters in {groups}",
@@ -416,14 +420,13 @@ impl<'a> Explainer<'a> {
             ),
             Cause::OpenToTenants => say!(
                 "a tenant that omits its certificate can bypass isolation and use {groups}",
-                "set `clients = \"certificate\"` in [tls] on every node; for kv groups, you can \
-                 instead enable authentication, and run `roadstead group set ID --private` for the \
-                 public ones; see docs/operate/users.md",
+                "run `roadstead cluster close`, and `roadstead group set ID --private` for public \
+                 groups; or set `clients = \"certificate\"` in [tls] on every node",
             ),
             Cause::Open => say!(
-                "authentication is enabled, but does not protect {groups}",
-                "any client can read and write there, unless the group has users of its own; see \
-                 docs/operate/users.md",
+                "the cluster is open: clients that are not listed as operators can use its \
+                 groups, and may be able to administer it",
+                "run `roadstead cluster close`; see docs/operate/access.md",
             ),
             _ => return None,
         })

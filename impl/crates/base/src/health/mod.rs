@@ -40,10 +40,11 @@ pub struct Diagnostics {
     pub resources: Resources,
     /// Its replicas that do not serve.
     pub faults: BTreeMap<GroupId, Fault>,
-    /// See [`Survey::routed`].
-    pub routed: Vec<GroupId>,
-    /// See [`Survey::open`].
-    pub open: Vec<GroupId>,
+    /// Its default group, if it has one.
+    #[serde(rename = "routed")]
+    pub default_group: Vec<GroupId>,
+    /// See [`Survey::is_open`].
+    pub is_open: bool,
     /// Whether it serves clients that have no certificate.
     pub admits_anonymous: bool,
     /// See [`Survey::anonymous`].
@@ -78,8 +79,8 @@ impl Diagnostics {
                 }
             }
         }
-        survey.routed.extend(&self.routed);
-        survey.open.extend(&self.open);
+        survey.default_groups.extend(self.default_group.first());
+        survey.is_open |= self.is_open;
         survey.anonymous.extend(&self.anonymous);
         for (id, facts) in &self.tenants {
             survey.tenants.entry(*id).or_default().insert(node, *facts);

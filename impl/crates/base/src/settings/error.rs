@@ -70,6 +70,12 @@ pub enum Problem {
         /// The keys of this table.
         allowed: String,
     },
+    /// The key belongs to a feature that no longer exists.
+    #[error("no longer supported: {steps}")]
+    Removed {
+        /// What to do instead.
+        steps: &'static str,
+    },
     /// A required key is missing.
     #[error("missing; add {allowed}")]
     Missing {

@@ -266,6 +266,11 @@ impl<'s> Section<'s> {
         self.source.invalid(position, format!("{}{key}", self.label), problem)
     }
 
+    /// Whether the key is set.
+    pub fn has(&self, key: &str) -> bool {
+        self.entry(key).is_some()
+    }
+
     /// The key's position and value.
     fn entry(&self, key: &str) -> Option<(usize, &'s Spanned<DeValue<'s>>)> {
         let (name, value) = self.table?.iter().find(|(name, _)| name.get_ref() == key)?;

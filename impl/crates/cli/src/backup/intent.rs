@@ -69,9 +69,7 @@ pub(super) async fn restore(
             if is_forbidden || Instant::now() >= deadline {
                 return Err(Failure::unavailable(
                     format!("failed to restore the catalog: {error}"),
-                    "run the command again, or add --catalog never to restore only the data; \
-                     without a catalog, the cluster's users and roles protect only the default \
-                     group and the groups that key prefixes are routed to",
+                    "run the command again, or add --catalog never to restore only the data",
                 ));
             }
             sleep(RETRY).await;
@@ -129,6 +127,8 @@ fn requests(
             replace_after_ms: it.replace_after_ms,
             moves: it.moves,
         });
+        requests
+            .extend(it.authentication.filter(|it| it.is_enabled).map(Request::SetAuthentication));
         let operators = saved.operators().clone().into_iter();
         requests
             .extend(operators.map(|(name, it)| Request::SetOperator { name, operator: Some(it) }));

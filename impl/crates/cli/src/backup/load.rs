@@ -8,11 +8,9 @@ use super::{
     remote::Remote,
 };
 use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, output::Output};
-use bytes::Bytes;
-use roadstead_backup::{Fault, Format, Part, Plan, RestoreOptions, Routes, Source};
+use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source};
 use roadstead_base::{
-    api_types::{GroupSpec, GroupState, GroupStatus, Routed, RoutedParts},
-    hex,
+    api_types::{DefaultGroup, GroupSpec, GroupState, GroupStatus},
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient};
@@ -28,7 +26,7 @@ const TIMEOUTS_PER_STEP: u32 = 6;
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Options that say how a file is read. They are those of `etcdutl snapshot restore`.
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args, Debug, Default)]
 pub(crate) struct Reading {
     /// Add N to the revision of each kv group, so that it exceeds any revision that clients have
     /// seen; requires --mark-compacted
@@ -66,7 +64,7 @@ pub(crate) struct NewGroups {
 pub(crate) struct Unfinished {
     /// Abandon an unfinished restore of another file, or repeat a finished in-place restore
     #[arg(long)]
-    start_over: bool,
+    pub(crate) start_over: bool,
 }
 
 /// What a restore may do to the cluster.
@@ -159,37 +157,20 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Gives each part its group: `to`, its own id, or for etcd's keys what the routes say.
+    /// Gives each part its group: `to`, its own id, or for etcd's keys the default group.
     pub(crate) async fn plan(
         &self,
         file: &Path,
         mut source: Source,
-        to: Option<i32>,
+        mut to: Option<i32>,
         reading: &Reading,
     ) -> Result<Arc<Plan>, Failure> {
-        if let Some(to) = to {
-            source.parts.iter_mut().for_each(|part| part.group = to);
-        } else if source.format == Format::Etcd {
-            let (first, routes) = self.routes().await?;
-            source.split(first, &routes);
+        if to.is_none() && source.is_for_default_group() {
+            let asked = self.admin.get_any::<DefaultGroup>(&self.writer.endpoints, "/v1/route");
+            to = Some(asked.await?.1.group);
         }
+        source.parts.iter_mut().for_each(|part| part.group = to.unwrap_or(part.group));
         reading.plan(file, source).map(Arc::new)
-    }
-
-    async fn routes(&self) -> Result<(i32, Routes), Failure> {
-        let endpoints = &self.writer.endpoints;
-        let (_, RoutedParts { parts, .. }) =
-            self.admin.get_any(endpoints, "/v1/routes?range=00,00").await?;
-        let (_, Routed { group }) = self.admin.get_any(endpoints, "/v1/route").await?;
-        let mut starts = parts.iter().map(|part| Some((hex::decode(&part.key)?, part.group)));
-        // No key is empty, so the first part may as well begin there.
-        let first = starts.next().flatten().map(|(_, group)| Some((Bytes::new(), group)));
-        let routes = first.into_iter().chain(starts).collect::<Option<Routes>>();
-        Ok((
-            group,
-            routes
-                .ok_or_else(|| Failure::failed("a node returned a malformed key routing table"))?,
-        ))
     }
 
     fn client(&self) -> Result<Client, Failure> {
@@ -207,8 +188,8 @@ impl<'a> Loader<'a> {
         let endpoints = &self.writer.endpoints;
         let mut options = RestoreOptions::new(endpoints.timeout * TIMEOUTS_PER_STEP);
         // A cluster without etcd's API has no default group.
-        let routed = self.admin.get_any::<Routed>(endpoints, "/v1/route").await;
-        options.default_group = routed.ok().map(|(_, it)| it.group);
+        let default = self.admin.get_any::<DefaultGroup>(endpoints, "/v1/route").await;
+        options.default_group = default.ok().map(|(_, it)| it.group);
         options
     }
 

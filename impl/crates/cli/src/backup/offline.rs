@@ -7,15 +7,13 @@ use crate::{
     node::{prepare_process, variables},
     output::Output,
 };
-use bytes::Bytes;
-use roadstead_backup::{Format, Location, Routes, Source};
-use roadstead_config::{ClusterId, EtcdConfig, Protocol, Sources};
-use roadstead_kv::prefix_end;
+use roadstead_backup::{Location, Source};
+use roadstead_config::{ClusterId, Protocol, Sources};
 use roadstead_node::{
     Data, NodeOptions, Services,
     offline::{self, RestoreOptions, Stopped},
 };
-use roadstead_spec::{GroupId, NodeId};
+use roadstead_spec::NodeId;
 use roadstead_store::offline::Reservation;
 use std::{
     net::Ipv4Addr,
@@ -157,36 +155,19 @@ pub(crate) fn failure(error: offline::Error) -> Failure {
     }
 }
 
-/// A snapshot of etcd has no groups, so its keys go where the node would route them.
-fn assign_groups(source: &mut Source, to: Option<i32>, node: &NodeOptions) -> Result<(), Failure> {
-    if let Some(to) = to {
-        source.parts.iter_mut().for_each(|part| part.group = to);
-    } else if source.format == Format::Etcd {
-        let mut kv = node.groups.iter().filter(|it| it.service == roadstead_services::DEFAULT);
-        let only = kv.next().filter(|_| kv.next().is_none()).map(|it| it.group);
-        let default = node.etcd.default_group.or(only);
-        let first =
-            default.or(node.etcd.routes.iter().map(|it| it.group).min()).ok_or_else(|| {
-                Failure::Usage(
-                    "cannot determine which group to restore the etcd snapshot into; set `[etcd] \
-                     default_group`, or pass --to"
-                        .to_owned(),
-                )
-            })?;
-        source.split(first.get(), &routes(&node.etcd, default));
+/// A snapshot of etcd names no group, so its keys go to the default group.
+fn assign_groups(
+    source: &mut Source,
+    mut to: Option<i32>,
+    node: &NodeOptions,
+) -> Result<(), Failure> {
+    if to.is_none() && source.is_for_default_group() {
+        let why = "cannot determine which group to restore the etcd snapshot into; set `[etcd] \
+                   default_group`, or pass --to";
+        to = Some(node.default_group().ok_or_else(|| Failure::Usage(why.to_owned()))?.get());
     }
+    source.parts.iter_mut().for_each(|part| part.group = to.unwrap_or(part.group));
     Ok(())
-}
-
-fn routes(EtcdConfig { routes, .. }: &EtcdConfig, default: Option<GroupId>) -> Routes {
-    let prefixes = routes.iter().map(|it| Bytes::from(it.prefix.clone()));
-    let starts = prefixes.flat_map(|it| [prefix_end(&it), it]).chain([Bytes::new()]);
-    let routed = starts.map(|start| {
-        let matching = routes.iter().filter(|it| start.starts_with(it.prefix.as_bytes()));
-        let group = matching.max_by_key(|it| it.prefix.len()).map(|it| it.group).or(default);
-        (start, group.map(GroupId::get))
-    });
-    routed.collect()
 }
 
 /// Opens the data directory of `roadstead node`, or the `--data-dir` of `roadstead etcd`.

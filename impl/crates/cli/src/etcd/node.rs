@@ -192,6 +192,7 @@ fn keys(flags: &Flags) -> Result<EtcdConfig, String> {
     let mut config = EtcdConfig { jwt: jwt(flags)?, ..EtcdConfig::default() };
     config.request_limits = request_limits(flags)?;
     config.initial_cluster = initial_cluster(flags);
+    config.token_ttl = security::token_ttl(flags)?;
     config.bcrypt_cost = security::bcrypt_cost(flags)?;
     let client_urls = Some(flags.list("advertise-client-urls")).filter(|urls| !urls.is_empty());
     config.member = Some(Published {
@@ -418,7 +419,7 @@ mod tests {
                 &*format!("{https} --tls-min-version TLS1.3 --tls-max-version TLS1.2"),
                 "not be lower",
             ),
-            ("--auth-token-ttl 60", "do not expire"),
+            ("--auth-token-ttl 5m", "number of seconds"),
             ("--auth-token jwt,sign-method=none", "must be one of"),
             ("--auth-token jwt,sign-method=HS256", "shared secret"),
             ("--auth-token jwt,sign-method=RS256", "add priv-key"),

@@ -129,19 +129,18 @@ pub(super) fn bcrypt_cost(flags: &Flags) -> Result<Option<u32>, String> {
     Ok(cost)
 }
 
+pub(super) fn token_ttl(flags: &Flags) -> Result<Option<Duration>, String> {
+    let seconds = flags.parsed("auth-token-ttl", "a number of seconds", |it| it.parse().ok())?;
+    // As in etcd, 0 means the default.
+    Ok(seconds.filter(|it| *it > 0).map(Duration::from_secs))
+}
+
 /// Empty for no tokens, `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
 pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
     let (parts, refuse) = (flags.items("auth-token"), |why: &str| flags.refuse("auth-token", why));
     let has_ttl = flags.text("auth-token-ttl").is_some();
     match parts.first().map(String::as_str) {
         None if flags.text("auth-token").is_some() => return Ok(Some(Jwt::disabled())),
-        None | Some("simple") if has_ttl => {
-            return Err(flags.refuse(
-                "auth-token-ttl",
-                "simple tokens do not expire in Roadstead. Remove this setting, and for tokens \
-                 that expire set auth-token to jwt,priv-key=FILE,sign-method=RS256,ttl=5m",
-            ));
-        }
         None | Some("simple") => {
             if parts.len() > 1 {
                 tracing::warn!("{}", refuse("as in etcd, simple tokens take no options"));

@@ -36,7 +36,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (revision, physical) = (args.revision, args.physical);
-    let compacted = args.target.at(&[], output).ask(|kv| compact(kv, revision, physical))?;
+    let compacted = args.target.ask(|kv| compact(kv, revision, physical))?;
     output.answer(
         || json!({ "compacted": compacted }),
         || format!("revisions below {compacted} are compacted\n").into_bytes(),

@@ -41,9 +41,6 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let mut request = delete(encoding, &args.key, args.end.as_deref(), args.prefix)?;
     request.prev_kv = args.prev_kv;
-    let response = args
-        .target
-        .at(&[(&request.key, &request.range_end)], output)
-        .find(|kv| async move { kv.delete(request).await })?;
+    let response = args.target.ask(|kv| async move { kv.delete(request).await })?;
     output.answer(|| delete_json(&response, encoding), || delete_text(&response, encoding))
 }

@@ -3,15 +3,14 @@
 mod compact;
 mod del;
 mod get;
+mod group;
 mod import;
 mod print;
 mod put;
 mod range;
 mod read;
 mod restore;
-mod route;
 mod save;
-mod spread;
 mod text;
 mod txn;
 mod txn_json;
@@ -21,14 +20,13 @@ mod watch;
 
 use std::path::PathBuf;
 
-use bytes::Bytes;
 use clap::{Args as ClapArgs, Subcommand};
 
 use roadstead_client::KvClient;
 use roadstead_spec::GroupId;
 
 pub(crate) use self::read::Freshness;
-use self::{route::At, text::Encoding};
+use self::text::Encoding;
 use super::{
     endpoints::{AdminToken, Endpoints, User},
     failure::Failure,
@@ -61,7 +59,7 @@ enum Command {
 /// Options of every command: which group of which cluster, and how keys and values are written.
 #[derive(ClapArgs, Clone, Debug)]
 struct Target {
-    /// Group id [default: the group to which the nodes route etcd requests for these keys, else 1]
+    /// Group id [default: the nodes' default group, else 1]
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
     /// Keys and values are hexadecimal, in arguments and output
@@ -108,11 +106,5 @@ impl Target {
 
     fn encoding(&self) -> Encoding {
         if self.hex { Encoding::Hex } else { Encoding::Text }
-    }
-
-    /// For requests with these keys and ranges. Warnings go to `output`.
-    fn at(&self, ranges: &[(&Bytes, &Bytes)], output: Output) -> At<'_> {
-        let ranges = ranges.iter().map(|(key, end)| ((*key).clone(), (*end).clone())).collect();
-        At { target: self, ranges, output }
     }
 }

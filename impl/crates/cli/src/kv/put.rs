@@ -47,10 +47,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         None => read_stdin(encoding)?,
     };
     let request = PutRequest { prev_kv: args.prev_kv, ..PutRequest::new(key, value) };
-    let response = args
-        .target
-        .at(&[(&request.key, &Bytes::new())], output)
-        .ask(|kv| async move { kv.put(request).await })?;
+    let response = args.target.ask(|kv| async move { kv.put(request).await })?;
     output.answer(|| put_json(&response, encoding), || put_text(&response, encoding))
 }
 

@@ -12,8 +12,6 @@ use super::{
 };
 
 const AFTER_HELP: &str = "\
-If the keys in the range are routed to several groups, those groups are read one after the other.
-
 Examples:
   roadstead kv range                           everything
   roadstead kv range a c                       from \"a\" to before \"c\"

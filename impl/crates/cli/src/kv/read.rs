@@ -6,10 +6,9 @@ use roadstead_client::Consistency;
 use roadstead_kv::{RangeRequest, SortOrder, SortTarget};
 
 use super::{
-    super::{block_on, failure::Failure, output::Output},
+    super::{failure::Failure, output::Output},
     Target,
     print::{Show, range_json, range_text},
-    spread,
 };
 
 /// Options of a read.
@@ -76,8 +75,7 @@ impl Read {
     ) -> Result<(), Failure> {
         let request = self.request(range);
         let consistency = self.consistency.into();
-        let at = target.at(&[(&request.key, &request.range_end)], output);
-        let response = block_on(spread::read(&at, request, consistency))?;
+        let response = target.ask(async |kv| kv.range(request, consistency).await)?;
         let encoding = target.encoding();
         output.answer(
             || range_json(&response, encoding),

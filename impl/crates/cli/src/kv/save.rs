@@ -1,7 +1,6 @@
 //! `roadstead kv save`: a backup of a group.
 
 use std::{
-    collections::BTreeSet,
     io,
     path::PathBuf,
     sync::{
@@ -10,7 +9,6 @@ use std::{
     },
 };
 
-use bytes::Bytes;
 use clap::Args as ClapArgs;
 use serde_json::json;
 
@@ -26,7 +24,6 @@ use super::{
     read::Freshness,
 };
 use roadstead_backup::{Destination, Export, Manifest, file::Writer};
-use roadstead_base::api_types::RoutedParts;
 use roadstead_kv::{ExportRequest, restore::is_item};
 
 const AFTER_HELP: &str = "\
@@ -66,11 +63,10 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
     let mut file = crate::backup::destination(&args.file)?;
-    let (is_stream, at) = (file.is_stream(), args.target.at(&[], output));
-    let (group, token) = at.ask(async |kv| {
+    let is_stream = file.is_stream();
+    let (group, token) = args.target.ask(async |kv| {
         // Waits for the group, logs in if necessary, and fails unless the caller may save it.
         kv.export(ExportRequest::default(), args.consistency.into()).await?;
-        warn_of_others(args, kv.group().get(), output).await;
         Ok::<_, Failure>((kv.group().get(), kv.token()))
     })?;
     let items = download(args, group, token, &mut file)?;
@@ -131,23 +127,4 @@ fn counted(export: Export, items: Arc<AtomicUsize>) -> Export {
         })
     });
     counted.with_provenance(provenance)
-}
-
-/// Whoever names no group may believe that the file has all keys.
-async fn warn_of_others(args: &Args, saved: i32, output: Output) {
-    let all = Bytes::from_static(&[0]);
-    let at = args.target.at(&[(&all, &all)], output);
-    if args.target.group.is_none()
-        && let Ok(Ok(RoutedParts { parts, .. })) = at.question("/v1/routes").await
-    {
-        let others =
-            BTreeSet::from_iter(parts.iter().filter_map(|it| it.group).filter(|it| *it != saved));
-        let others = Vec::from_iter(others.iter().map(|group| format!("group {group}"))).join(", ");
-        if !others.is_empty() {
-            output.warn(&format!(
-                "the file lacks the keys that are routed to {others}; `roadstead \
-                                  backup save` saves all groups"
-            ));
-        }
-    }
 }

@@ -58,8 +58,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         }
     };
     let request = parse(&text, encoding)?;
-    let at = args.target.at(&request.ranges(), output);
-    let response = at.ask(|kv| async move { kv.txn(request).await })?;
+    let response = args.target.ask(|kv| async move { kv.txn(request).await })?;
     output.answer(|| txn_json(&response, encoding), || txn_text(&response, encoding))
 }
 

@@ -5,7 +5,6 @@ use super::{
     Target,
     print::kvs_json,
 };
-use bytes::Bytes;
 use roadstead_kv::{KeyValue, PutRequest};
 use serde_json::json;
 
@@ -56,8 +55,7 @@ pub(super) struct Cas {
 pub(super) fn history(args: &History, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let (key, top) = (encoding.read_key(&args.key)?, args.top.unwrap_or(usize::MAX));
-    let at = args.target.at(&[(&key, &Bytes::new())], output);
-    let found = at.find(|kv| async move { kv.history(key, top).await })?;
+    let found = args.target.ask(|kv| async move { kv.history(key, top).await })?;
     let line = |it: &KeyValue| {
         [format!("{} ", it.version).into(), encoding.write(&it.value), vec![b'\n']].concat()
     };
@@ -70,8 +68,7 @@ pub(super) fn history(args: &History, output: Output) -> Result<(), Failure> {
 pub(super) fn cas(args: &Cas, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let put = PutRequest::new(encoding.read_key(&args.key)?, encoding.read(&args.value)?);
-    let at = args.target.at(&[(&put.key, &Bytes::new())], output);
-    let done = at.ask(|kv| async move { kv.txn(put.if_version(args.expected)).await })?;
+    let done = args.target.ask(|kv| async move { kv.txn(put.if_version(args.expected)).await })?;
     match done.conflict() {
         Some(conflict) => Err(Failure::refused(conflict)),
         None => output.value(&json!({"revision": done.revision}), |_| "OK".to_owned()),

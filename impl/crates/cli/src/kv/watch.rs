@@ -1,25 +1,19 @@
 //! `roadstead kv watch`: prints changes as they happen.
 //!
-//! It polls each group for the changes since the last revision that it has printed. A response holds
+//! It polls the group for the changes since the last revision that it has printed. A response holds
 //! whole revisions and the nodes keep no state, so a failover neither skips nor repeats a change.
 
 use super::{
     Target,
     print::{change_json, change_text},
-    route::{At, DEFAULT_GROUP, Place},
     txn_json::get,
 };
-use crate::{block_on, failure::Failure, output::Output};
-use bytes::Bytes;
-use futures_util::{StreamExt, stream::FuturesUnordered};
-use roadstead_base::{
-    api_types::{ErrorBody, ErrorCode, RoutedParts},
-    hex,
-};
+use crate::{failure::Failure, output::Output};
+use roadstead_base::api_types::{ErrorBody, ErrorCode};
 use roadstead_client::{KvClient, KvFailure, Rejected};
 use roadstead_kv::{ChangesRequest, ChangesResponse, KvError, RangeRequest};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -56,9 +50,6 @@ pub(super) struct Args {
     target: Target,
 }
 
-/// Each a key and an end, as in a request.
-type Ranges = Vec<(Bytes, Bytes)>;
-
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if args.target.verify.is_some() {
         let why = "`kv watch` cannot verify PBFT signatures; omit --verify, and connect to a node \
@@ -67,34 +58,14 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let RangeRequest { key, range_end, .. } =
         get(args.target.encoding(), &args.key, args.end.as_deref(), args.prefix)?;
-    let at = args.target.at(&[(&key, &range_end)], output);
     // No change is that late, so this request returns only the current revision.
     let request = ChangesRequest { key, range_end, from: i64::MAX, prev_kv: args.prev_kv };
-    block_on(async {
-        let (mut watches, mut absent) = (FuturesUnordered::new(), Vec::new());
-        for (group, ranges) in groups(&at, args.rev).await? {
-            let kv = at.client(group)?;
-            kv.request_discovery();
-            match kv.changes(request.clone()).await {
-                Ok(ChangesResponse { revision, .. }) => {
-                    let from = if args.rev == 0 { revision + 1 } else { args.rev };
-                    let request = ChangesRequest { from, ..request.clone() };
-                    watches.push(Watch { kv, ranges, request, revision, output }.run(&args.target));
-                }
-                Err(
-                    failure @ (KvFailure::Rejected(Rejected::NoSuchGroup { .. })
-                    | KvFailure::OtherService(_)),
-                ) => absent.push(failure),
-                Err(failure) => return Err(watch_failure(failure)),
-            }
-        }
-        for failure in absent {
-            if watches.is_empty() {
-                return Err(Failure::from(failure));
-            }
-            output.warn(&format!("part of the range is not watched: {failure}"));
-        }
-        watches.next().await.unwrap_or(Ok(()))
+    args.target.ask(async |kv| {
+        kv.request_discovery();
+        let revision = kv.changes(request.clone()).await.map_err(watch_failure)?.revision;
+        let from = if args.rev == 0 { revision + 1 } else { args.rev };
+        let request = ChangesRequest { from, ..request };
+        Watch { kv, request, revision, output }.run(&args.target).await
     })
 }
 
@@ -109,31 +80,8 @@ fn watch_failure(failure: KvFailure) -> Failure {
     }
 }
 
-/// The groups to watch, each with the keys that are routed to it.
-async fn groups(at: &At<'_>, from: i64) -> Result<BTreeMap<i32, Ranges>, Failure> {
-    match at.place().await? {
-        Place::Group(group) => Ok(BTreeMap::from([(group, at.ranges.clone())])),
-        Place::Several(refusal) if from != 0 => Err(Failure::Usage(format!(
-            "{refusal}, and each group has its own revisions; omit --rev, or add --group"
-        ))),
-        Place::Several(_) => {
-            let mut groups = BTreeMap::<i32, Ranges>::new();
-            for part in at.question::<RoutedParts>("/v1/routes").await??.parts {
-                let range = hex::decode(&part.key).zip(hex::decode(&part.range_end));
-                let range = range.ok_or_else(|| {
-                    Failure::failed("a node returned a malformed key routing table")
-                })?;
-                groups.entry(part.group.unwrap_or(DEFAULT_GROUP)).or_default().push(range);
-            }
-            Ok(groups)
-        }
-    }
-}
-
-/// The watch of one group. One request covers all its ranges, which keeps their changes in order.
 struct Watch {
     kv: KvClient,
-    ranges: Ranges,
     request: ChangesRequest,
     /// The group's revision in the last response.
     revision: i64,
@@ -149,7 +97,7 @@ impl Watch {
                 Ok(page) => {
                     is_interrupted = false;
                     self.advance(&page)?;
-                    for change in page.changes.iter().filter(|it| self.covers(&it.kv.key)) {
+                    for change in &page.changes {
                         self.output.answer(
                             || change_json(group, change, encoding),
                             || change_text(change, encoding),
@@ -193,14 +141,6 @@ impl Watch {
         }
         (self.revision, self.request.from) = (page.revision, from.max(page.through + 1));
         Ok(())
-    }
-
-    fn covers(&self, key: &Bytes) -> bool {
-        self.ranges.iter().any(|(start, end)| match &end[..] {
-            [] => key == start,
-            [0] => key >= start,
-            _ => key >= start && key < end,
-        })
     }
 }
 

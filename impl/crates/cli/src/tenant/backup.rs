@@ -8,11 +8,14 @@ use crate::{
     output::Output,
 };
 use indicatif::HumanBytes;
-use roadstead_backup::{Format, Part, Source, Undo};
+use roadstead_backup::{Format, Part, Plan, Source, Undo};
 use roadstead_command::catalog::Catalog;
 use roadstead_spec::tenant::{Policy, TenantId, TenantName, TenantState};
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 #[cfg(feature = "etcd")]
 const BACKUP_HELP: &str = "\
@@ -142,9 +145,30 @@ async fn replace(
             "tenant {name} is deleted; run `roadstead tenant create {name}` first"
         )));
     }
-    let mut source = args.reading.open(file)?;
-    source.parts = vec![select(&source, args)?.clone().into_tenant(group, policy)];
-    let plan = loader.plan(file, source, Some(group), &args.reading).await?;
+    let source = args.reading.open(file)?;
+    let part = select(&source, args)?.clone();
+    let plan = plan(loader, (file, source, part), (group, policy), &args.reading).await?;
+    if !args.yes {
+        return Err(Failure::Usage(format!(
+            "this replaces the keys, leases and users of tenant {name}; the replaced data is \
+             kept for --undo, and data kept by an earlier restore is deleted; add --yes to \
+             confirm"
+        )));
+    }
+    loader.load(&plan, &How::in_place(args.unfinished), output).await??;
+    Ok("has the restored data")
+}
+
+/// Plans to load one part of a file into a tenant, if it fits the quota.
+pub(super) async fn plan(
+    loader: &Loader<'_>,
+    (file, mut source, part): (&Path, Source, Part),
+    (group, policy): (i32, &Policy),
+    reading: &Reading,
+) -> Result<Arc<Plan>, Failure> {
+    let name = &policy.name;
+    source.parts = vec![part.into_tenant(group, policy)];
+    let plan = loader.plan(file, source, Some(group), reading).await?;
     if let Some(quota) = policy.limits.quota_bytes {
         let bytes = plan.source().quota_bytes(0).map_err(|error| Failure::of_file(file, &error))?;
         if bytes > quota {
@@ -157,15 +181,7 @@ async fn replace(
             )));
         }
     }
-    if !args.yes {
-        return Err(Failure::Usage(format!(
-            "this replaces the keys, leases and users of tenant {name}; the replaced data is \
-             kept for --undo, and data kept by an earlier restore is deleted; add --yes to \
-             confirm"
-        )));
-    }
-    loader.load(&plan, &How::in_place(args.unfinished), output).await??;
-    Ok("has the restored data")
+    Ok(plan)
 }
 
 /// This also works for a deleted tenant, whose unfinished restore would prevent a backup.
@@ -185,7 +201,7 @@ async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'stati
 }
 
 /// The group and policy of the newest tenant of a name, or of the one with `id`.
-fn find<'a>(
+pub(super) fn find<'a>(
     catalog: Option<&'a Catalog>,
     name: &TenantName,
     id: Option<TenantId>,

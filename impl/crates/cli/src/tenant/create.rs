@@ -53,12 +53,15 @@ pub(crate) struct Args {
     /// Register a client certificate from your own CA; may be repeated
     #[arg(long = "certificate", value_name = "FILE")]
     certificates: Vec<PathBuf>,
+    /// Copy this kv group's keys, revisions, leases and users into the tenant; stop its clients first
+    #[arg(long, value_name = "ID")]
+    pub(super) from_group: Option<i32>,
     #[command(flatten)]
     validity: Validity,
     #[command(flatten)]
     env: env::Options,
     #[command(flatten)]
-    target: Target,
+    pub(super) target: Target,
 }
 
 impl Args {

@@ -8,6 +8,7 @@ mod credentials;
 mod delete;
 mod directory;
 mod env;
+mod from_group;
 mod pem;
 mod settings;
 mod show;
@@ -48,7 +49,10 @@ pub(crate) struct Target {
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     match command {
-        Command::Create(args) => block_on(create::run(args, output)),
+        Command::Create(args) => match args.from_group {
+            Some(group) => from_group::run(args, group, output),
+            None => block_on(create::run(args, output)),
+        },
         Command::List(args) => block_on(show::list(args, output)),
         Command::Show(args) => block_on(show::show(args, output)),
         Command::Set(args) => block_on(settings::set(args, output)),

@@ -36,8 +36,7 @@ pub(super) async fn stream(
     asked: Asked,
     request: pb::RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
-    let (ranges, serializable) = ([(&request.key, &request.range_end)], request.serializable);
-    let group = etcd.0.group_of_read(&asked, &ranges, serializable).await?;
+    let (group, serializable) = (etcd.0.admitted_group(&asked)?, request.serializable);
     let rest = streamable(translate::range(request)?)?;
     let pages = Pages {
         etcd,

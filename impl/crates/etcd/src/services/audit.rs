@@ -75,6 +75,9 @@ impl super::Services {
     }
 }
 
+/// How long the check of a caller's name may delay its call.
+const USERS_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+
 fn fields(service: &str, method: &str, body: &[u8]) -> Option<Map<String, Value>> {
     let method = POOL.get_service_by_name(service)?.methods().find(|it| it.name() == method)?;
     let length = u32::from_be_bytes(body.get(1..HEAD_BYTES)?.try_into().ok()?);
@@ -92,12 +95,13 @@ impl Etcd {
     /// A token names the caller only if the users confirm it.
     async fn caller(&self, asked: &Asked, certificate: Option<&ClientName>) -> String {
         let with_token = asked.asker.as_deref().filter(|it| !matches!(it, Asker::Certificate(_)));
-        if let Some(user) = with_token.and_then(Asker::claimed_user) {
-            let (own, source) = self.source();
+        if let Some(user) = with_token.and_then(Asker::claimed_user)
+            && let Ok(group) = self.0.group_of(asked)
+        {
             let request =
                 roadstead_kv::Request::Auth(roadstead_kv::AuthRequest::GetUser(user.clone()));
-            let asked = Asked { asker: asked.asker.clone(), ..own };
-            let answered = self.0.query(&asked, source, &request, true).await;
+            let asked = Asked { timeout: asked.timeout.min(USERS_WAIT), ..asked.clone() };
+            let answered = self.0.query_anywhere(&asked, group, &request, true).await;
             let is_verified = answered.is_ok_and(|it| matches!(it.response(), Ok(roadstead_kv::Response::Auth(users)) if users.enabled));
             return format!("{}user {user}", if is_verified { "" } else { "unverified " });
         }

@@ -91,7 +91,7 @@ impl Services {
         let asked = Asked::of_headers(headers, Some(share.clone()), &shared.policy, Instant::now());
         let Ok(asked) = asked.map(Asked::unshared) else { return false };
         let user = asked.asker.as_deref().and_then(Asker::claimed_user);
-        let (Some(user), Ok(group)) = (user, shared.first_group()) else { return false };
+        let (Some(user), Ok(group)) = (user, shared.default_group()) else { return false };
         // Every user may read itself.
         let request = kv::Request::Auth(AuthRequest::GetUser(user));
         let answered = shared.query(&asked, group, &request, true).await;

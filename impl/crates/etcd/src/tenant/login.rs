@@ -1,12 +1,11 @@
-//! Logs in by a tenant's users. No other group or node has a copy of them.
+//! Logs in by a tenant's users.
 
 use crate::{
     Etcd,
     asked::Asked,
-    copies::new_secret,
     error::{self, Cause},
     passwords::Requester,
-    users::answer,
+    users::{answer, new_secret},
 };
 use roadstead_kv::{AuthError, AuthRequest, NodeRequest, Request, tenant::Refusal};
 use roadstead_proto::etcdserverpb as pb;

@@ -1,8 +1,7 @@
 //! Serves a tenant as a whole etcd.
 //!
-//! Each connection of a tenant gets an [`Etcd`] of its own, whose keyspace is the tenant's group.
-//! To the services, that group is the default group, the owner of the users and the only routed
-//! one, so they know no other. [`requests`] adds the caller to all that they send to it.
+//! Each connection of a tenant gets an [`Etcd`] of its own, whose default group is the tenant's.
+//! The services know no other. [`requests`] adds the caller to all that they send to it.
 //!
 //! The group decides who is admitted. The node's copy of the catalog only rejects clients early.
 
@@ -16,11 +15,9 @@ use crate::{
     Etcd, Services, Share,
     asked::{self, Asked},
     error,
-    keyspace::Keyspace,
     shared::Shared,
 };
 use roadstead_base::catalog::Catalog;
-use roadstead_config::EtcdConfig;
 use roadstead_kv::NodeRequest;
 use roadstead_net::tls::ClientName;
 use roadstead_rt::time::sleep;
@@ -160,20 +157,17 @@ impl Tenancy {
             has_unix_peers: node.has_unix_peers,
             progress_interval: node.progress_interval,
             limits: node.limits,
-            // What belongs to the default and routed groups.
-            refusals: Default::default(),
-            gates: Default::default(),
-            copies: tokio::sync::Semaphore::new(0),
-            lagging_copies: Default::default(),
+            // What belongs to the default group.
             published: None,
             quota_bytes: None,
             initial_cluster: Default::default(),
             // The tenant's own.
-            keyspace: Keyspace::new(&EtcdConfig::default(), Some(self.group)),
+            default_group: Some(self.group),
             cluster_id: self.id.get(),
             policy: asked::Policy {
                 timeout: node.policy.timeout,
                 jwt: node.policy.jwt.as_ref().map(|jwt| jwt.for_tenant(self.id)),
+                tokens: node.policy.tokens.clone(),
                 may_name_group: false,
             },
             tenancy: Some(self),
@@ -237,6 +231,8 @@ impl Shared {
     /// A stale read, which does not wake a sleeping group.
     async fn check_group(&self) -> Result<(), Status> {
         let asked = &Asked { require_leader: false, ..Asked::by_this_node() };
-        self.node_query::<u64>(asked, self.first_group()?, &NodeRequest::Size, true).await.map(drop)
+        self.node_query::<u64>(asked, self.default_group()?, &NodeRequest::Size, true)
+            .await
+            .map(drop)
     }
 }

@@ -249,9 +249,8 @@ impl Stream {
 
     /// The reads that precede a new watch.
     async fn start(&self, wanted: &Wanted) -> Result<Start, Status> {
-        // As in etcd, a watch needs no leader. It ends if its route turns out to be disputed.
-        let ranges = [(&wanted.key, &wanted.range_end)];
-        let group = self.etcd.0.group_of_read(&self.asked, &ranges, true).await?;
+        // As in etcd, a watch needs no leader.
+        let group = self.etcd.0.admitted_group(&self.asked)?;
         // Before any read: a member that lags needs the leader for those, and may not reach it.
         self.etcd.0.reject_if_lagging(group)?;
         let permitted = self.etcd.0.feeds.users(group);
@@ -398,21 +397,13 @@ impl Stream {
         self.out.push(&response, &[]);
     }
 
-    fn undisputed(&self) -> Result<(), Status> {
-        if self.etcd.0.refusals.borrow().is_empty() {
-            return Ok(());
-        }
-        let ranges = self.watches.values().map(|it| (&it.wanted.key, &it.wanted.range_end));
-        self.etcd.0.undisputed(&self.asked, &Vec::from_iter(ranges))
-    }
-
     /// Ends the stream if this node cannot serve it any more. One without watches depends on the
     /// default group.
     async fn look(&mut self) -> Result<(), Over> {
-        let idle = self.feeds.is_empty().then(|| self.etcd.0.group_without_keys(&self.asked).ok());
+        let idle = self.feeds.is_empty().then(|| self.etcd.0.group_of(&self.asked).ok());
         let fed = self.feeds.iter().filter(|(_, (feed, _))| !feed.is_ending());
         let groups = fed.map(|(group, _)| *group).chain(idle.flatten());
-        match self.monitor.look(&self.etcd.0, groups).and_then(|()| self.undisputed()) {
+        match self.monitor.look(&self.etcd.0, groups) {
             Ok(()) => Ok(()),
             Err(why) => Err(self.out.end(&why).await),
         }

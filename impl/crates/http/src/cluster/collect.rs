@@ -64,7 +64,6 @@ impl Responses {
         handle: &Handle,
         groups: impl Fn(Option<NodeId>) -> F,
     ) -> Result<Self, ApiError> {
-        let has_authentication = handle.internal().has_authentication().await;
         let status = handle.status().await.ok_or_else(ApiError::ending)?;
         let own = (status.node, status.listen, true, None);
         let peers = status.peers.into_iter();
@@ -74,7 +73,7 @@ impl Responses {
             let groups = groups(peer);
             let said = async move {
                 let (node, groups) = (handle.internal().node_report(peer).await?, groups.await?);
-                let diagnostics = handle.internal().diagnostics(peer, has_authentication).await;
+                let diagnostics = handle.internal().diagnostics(peer).await;
                 Ok(Said { at: Instant::now(), node, groups, diagnostics })
             };
             async move {

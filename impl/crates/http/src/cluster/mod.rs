@@ -138,8 +138,7 @@ async fn forget_when_unused(surveys: Weak<Surveys>) {
 }
 
 pub(super) async fn diagnostics(State(Admin { handle, .. }): State<Admin>) -> Answer<Diagnostics> {
-    let found =
-        handle.internal().diagnostics(None, handle.internal().has_authentication().await).await;
+    let found = handle.internal().diagnostics(None).await;
     found.map(Json).ok_or_else(ApiError::ending)
 }
 

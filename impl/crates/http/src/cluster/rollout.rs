@@ -114,7 +114,7 @@ async fn check_can_stop(Admin { handle, surveys, .. }: &Admin) -> Option<String>
 
 /// For a node without replicas: whether it has a peer to forward requests to.
 pub(crate) async fn can_forward(handle: &Handle, status: &NodeStatus) -> Option<String> {
-    let group = *handle.internal().routed_groups().first()?;
+    let group = handle.internal().default_group()?;
     let peers =
         status.peers.iter().map(|it| handle.internal().member_report(Some(NodeId(it.id)), group));
     let reports = join_all(Vec::from_iter(peers)).await;

@@ -5,7 +5,7 @@
 //! [before its first user](prelude), and a stored or restored one
 //! [as soon as it has a leader](Auth::upgrade).
 
-use super::{Auth, Origin, Provenance, Users, UsersVersion};
+use super::{Auth, Provenance, Users, UsersVersion};
 use crate::{codec, command::Request, internal::NodeRequest, leases::LeaseRequest};
 use bytes::Bytes;
 
@@ -36,14 +36,16 @@ impl Auth {
         if self.version().provenance.is_some() { Rules::Strict } else { Rules::Lenient }
     }
 
-    /// Whether there are users, and their commands would be checked leniently.
-    pub(crate) const fn needs_upgrade(&self) -> bool {
-        self.version().provenance.is_none() && self.version().revision > 0
+    /// Whether there are users, and their commands would be checked leniently or they are a copy.
+    pub(crate) fn needs_upgrade(&self) -> bool {
+        let version = self.version();
+        version.is_copy() || (version.provenance.is_none() && version.revision > 0)
     }
 
-    /// The command that ends this, and leaves the users as they are.
+    /// The command that ends this, and leaves the users as they are. Their key then counts as known to
+    /// others, as that of a copy is.
     pub(crate) fn upgrade(&self) -> Option<Bytes> {
-        let users = self.needs_upgrade().then(|| self.users())??;
+        let users = self.needs_upgrade().then(|| self.users().unwrap_or_default())?;
         Some(make_strict(self.version(), users))
     }
 }
@@ -61,6 +63,5 @@ pub(crate) fn prelude(command: &[u8], _is_first: bool) -> Option<Bytes> {
 }
 
 fn make_strict(seen: UsersVersion, users: Box<Users>) -> Bytes {
-    let provenance = Provenance { origin: Origin::Unrouted, has_private_key: false };
-    NodeRequest::ReplaceUsers { seen, provenance, users }.encode()
+    NodeRequest::ReplaceUsers { seen, provenance: Provenance::own(false), users }.encode()
 }

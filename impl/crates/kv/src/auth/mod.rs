@@ -7,8 +7,9 @@
 //! A user sends a password once and a token from then on. The state machine signs and verifies
 //! tokens with a replicated secret, so no member has to store them. A token is valid until its
 //! user's password changes, the user is deleted, or the secret is replaced, as each *enable* does.
-//! No clock is read.
+//! Nodes let it expire before that ([`Tokens`]).
 
+mod expiry;
 mod lenient;
 mod permits;
 mod provenance;
@@ -20,6 +21,7 @@ mod users;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use self::expiry::Tokens;
 pub(super) use self::lenient::{Rules, prelude};
 pub(super) use self::permits::{Auth, PROVENANCE, RECORD};
 pub use self::provenance::{Decider, Origin, Provenance, UsersVersion};

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use super::{
-    Access, Asker, AuthError, AuthRequest, AuthResponse, Origin, Permission, Provenance, ROOT,
-    Rules, UsersVersion,
+    Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, Provenance, ROOT, Rules,
+    UsersVersion,
     ranges::{Ranges, Union},
     users::{User, Users},
 };
@@ -77,10 +77,9 @@ impl Auth {
         Self { users, version, opens, stored_bytes: stored.len() as u64 }
     }
 
-    /// For a tenant, whose users are its own, and whose commands are never [lenient](Rules::Lenient).
-    pub(in super::super) fn assume_unrouted(&mut self) {
-        let own = Provenance { origin: Origin::Unrouted, has_private_key: false };
-        self.version.provenance.get_or_insert(own);
+    /// For a tenant, whose commands are never [lenient](Rules::Lenient).
+    pub(in super::super) fn assume_strict(&mut self) {
+        self.version.provenance.get_or_insert(Provenance::own(false));
     }
 
     pub(in super::super) const fn stored_bytes(&self) -> u64 {

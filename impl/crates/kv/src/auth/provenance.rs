@@ -1,4 +1,4 @@
-//! Records whether a group's users are its own, shared with all routed groups, or a copy.
+//! What a group records about its users: where they came from, and who may know their key.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,30 +6,39 @@ use serde::{Deserialize, Serialize};
 /// lenient rules until then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
-    /// Which group decides about them.
+    /// Whether the group has copied them from another one.
     pub origin: Origin,
     /// Whether the key that signs tokens was made under this record. One from before may have been
     /// read by anybody, and one from a backup by whoever has the file.
     pub has_private_key: bool,
 }
 
+impl Provenance {
+    /// That of users which are the group's own.
+    pub const fn own(has_private_key: bool) -> Self {
+        Self { origin: Origin::Own, has_private_key }
+    }
+}
+
+/// Releases up to 0.4 copied users between groups, so stored data has the last two variants.
+///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
     /// The users are those of this group alone.
-    Unrouted,
-    /// This group decides what happens to the users of all routed groups.
+    Own,
+    /// Other groups have copied them.
     Decides(Decider),
-    /// They are a copy, which only nodes change.
+    /// They are a copy, which clients cannot change until the group has taken it over.
     Copy(Decider),
 }
 
-/// A group that decides.
+/// The source of copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decider {
     /// The id of the group.
     pub group: i32,
-    /// Random: a group that is removed and added again is another decider.
+    /// Random: a group that is removed and added again is another source.
     pub nonce: u64,
 }
 
@@ -47,13 +56,13 @@ pub struct UsersVersion {
 }
 
 impl UsersVersion {
-    /// Which group decides about them.
-    pub fn origin(&self) -> Option<Origin> {
-        self.provenance.map(|provenance| provenance.origin)
+    /// Whether tokens are signed with a key that others may know.
+    pub fn needs_key(&self) -> bool {
+        self.enabled && !self.provenance.is_some_and(|it| it.has_private_key)
     }
 
     pub(super) fn is_copy(&self) -> bool {
-        matches!(self.origin(), Some(Origin::Copy(_)))
+        matches!(self.provenance, Some(Provenance { origin: Origin::Copy(_), .. }))
     }
 
     /// A number that changes when the users do.

@@ -6,8 +6,7 @@ use roadstead_base::state_machine::StateWrite;
 impl Auth {
     /// Whether authentication is enabled with a key that others may know.
     pub(in super::super) fn needs_token_key(&self) -> bool {
-        let version = self.version();
-        version.enabled && !version.provenance.is_some_and(|it| it.has_private_key)
+        self.version().needs_key()
     }
 
     /// Replaces such a key.
@@ -25,7 +24,7 @@ impl Auth {
     }
 
     /// Makes the current users, or `kept` after an undo, a successor of the `sealed` version. Nodes
-    /// and routed groups take a lower revision for an outdated replica.
+    /// take a lower revision for an outdated replica.
     pub(in super::super) fn succeed(
         &mut self,
         sealed: UsersVersion,
@@ -42,7 +41,7 @@ impl Auth {
         }
         users.revision = users.revision.max(sealed.revision + 1);
         if !users.enabled {
-            // Copies accept disabled authentication only from users with their own key.
+            // The copies of release 0.4 accept disabled authentication only from users with their own key.
             users.secret = current.secret;
         }
         let provenance = version.provenance.map(|it| Provenance { has_private_key: false, ..it });

@@ -1,4 +1,7 @@
 //! Auth tokens: a user's name and password revision, signed with an HMAC.
+//!
+//! A node adds the time of the login, and signs again with the first signature as the key. The
+//! client gets only the second signature, so it can neither change the time nor remove it.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -24,9 +27,27 @@ impl Token {
     /// What a text says, if it was signed with this secret.
     pub(super) fn read(text: &str, secret: &[u8; 32]) -> Option<Self> {
         let (says, signature) = text.rsplit_once('.')?;
-        signer(secret, says).verify_slice(&hex::decode(signature)?).ok()?;
-        Some(Self { user: claimed_user(says)?, password: says.split_once('.')?.1.parse().ok()? })
+        let (user, rest) = says.split_once('.')?;
+        let password = rest.split_once('.').map_or(rest, |it| it.0);
+        let mut expected = signer(secret, &says[..user.len() + 1 + password.len()]);
+        if password != rest {
+            expected = signer(&expected.finalize().into_bytes().into(), says);
+        }
+        expected.verify_slice(&hex::decode(signature)?).ok()?;
+        Some(Self { user: claimed_user(says)?, password: password.parse().ok()? })
     }
+}
+
+/// Adds the time, in seconds since 1970, to a text of [`Token::sign`].
+pub(super) fn with_time(text: &str, issued: u64) -> Option<String> {
+    let (says, signature) = text.rsplit_once('.')?;
+    let (says, key) = (format!("{says}.{issued}"), hex::decode(signature)?);
+    let signature = signer(key[..].try_into().ok()?, &says).finalize().into_bytes();
+    Some(format!("{says}.{}", hex::encode(&signature)))
+}
+
+pub(super) fn claimed_time(text: &str) -> Option<u64> {
+    text.rsplit_once('.')?.0.split('.').nth(2)?.parse().ok()
 }
 
 pub(super) fn claimed_user(text: &str) -> Option<String> {
@@ -47,8 +68,13 @@ mod tests {
     #[test]
     fn only_what_was_signed_is_a_token() {
         let (token, secret) = (Token { user: "ännchen.1".to_owned(), password: 7 }, [3; 32]);
-        let text = token.sign(&secret);
+        let untimed = token.sign(&secret);
+        let text = with_time(&untimed, 1234).unwrap();
+        assert_eq!([&untimed, &text].map(|it| claimed_time(it)), [None, Some(1234)]);
+        assert_eq!(Token::read(&untimed, &secret).as_ref(), Some(&token));
         assert_eq!(Token::read(&text, &secret), Some(token));
+        assert_eq!(Token::read(&text.replace(".1234.", "."), &secret), None);
+        assert_eq!(Token::read(&with_time(&text, 5678).unwrap(), &secret), None);
         assert_eq!(Token::read(&text, &[4; 32]), None);
         for at in 0..text.len() {
             let mut other = text.clone().into_bytes();

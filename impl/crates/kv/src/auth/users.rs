@@ -40,18 +40,6 @@ impl Users {
         self.revision
     }
 
-    /// Whether both are states of the same users, as far as that shows: they share a secret that
-    /// nobody else could have put there.
-    pub fn is_related_to(&self, other: &Self) -> bool {
-        let [ours, theirs] = [self, other].map(|it| it.users.get(ROOT)?.password.as_deref());
-        self.has_key_of(other) || (ours.is_some_and(|it| !it.is_empty()) && ours == theirs)
-    }
-
-    /// Whether one key signs the tokens of both.
-    pub fn has_key_of(&self, other: &Self) -> bool {
-        self.secret == other.secret
-    }
-
     /// The next revision, in which another key signs tokens.
     pub fn with_secret(self, secret: [u8; 32]) -> Self {
         Self { revision: self.revision + 1, secret, ..self }

@@ -45,8 +45,7 @@ pub enum JwtError {
 /// tokens.
 pub const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA";
 
-/// Returns the caller identity for a token. If JWT is enabled, other tokens are not accepted,
-/// because they never expire.
+/// Returns the caller identity for a token. If JWT is enabled, other tokens are not accepted.
 pub fn asker(jwt: Option<&Jwt>, token: &str) -> Asker {
     // As HTTP clients write it. Source: etcd's `AuthInfoFromCtx`.
     let token = token.strip_prefix("Bearer ").unwrap_or(token);

@@ -19,10 +19,7 @@ use crate::{
     write::Writer,
 };
 use bytes::Bytes;
-use roadstead_base::{
-    state_machine::{Command, StateWrite},
-    tags::Tag,
-};
+use roadstead_base::state_machine::{Command, StateWrite};
 use std::collections::BTreeMap;
 
 impl Kv {
@@ -55,7 +52,6 @@ impl Kv {
             }
             Request::Alarm(request) => {
                 let alarms = self.alarms.change(*request, state)?;
-                self.leases.tags.set(Tag::Alarm, self.alarms.is_raised());
                 Ok(Response::Alarm(AlarmResponse { revision: self.current, alarms }))
             }
             Request::Sweep => {

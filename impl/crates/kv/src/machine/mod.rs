@@ -30,13 +30,10 @@ use super::{
     txn::Plan,
     view::{Failure, View},
 };
+use roadstead_base::answer::AnswerBatch;
 use roadstead_base::state_machine::{
     Command, Describes, Predicate, Rewrites, SizeGauge, StateMachine, StateMachineError, StateRead,
     StateWrite, StoredSizes, Timed,
-};
-use roadstead_base::{
-    answer::AnswerBatch,
-    tags::{Tag, Tags},
 };
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
@@ -81,7 +78,6 @@ impl Default for Kv {
 impl StateMachine for Kv {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         let raised = state.get(restore::REVISION)?.and_then(|it| it.first_chunk().copied());
-        let tags = std::mem::take(&mut self.leases.tags);
         *self = Self {
             current: raised.map_or(FIRST_REVISION, i64::from_be_bytes),
             compaction: Compaction::load(state)?,
@@ -91,19 +87,12 @@ impl StateMachine for Kv {
             size: self.size.clone(),
             ..Self::default()
         };
-        let alarm = self.alarms.is_raised().then_some(Tag::Alarm);
-        tags.replace(self.leases.ids().into_iter().map(Tag::Lease).chain(alarm).collect());
-        self.leases.tags = tags;
         state.scan(ITEMS_START..ITEMS_END, &mut |key, value| {
             self.load(Revision::of_key(key)?, Item::decode(&value)?);
             Ok(ControlFlow::Continue(()))
         })?;
         self.publish_size(self.index.bytes());
         Ok(())
-    }
-
-    fn report_tags_to(&mut self, tags: Tags) {
-        self.leases.tags = tags;
     }
 
     fn size(&self) -> Option<SizeGauge> {

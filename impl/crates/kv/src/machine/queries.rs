@@ -91,12 +91,12 @@ impl Kv {
             NodeRequest::Changes(request) => {
                 done((version.stamp(), self.tail.changes(self.view(state), &request)?))
             }
-            NodeRequest::Leases(ids) => done(self.leases.held(&ids)),
-            NodeRequest::BorrowedLeases => done(self.leases.borrowed()),
             NodeRequest::Members => done(members::all(state)?),
             NodeRequest::PeerUrls => done(members::peer_urls(state)?),
             NodeRequest::Size => done(self.index.bytes()),
-            NodeRequest::Policy => return Err(KvError::Malformed.into()),
+            NodeRequest::Policy | NodeRequest::Leases(_) | NodeRequest::BorrowedLeases => {
+                return Err(KvError::Malformed.into());
+            }
             NodeRequest::SetPolicy(_)
             | NodeRequest::SetTokenKey(_)
             | NodeRequest::ReplaceUsers { .. }

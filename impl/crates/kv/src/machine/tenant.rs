@@ -21,8 +21,6 @@ use sha2::{Digest, Sha256};
 use std::time::Duration;
 
 /// The service [`TENANT`](roadstead_spec::tenant::TENANT).
-///
-/// It reports no tags, so a search for a lease or an alarm of the cluster never finds a tenant's.
 #[derive(Debug, Default)]
 pub struct Tenant {
     kv: Kv,
@@ -41,7 +39,7 @@ impl StateMachine for Tenant {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.policy = Some(self.load_policy(state)?);
         self.kv.open(state)?;
-        self.kv.auth.assume_unrouted();
+        self.kv.auth.assume_strict();
         self.publish_size();
         Ok(())
     }

@@ -88,7 +88,7 @@ fn tokens_end_with_what_they_were_given_for() {
     assert_eq!(ask(&mut member, &root, &put("a")), invalid);
 }
 
-/// Goal: what is copied between groups never goes back in time, and comes from nodes only.
+/// Goal: installed users never go back in time, and come from nodes only.
 #[test]
 fn only_newer_users_are_installed() {
     let (mut first, mut second) = (member(), Member::default());

@@ -1,12 +1,8 @@
-//! What the store does for its node: borrowed leases, expiries, the member list and gauges.
+//! What the store does for its node: expiries, the member list and gauges.
 
 use crate::{auth::put, member::Member};
-use roadstead_base::{
-    state_machine::StateMachine,
-    tags::{Tag, TagIndex},
-};
+use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::*;
-use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, time::Duration};
 
 pub(crate) fn grant(id: i64) -> Request {
@@ -25,26 +21,41 @@ fn expiries(member: &mut Member, millis: u64) -> Vec<Vec<(i64, u64)>> {
     commands.iter().map(|it| (timed.expiries)(it)).collect()
 }
 
-#[test]
-fn a_borrowed_lease_ends_only_when_it_is_returned() {
-    let mut member = Member::default();
-    let borrow = |id| NodeRequest::BorrowLease { id, ttl: 2, lender: 5 }.encode();
-    member.apply([grant(7).encode(), borrow(8), leased("a", 8).encode()]);
-    let own = HeldLease { id: 7, renewed: 1, keys: 0, lender: None };
-    let borrowed = HeldLease { id: 8, renewed: 2, keys: 1, lender: Some(5) };
-    let held = |it: &Member| it.node_query::<Vec<HeldLease>>(&NodeRequest::Leases(vec![7, 8, 9]));
-    member.reopen();
-    assert_eq!(member.node_query::<Vec<HeldLease>>(&NodeRequest::BorrowedLeases), [borrowed]);
-    expiries(&mut member, 0);
-    assert_eq!(expiries(&mut member, 9_000), [[(7, 1)]]);
+/// A command of release 0.4.
+fn borrow(id: i64) -> bytes::Bytes {
+    NodeRequest::BorrowLease { id, ttl: 2, lender: 5 }.encode()
+}
 
-    member.node_command::<()>(&NodeRequest::ReturnLeases(vec![(7, 1), (8, 1)]));
-    assert_eq!(held(&member), [own, borrowed]);
-    member.node_command::<()>(&NodeRequest::ReturnLeases(vec![(8, 2)]));
-    assert_eq!((held(&member), member.machine.size().unwrap().keys()), (vec![own], 0));
-    member.propose(&grant(8)).unwrap();
+/// How many leases and keys there are.
+fn counts(member: &Member) -> [u64; 2] {
+    let size = member.machine.size().unwrap();
+    [size.leases(), size.keys()]
+}
+
+#[test]
+fn logs_of_0_4_still_borrow_and_return_leases() {
+    let mut member = Member::default();
+    member.apply([grant(7).encode(), borrow(8), leased("a", 8).encode()]);
     member.reopen();
-    assert_eq!(held(&member)[1].lender, None);
+    let lenders = |it: &Member| it.store.0.keys().filter(|key| restore::is_lender(key)).count();
+    member.node_command::<()>(&NodeRequest::ReturnLeases(vec![(7, 1), (8, 1)]));
+    assert_eq!((counts(&member), lenders(&member)), ([2, 1], 1));
+    member.node_command::<()>(&NodeRequest::ReturnLeases(vec![(8, 2)]));
+    assert_eq!((counts(&member), lenders(&member)), ([1, 0], 0));
+}
+
+#[test]
+fn a_lease_that_0_4_has_borrowed_becomes_the_groups_own() {
+    let mut member = Member::default();
+    member.apply([borrow(8), leased("a", 8).encode()]);
+    member.reopen();
+    member.propose(&Request::Lease(LeaseRequest::Renew { ids: vec![8] })).unwrap();
+    expiries(&mut member, 0);
+    assert_eq!(counts(&member), [1, 1]);
+    let expiry = member.time_passed(Duration::from_secs(9));
+    member.apply(expiry);
+    assert_eq!(counts(&member), [0, 0]);
+    assert!(!member.store.0.keys().any(|key| restore::is_lender(key)));
 }
 
 #[test]
@@ -91,11 +102,10 @@ fn the_member_list_keeps_the_latest_records_of_each_node() {
 }
 
 #[test]
-fn gauges_and_tags_follow_commands_and_snapshots() {
+fn gauges_follow_commands_and_snapshots() {
     let mut replicas = [(); 2].map(|()| {
-        let (mut member, tags) = (Member::default(), TagIndex::default());
-        member.machine.report_tags_to(tags.register(GroupId::DEFAULT));
-        (member.machine.size().unwrap(), tags, member)
+        let member = Member::default();
+        (member.machine.size().unwrap(), member)
     });
     let alarm = |it: fn(Alarm) -> AlarmRequest| Request::Alarm(it(Alarm::NoSpace(1)));
     // Keys, bytes, leases, changes, and whether the alarm is raised.
@@ -113,7 +123,7 @@ fn gauges_and_tags_follow_commands_and_snapshots() {
         let [(.., leader), (.., follower)] = &mut replicas;
         leader.propose(&request).unwrap();
         follower.machine.open(&leader.store).unwrap();
-        for (size, tags, member) in &replicas {
+        for (size, member) in &replicas {
             let changes = member.machine.changes(&member.store).unwrap();
             assert_eq!(
                 [size.keys(), size.bytes(), size.leases(), changes],
@@ -121,8 +131,6 @@ fn gauges_and_tags_follow_commands_and_snapshots() {
                 "{request:?}"
             );
             assert_eq!(size.is_out_of_space(), is_full);
-            let tags = [Tag::Lease(7), Tag::Alarm].map(|tag| !tags.groups(&[tag]).is_empty());
-            assert_eq!(tags, [size.leases() == 1, is_full]);
             assert_eq!(
                 member.machine.has_background_work(),
                 matches!(request, Request::Compact(_))

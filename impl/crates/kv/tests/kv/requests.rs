@@ -106,18 +106,6 @@ fn secrets_and_internal_requests_are_recognized() {
 }
 
 #[test]
-fn a_transaction_lists_its_nested_ranges() {
-    let mut request = PutRequest::new("a", "").if_version(0);
-    request.failure = vec![
-        RequestOp::DeleteRange(DeleteRangeRequest::prefix("b")),
-        RequestOp::Txn(PutRequest::new("d", "").if_version(0)),
-    ];
-    let ranges =
-        request.ranges().into_iter().map(|(key, end)| Bytes::from([&key[..], end].concat()));
-    assert_eq!(Vec::from_iter(ranges), ["a", "a", "bc", "d", "d", "d"]);
-}
-
-#[test]
 fn a_put_collides_with_any_deletion_that_covers_its_key() {
     let ranges = || (1..6_u8).flat_map(|start| (1..6).map(move |end| start..end));
     let delete = |it: &std::ops::Range<u8>| {

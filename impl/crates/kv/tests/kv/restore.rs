@@ -42,13 +42,12 @@ fn only_plausible_items_are_restored() {
         };
         let mut member = Member::default();
         member.store.0.extend(restore::item(&kv, 3, false));
-        member.store.0.extend(restore::lease(7, 9, Some(4)));
+        member.store.0.extend([restore::lease(7, 9)]);
         member.reopen();
         let found = range(&member, RangeRequest::prefix("")).unwrap().kvs;
         assert_eq!(found, Vec::from_iter(is_sound.then_some(kv)));
-        let held = HeldLease { id: 7, renewed: 0, keys: found.len(), lender: Some(4) };
-        assert_eq!(member.node_query::<Vec<HeldLease>>(&NodeRequest::BorrowedLeases), [held]);
-        assert!(member.store.0.iter().filter_map(|(key, it)| restore::lender(key, it)).eq([4]));
+        member.propose(&Request::Lease(LeaseRequest::Revoke { id: 7 })).unwrap();
+        assert!(range(&member, RangeRequest::prefix("")).unwrap().kvs.is_empty());
     }
 }
 
@@ -116,7 +115,7 @@ fn online_and_offline_restores_raise_revisions_alike() {
         member.reopen();
         assert_eq!(revisions(&member), expected);
     }
-    let (mut loader, store) = (Loader::default(), Store(restore::lease(1, 9, None).collect()));
+    let (mut loader, store) = (Loader::default(), Store([restore::lease(1, 9)].into()));
     loader.open(&store).unwrap();
     assert_eq!(loader.changes(&store).unwrap(), 1, "a group with a lease is not empty");
 }
@@ -124,9 +123,9 @@ fn online_and_offline_restores_raise_revisions_alike() {
 #[test]
 fn a_backup_neither_disables_authentication_nor_replaces_an_enabled_copy() {
     for (origin, ours, theirs, is_replaced) in [
-        (Origin::Unrouted, None, None, true),
-        (Origin::Unrouted, Some(1), Some(2), true),
-        (Origin::Unrouted, Some(1), None, false),
+        (Origin::Own, None, None, true),
+        (Origin::Own, Some(1), Some(2), true),
+        (Origin::Own, Some(1), None, false),
         (COPY, None, Some(2), true),
         (COPY, Some(1), Some(2), false),
     ] {
@@ -143,13 +142,13 @@ fn a_backup_neither_disables_authentication_nor_replaces_an_enabled_copy() {
 
 #[test]
 fn an_in_place_restore_continues_after_the_sealed_revisions() {
-    let mut old = with_users(root("old", 5, None), Origin::Unrouted, true);
+    let mut old = with_users(root("old", 5, None), Origin::Own, true);
     old.apply([put("a").encode(), put("b").encode()]);
     let seal = old.machine.seal_for_restore(&mut old.store);
     for (users, origin, is_private, expected) in [
-        (root("old", 5, None), Origin::Unrouted, true, (5, true)),
-        (root("new", 2, Some(1)), Origin::Unrouted, true, (6, false)),
-        (root("new", 9, Some(1)), Origin::Unrouted, false, (9, false)),
+        (root("old", 5, None), Origin::Own, true, (5, true)),
+        (root("new", 2, Some(1)), Origin::Own, true, (6, false)),
+        (root("new", 9, Some(1)), Origin::Own, false, (9, false)),
         (root("new", 2, Some(1)), COPY, true, (2, true)),
         (root("new", 2, Some(1)), COPY, false, (6, false)),
         (root("new", 2, None), COPY, true, (6, false)),
@@ -166,7 +165,7 @@ fn an_in_place_restore_continues_after_the_sealed_revisions() {
 #[test]
 fn an_undo_brings_back_the_sealed_users() {
     for (key, expected_key) in [(Some(1), 1), (None, 2)] {
-        let mut member = with_users(root("old", 5, key), Origin::Unrouted, true);
+        let mut member = with_users(root("old", 5, key), Origin::Own, true);
         member.machine.seal_for_restore(&mut member.store);
         member.apply([
             Opening { users: Some(root("new", 8, Some(2))), ..Opening::default() }.command()
@@ -175,7 +174,8 @@ fn an_undo_brings_back_the_sealed_users() {
         member.machine.resume_after_restore(&seal, &mut member.store).unwrap();
         let users = users(&mut member);
         assert_eq!((users.revision(), version(&member).enabled), (9, key.is_some()));
-        assert!(users.has_key_of(&root("", 1, Some(expected_key))));
+        let old = root("old", 5, key).with_secret([expected_key; 32]);
+        assert_eq!(*users, (6..9).fold(old, |it, _| it.with_secret([expected_key; 32])));
         assert_eq!(accounts(*users).users[0].1.as_deref(), Some("old"));
     }
 }

@@ -1,4 +1,4 @@
-//! User management, permissions, and the users that groups share.
+//! User management, permissions, and the users that release 0.4 copied between groups.
 
 use crate::{
     auth::{ask, auth, login, member, put, users},
@@ -6,7 +6,9 @@ use crate::{
     nodes::{grant, leased},
     requests::txn,
 };
+use roadstead_base::state_machine::StateMachine;
 use roadstead_kv::{AuthError::*, AuthRequest::*, *};
+use std::time::Duration;
 
 pub(crate) const COPY: Origin = Origin::Copy(Decider { group: 1, nonce: 2 });
 
@@ -104,7 +106,7 @@ fn imported_accounts_are_listed_and_exported() {
 
 #[test]
 fn each_kind_of_credential_identifies_its_user() {
-    let mut member = with_users(root("hash", 5, Some(1)), Origin::Unrouted, true);
+    let mut member = with_users(root("hash", 5, Some(1)), Origin::Own, true);
     let jwt = |revision| Asker::Jwt { user: ROOT.to_owned(), revision };
     for (asker, name, error) in [
         (login(&mut member, ROOT), Some(ROOT), None),
@@ -168,15 +170,20 @@ fn each_request_needs_its_kind_of_access() {
 }
 
 #[test]
-fn users_are_related_by_their_key_or_their_root_password() {
-    for (ours, theirs, key, is_related) in
-        [("a", "b", 1, true), ("a", "a", 2, true), ("a", "b", 2, false), ("", "", 2, false)]
-    {
-        let (ours, theirs) =
-            (root(ours, 1, Some(1)), root(theirs, 5, Some(9)).with_secret([key; 32]));
-        assert_eq!((ours.is_related_to(&theirs), ours.has_key_of(&theirs)), (is_related, key == 1));
-        assert_eq!(theirs.revision(), 6);
-    }
+fn users_that_0_4_has_copied_become_the_groups_own() {
+    let copied = root("hash", 5, Some(1));
+    let mut member = with_users(copied.clone(), COPY, true);
+    member.reopen();
+    assert!(member.machine.has_background_work());
+    let takeover = member.time_passed(Duration::ZERO);
+    member.apply(takeover);
+    member.reopen();
+    assert!(!member.machine.has_background_work());
+    assert_eq!(users(&mut member), copied);
+    assert_eq!(version(&member).provenance, Some(Provenance::own(false)));
+    assert!(version(&member).needs_key(), "the other groups know this one");
+    let root = login(&mut member, ROOT);
+    ask(&mut member, &root, &Request::Auth(AddRole("a".into()))).unwrap();
 }
 
 #[test]
@@ -184,7 +191,7 @@ fn a_copy_is_replaced_only_by_a_node_that_has_seen_it() {
     let (old, new) = (root("old", 5, None), root("new", 2, None));
     let mut member = with_users(old.clone(), COPY, true);
     member.reopen();
-    assert_eq!(version(&member).origin(), Some(COPY));
+    assert_eq!(version(&member).provenance.unwrap().origin, COPY);
     assert_eq!(member.propose(&Request::Auth(AddRole("a".into()))), Err(NodesOnly.into()));
     auth(&mut member, Install(root("backup", 9, None))).unwrap();
     let provenance = version(&member).provenance.unwrap();
@@ -197,7 +204,7 @@ fn a_copy_is_replaced_only_by_a_node_that_has_seen_it() {
 
 #[test]
 fn a_key_is_private_only_if_it_was_made_here() {
-    let mut member = with_users(root("hash", 1, None), Origin::Unrouted, false);
+    let mut member = with_users(root("hash", 1, None), Origin::Own, false);
     for (request, is_private) in [
         (Enable { secret: [1; 32] }, true),
         (AddRole("a".into()), true),

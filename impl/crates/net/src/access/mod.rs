@@ -1,4 +1,5 @@
-//! Authorization: one table of who may use each HTTP route, gRPC method and frame. Anything without
+//! One table of what each HTTP route, gRPC method and frame does, for
+//! [the access rule](roadstead_spec::access). Anything without
 //! a row is refused.
 //!
 //! `roadstead_server`'s `access` checks requests against it, and [`crate::port::session`] frames.

@@ -1,23 +1,57 @@
 //! The rows of the access table.
 
-use roadstead_spec::wire::MessageType;
+use crate::tls::{Demands, Protection};
+use roadstead_spec::{access::Action, wire::MessageType};
 
-/// Who may make a request over HTTP or gRPC. [`super::page()`] has the words for each.
+/// The kind of a request over HTTP or gRPC. [`super::page()`] shows who may make each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "`page` says what each means")]
+#[allow(missing_docs, reason = "`action` says what each means")]
 pub enum Rule {
     Probe,
+    /// A probe that needs the protection of a client's connection.
+    Discovery,
     Status,
-    Log,
+    Join,
     Operator,
+    Entrust,
     Owner,
     Backup,
     Members,
     Client,
-    /// This one and the next two are checked by the service, in the state that answers.
+    /// This one and the next two are checked again by the group, against its own users.
     User,
     Keys,
     Root,
+}
+
+impl Rule {
+    /// What a request does; `None` if it uses a group.
+    pub const fn action(self) -> Option<Action> {
+        match self {
+            Self::Probe | Self::Discovery => Some(Action::Probe),
+            Self::Status => Some(Action::Status),
+            Self::Join => Some(Action::Join),
+            Self::Operator | Self::Backup | Self::Members => Some(Action::Administer),
+            Self::Entrust => Some(Action::Entrust),
+            Self::Owner => Some(Action::Approve),
+            Self::Client | Self::User | Self::Keys | Self::Root => None,
+        }
+    }
+
+    /// The key of `[tls]` that its connection must satisfy, and what that demands.
+    pub fn demand(
+        self,
+        Demands { admin, clients, .. }: Demands,
+    ) -> Option<(&'static str, Protection)> {
+        match self {
+            Self::Probe => None,
+            Self::Status | Self::Join | Self::Operator | Self::Entrust | Self::Owner => {
+                Some(("admin", admin))
+            }
+            Self::Backup if admin >= clients => Some(("admin", admin)),
+            _ => Some(("clients", clients)),
+        }
+    }
 }
 
 /// Method, path and rule. `{id}` stands for a group, a tenant, a probe's check, or a console file.
@@ -38,7 +72,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/ui/{id}", Rule::Status),
     ("GET", "/v1/groups", Rule::Status),
     ("GET", "/v1/groups/{id}", Rule::Status),
-    ("GET", "/v1/groups/{id}/log", Rule::Log),
+    ("GET", "/v1/groups/{id}/log", Rule::Backup),
     ("POST", "/v1/groups", Rule::Operator),
     ("DELETE", "/v1/groups/{id}", Rule::Operator),
     ("POST", "/v1/groups/{id}/snapshot", Rule::Operator),
@@ -58,25 +92,24 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/catalog", Rule::Operator),
     ("GET", "/v1/catalog/progress", Rule::Status),
     ("POST", "/v1/catalog/rebuild", Rule::Operator),
-    ("POST", "/v1/catalog/join", Rule::Operator),
+    ("POST", "/v1/catalog/join", Rule::Join),
     ("GET", "/v1/catalog/operators", Rule::Operator),
     ("GET", "/v1/catalog/audit", Rule::Operator),
     ("GET", "/v1/catalog/backup", Rule::Backup),
     ("GET", "/v1/tenants", Rule::Status),
     ("GET", "/v1/tenants/{id}", Rule::Status),
-    ("PUT", "/v1/tenants/{id}", Rule::Operator),
-    ("PATCH", "/v1/tenants/{id}", Rule::Operator),
-    ("DELETE", "/v1/tenants/{id}", Rule::Operator),
-    ("POST", "/v1/tenants/{id}/suspend", Rule::Operator),
-    ("POST", "/v1/tenants/{id}/resume", Rule::Operator),
+    ("PUT", "/v1/tenants/{id}", Rule::Entrust),
+    ("PATCH", "/v1/tenants/{id}", Rule::Entrust),
+    ("DELETE", "/v1/tenants/{id}", Rule::Entrust),
+    ("POST", "/v1/tenants/{id}/suspend", Rule::Entrust),
+    ("POST", "/v1/tenants/{id}/resume", Rule::Entrust),
     ("POST", "/v1/nodes", Rule::Operator),
     ("POST", "/v1/priority", Rule::Operator),
     ("POST", "/v1/alarms/clear", Rule::Operator),
     ("GET", "/v1/nuraft", Rule::Status),
     ("POST", "/v1/nuraft/take-over", Rule::Operator),
-    ("GET", "/version", Rule::Client),
-    ("GET", "/v1/route", Rule::Client),
-    ("GET", "/v1/routes", Rule::Client),
+    ("GET", "/version", Rule::Discovery),
+    ("GET", "/v1/route", Rule::Discovery),
     ("GET", "/v1/groups/{id}/contract", Rule::Status),
     ("POST", "/v1/groups/{id}/contract", Rule::Operator),
     ("GET", "/v1/groups/{id}/eth", Rule::Client),
@@ -136,7 +169,7 @@ pub const METHODS: &[(&str, Rule)] = &[
     ("/etcdserverpb.Auth/RoleDelete", Rule::Root),
     ("/etcdserverpb.Auth/RoleGrantPermission", Rule::Root),
     ("/etcdserverpb.Auth/RoleRevokePermission", Rule::Root),
-    ("/grpc.health.v1.Health/Check", Rule::Client),
+    ("/grpc.health.v1.Health/Check", Rule::Discovery),
 ];
 
 /// Whether a tenant may use the route or method of this row. Tenants may send no frames.

@@ -1,7 +1,7 @@
 //! The addresses that a port listens on. A node has one; one that is started with etcd's flags has
 //! several, each with its own certificates and terms.
 
-use crate::tls::{Demands, NodeTls, Policy, TlsError, TlsOptions};
+use crate::tls::{Demands, NodeTls, Policy, Protection, TlsError, TlsOptions};
 use roadstead_spec::NodeId;
 use std::{
     fmt,
@@ -26,6 +26,13 @@ pub struct Terms {
     pub is_unix: bool,
     /// Its TLS requests no client certificate, so local callers have the same rights as without TLS.
     pub trusts_loopback: bool,
+}
+
+impl Terms {
+    /// Whether being on the node's machine counts as a credential.
+    pub fn trusts_local_callers(&self) -> bool {
+        self.demands.admin == Protection::Plain || self.trusts_loopback
+    }
 }
 
 /// Where a socket listens.

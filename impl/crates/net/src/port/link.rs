@@ -60,6 +60,8 @@ enum State {
         _slot: Option<ConnectionSlot>,
     },
     Client {
+        proof: Proof,
+        is_local: bool,
         conn: ConnId,
         _slot: ConnectionSlot,
     },
@@ -265,8 +267,10 @@ impl Task {
             return Ok(());
         };
         match (remote, origin) {
-            (Remote::Client, Origin::Accepted { conn, slot, proof, .. }) => {
-                if let Some(user) = proof.client {
+            (Remote::Client, Origin::Accepted { conn, slot, proof, remote }) => {
+                let is_local =
+                    remote.to_canonical().is_loopback() && slot.terms.trusts_local_callers();
+                if let Some(user) = proof.client.clone() {
                     let _ = self.connection.client.set(user);
                 }
                 let slot = slot.promote(Class::Client).ok_or(CloseReason::TooManyConnections)?;
@@ -274,7 +278,7 @@ impl Task {
                     self.connection.send_in_pieces(self.inner.local.get().node);
                 }
                 self.inner.clients.borrow_mut().insert(conn, Rc::clone(&self.connection));
-                self.state = State::Client { conn, _slot: slot };
+                self.state = State::Client { proof, is_local, conn, _slot: slot };
                 Ok(())
             }
             (Remote::Node { peer, identity, version, lane }, origin) => {
@@ -359,8 +363,14 @@ impl Task {
                     (peer.node, *lane, *via, self.connection.id, *version);
                 self.tell(PortEvent::PeerFrames { peer, lane, via, conn, version, frames }).await
             }
-            State::Client { conn, .. } => {
-                super::login::answer(&self.inner, &self.connection, &mut frames).await?;
+            State::Client { conn, proof, is_local, .. } => {
+                super::clients::answer(
+                    &self.inner,
+                    &self.connection,
+                    (proof, *is_local),
+                    &mut frames,
+                )
+                .await?;
                 if frames.is_empty() {
                     return Ok(());
                 }

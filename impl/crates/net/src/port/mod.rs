@@ -17,6 +17,7 @@
 
 mod address;
 mod backoff;
+mod clients;
 mod connection;
 mod dialer;
 mod entrances;
@@ -26,7 +27,6 @@ mod evidence;
 mod inner;
 mod link;
 mod listener;
-mod login;
 mod options;
 mod peer;
 mod pieces;
@@ -44,6 +44,7 @@ mod uploads;
 
 pub use address::Address;
 pub use backoff::Backoff;
+pub use clients::{ClientGuard, LoginHandler, NO_PASSWORDS};
 pub use connection::Traffic;
 pub use entrances::{BindAddress, Entrances, Listener, Listeners, Terms};
 pub use error::{BindError, NotSent};
@@ -51,7 +52,6 @@ pub use event::{Outlets, PeerIdentity, PortEvent, Via};
 pub use evidence::of_refusal;
 pub use link::{TLS_ALERT, tune};
 pub use listener::TLS_REQUIRED_HEADER;
-pub use login::{LoginHandler, NO_PASSWORDS};
 pub use options::{PeerOptions, PortLimits, PortOptions, PortTimers};
 pub use roadstead_base::{
     close::CloseReason,

@@ -15,7 +15,7 @@ mod tests;
 
 pub(crate) use remote::serve;
 pub use reserved::reserve_group;
-pub(crate) use reserved::{Reservations, Reserved, read_reserved};
+pub(crate) use reserved::{Reservations, read_reserved};
 pub use restore::Restoring;
 pub use save::Saving;
 pub(crate) use save::{View, stored_export};

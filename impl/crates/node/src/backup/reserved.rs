@@ -11,7 +11,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, OnceLock, PoisonError, Weak},
     time::Duration,
 };
 use tokio::sync::{Mutex, oneshot, watch};
@@ -39,6 +39,8 @@ pub(crate) fn read_reserved(directory: &Path) -> io::Result<Reserved> {
 #[derive(Debug, Default)]
 pub(crate) struct Reservations {
     pub(crate) current: watch::Sender<Reserved>,
+    /// Follows which of them the shard has.
+    published: std::sync::Mutex<Option<watch::Receiver<Reserved>>>,
     /// What the file has. Locked while a group is created, so its reservation does not look stale.
     saved: Mutex<Reserved>,
     /// The data directory and its state database, which a handle must not keep open.
@@ -66,6 +68,14 @@ impl Reservations {
         };
         self.saved.lock().await.clone_from(&reserved);
         self.current.send_replace(reserved);
+    }
+
+    /// The reservations, if they have changed since the last call.
+    pub(crate) fn take_change(&self) -> Option<Reserved> {
+        let mut seen = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_changed = seen.as_ref().is_none_or(|it| it.has_changed().unwrap_or(false));
+        let seen = seen.get_or_insert_with(|| self.current.subscribe());
+        has_changed.then(|| seen.borrow_and_update().clone())
     }
 
     async fn save(&self, saved: &mut Reserved) -> io::Result<()> {
@@ -97,7 +107,7 @@ impl Reservations {
 
 impl Handle {
     async fn reserve_and_add(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
-        let (reservations, group) = (&self.gates.reservations, options.group);
+        let (reservations, group) = (&self.reservations, options.group);
         let mut saved = reservations.saved.lock().await;
         if self.group(group).await.is_none() {
             reservations.current.send_modify(|it| _ = it.insert(group, options.generation));
@@ -112,7 +122,7 @@ impl Handle {
 
     /// Ends a reservation if the local replica no longer needs it. Returns whether it has none.
     pub(super) async fn try_unreserve(&self, group: GroupId) -> bool {
-        let reservations = &self.gates.reservations;
+        let reservations = &self.reservations;
         let Some(generation) = reservations.current.borrow().get(&group).copied() else {
             return true;
         };
@@ -129,7 +139,7 @@ impl Handle {
 
     /// Ends the reservations of replicas that have caught up or are gone. Runs as long as the node.
     pub(crate) async fn expire_reservations(self) {
-        let reservations = &self.gates.reservations;
+        let reservations = &self.reservations;
         let mut current = reservations.current.subscribe();
         loop {
             let groups = current.borrow_and_update().clone();

@@ -53,12 +53,11 @@ impl Restoring {
             .filter(|_| matches!(order, Order::Replace { .. }));
         let message = Message::Order { order: order.clone(), founding }.encode();
         let status = self.step(Operation::Write(message), Status::decode).await?;
-        self.update_gates(status).await;
+        self.await_unreserved(status).await;
         Ok(status)
     }
 
-    async fn update_gates(&self, status: Status) {
-        self.handle.internal().known_users().send_modify(|it| it.restores += 1);
+    async fn await_unreserved(&self, status: Status) {
         // Otherwise this member might still reject clients when the command has ended.
         let mut retry = Retry::within(CATCH_UP_TIME);
         while status.has_begun

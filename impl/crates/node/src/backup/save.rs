@@ -79,7 +79,6 @@ impl Handle {
         let (begun, query) = (Instant::now(), crate::router::neutral_query(consistency));
         let is_stale = consistency == Consistency::Stale;
         let response = if is_stale {
-            // A client's query could wait at the gate for users, and so for another group's quorum.
             self.internal().request_as_node(None, group, query, CATCH_UP_TIME).await
         } else {
             self.request(group, query, CATCH_UP_TIME).await

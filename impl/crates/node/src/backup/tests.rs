@@ -113,7 +113,7 @@ fn an_order_that_begins_a_restore_waits_for_the_local_replica() {
                 }
                 _ => {}
             });
-            let reserved = &handle.gates.reservations.current;
+            let reserved = &handle.reservations.current;
             reserved.send_replace([(id(1), 1)].into());
             let restoring =
                 Restoring { handle: handle.clone(), group: id(1), service: "kv".into() };
@@ -126,7 +126,6 @@ fn an_order_that_begins_a_restore_waits_for_the_local_replica() {
                 (reads.get(), reserved.borrow().contains_key(&id(1))),
                 (local.len(), stays_reserved)
             );
-            assert_eq!(handle.internal().known_users().borrow().restores, 1);
         }
     });
 }

@@ -61,7 +61,6 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
             Message::Rebuild { caller } => {
                 adopt::found(handle, caller, true).await.map(Reply::Applied)
             }
-            Message::Gossip(it) => Ok(Reply::Gossip(handle.hear(it).await)),
             Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
             Message::Forward { to, message, timeout } => {
                 let is_first_hop = !matches!(*message, Message::Forward { .. });

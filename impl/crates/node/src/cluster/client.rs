@@ -4,9 +4,9 @@ use super::{
     adopt,
     local::ClusterCommand,
     lock,
-    message::{Call, Message, Reply, failure, send, send_directly, unavailable},
+    message::{Call, Message, Reply, failure, send, unavailable},
 };
-use crate::{GroupOptions, Handle, Internal, gates::Gossip, handle::Command, router::Retry};
+use crate::{GroupOptions, Handle, Internal, handle::Command, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Catalog, Progress},
@@ -149,18 +149,6 @@ impl Handle {
         }
     }
 
-    pub(crate) async fn send_gossip(
-        &self,
-        to: NodeId,
-        gossip: Gossip,
-        timeout: Duration,
-    ) -> Option<Gossip> {
-        match send_directly(self, to, Message::Gossip(gossip), timeout).await {
-            Reply::Gossip(response) => Some(response),
-            _ => None,
-        }
-    }
-
     /// Checks what the pure function cannot know.
     async fn check_request(&self, request: &Request) -> Result<(), String> {
         match request {
@@ -186,24 +174,11 @@ impl Handle {
             Request::AddNode { address, .. } => {
                 address.parse::<HostPort>().map(drop).map_err(|why| why.to_string())
             }
-            Request::SetOperator { name, operator: Some(Operator::Password(hash)) }
-                if name.contains(':') || !is_bcrypt(hash) =>
-            {
-                Err("an operator with a password needs a name without a colon, and a bcrypt hash \
-                     with a cost of 4 to 16"
-                    .to_owned())
-            }
             Request::SetOperator { name, operator } => {
-                let hash = if let Some(Operator::Password(hash)) = operator { hash } else { name };
-                let is_valid = |it: &str| {
-                    (1..=TEXT_BYTES_MAX).contains(&it.len()) && !it.contains(char::is_control)
-                };
-                (is_valid(name) && is_valid(hash)).then_some(()).ok_or_else(|| {
-                    format!(
-                        "an operator's name must have 1 to {TEXT_BYTES_MAX} bytes, and no control \
-                         characters"
-                    )
-                })
+                check_operator(name, operator.as_ref().and_then(Operator::password))
+            }
+            Request::Close { operators } => {
+                operators.iter().try_for_each(|it| check_operator(it, None))
             }
             _ => Ok(()),
         }
@@ -265,10 +240,28 @@ fn describe(request: &Request) -> String {
     let mut request = request.clone();
     match &mut request {
         Request::AddGroups(new) => new.genesis.clear(),
-        Request::SetOperator { operator: Some(Operator::Password(hash)), .. } => hash.clear(),
+        Request::SetOperator {
+            operator: Some(Operator::Password(hash) | Operator::ReadOnlyPassword(hash)),
+            ..
+        } => hash.clear(),
         _ => {}
     }
     serde_json::to_string(&request).unwrap_or_default()
+}
+
+fn check_operator(name: &str, hash: Option<&str>) -> Result<(), String> {
+    if hash.is_some_and(|it| name.contains(':') || !is_bcrypt(it) || it.contains(char::is_control))
+    {
+        Err("an operator with a password needs a name without a colon, and a bcrypt hash with a \
+             cost of 4 to 16"
+            .to_owned())
+    } else if !(1..=TEXT_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
+        Err(format!(
+            "an operator's name must have 1 to {TEXT_BYTES_MAX} bytes, and no control characters"
+        ))
+    } else {
+        Ok(())
+    }
 }
 
 /// A higher cost would let anybody who knows the name block all logins.

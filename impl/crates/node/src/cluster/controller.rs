@@ -303,6 +303,13 @@ impl<'a> Driver<'a> {
                     expire_tenants::<Production>(&self.intent, observed, self.clocks.earliest());
                 plan.records.extend(raise_version(&self.intent, observed));
             }
+            if plan.records.is_empty()
+                && !self.intent.settings().is_closed
+                && let Some(operators) = self.handle.cluster.options.operators.clone()
+            {
+                // It is refused until the cluster version has risen.
+                plan.records = self.decide(Request::Close { operators }).unwrap_or_default();
+            }
             if plan.records.is_empty() {
                 return Ok(());
             }

@@ -2,7 +2,7 @@
 //! later releases can add fields.
 
 use super::{agent, journal::Cursor};
-use crate::{Handle, gates::Gossip, router::Retry, survey::Question};
+use crate::{Handle, router::Retry, survey::Question};
 use bytes::Bytes;
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
@@ -35,8 +35,6 @@ pub(super) enum Message {
     Rebuild { caller: String },
     /// For the controller.
     Call(Call),
-    /// For the peer's gates.
-    Gossip(Gossip),
     /// For a node that the sender has no connection with.
     Forward { to: NodeId, message: Box<Self>, timeout: Duration },
 }
@@ -102,7 +100,6 @@ pub(super) enum Reply {
     Applied(Applied),
     Tenant(Box<TenantResponse>),
     Progress(Progress),
-    Gossip(Gossip),
     NoController,
     Failed(ErrorBody),
     /// The message was not sent.

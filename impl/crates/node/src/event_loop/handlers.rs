@@ -15,7 +15,6 @@ impl EventLoop {
             workers: &mut self.workers,
             port: &self.port,
             options: &self.options,
-            router: &self.router,
             waiting: &mut self.waiting,
             unclaimed: &mut self.unclaimed,
             callers: &mut self.callers,

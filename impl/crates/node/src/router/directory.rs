@@ -1,8 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
 use crate::Handle;
-use crate::Internal;
-use roadstead_base::{env::random, tags::TagIndex};
+use roadstead_base::env::random;
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
 use roadstead_spec::{
@@ -10,7 +9,7 @@ use roadstead_spec::{
     wire::body::{Purpose, RelayKind},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -55,14 +54,13 @@ impl Host {
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     state: Mutex<State>,
-    pub(super) tags: TagIndex,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
     /// This node, once its event loop has run.
     pub(super) node: Option<NodeId>,
-    /// When the node began to serve routed groups.
+    /// When its event loop first ran.
     pub(super) started: Option<Instant>,
     pub(super) links: Arc<BTreeMap<NodeId, Link>>,
     /// The peer that served each group last. Only groups that exist get an entry.
@@ -71,10 +69,6 @@ pub(super) struct State {
     pub(super) slow: Option<NodeId>,
     /// When each local replica may probe for a detour again.
     pub(super) next_probe: BTreeMap<GroupId, Instant>,
-    /// Routed groups without a local replica.
-    pub(super) absent: BTreeSet<GroupId>,
-    /// Routed groups whose local replica may hold more than the tag index says.
-    pub(super) unindexed: BTreeSet<GroupId>,
     /// The id of the last change stream that this node has opened.
     pub(super) streams: u64,
 }
@@ -145,12 +139,5 @@ impl Handle {
         let first = random::seed() as usize % relays.len().max(1);
         relays.rotate_left(first);
         relays
-    }
-}
-
-impl Internal<'_> {
-    /// Whether the node has started so recently that it may not have reached its peers.
-    pub fn is_dialling(self) -> bool {
-        self.0.directory.lock().is_dialling()
     }
 }

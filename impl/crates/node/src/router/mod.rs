@@ -13,7 +13,6 @@ mod leader;
 mod retry;
 mod search;
 mod server;
-mod tags;
 #[cfg(test)]
 mod tests;
 
@@ -47,7 +46,7 @@ pub enum Scope {
     Members,
     /// Also any peer, if there is no local replica. The peer admits it as a client's request.
     Proxy,
-    /// The same, but the request passes the peer's gate, and a stale read stays stale. Peers also
+    /// The same, but a stale read stays stale. Peers also
     /// stand in for a new local replica that cannot serve yet.
     Relay,
 }
@@ -62,7 +61,7 @@ pub struct Target {
     pub timeout: Duration,
     /// Which replicas may serve it.
     pub scope: Scope,
-    /// Whether it is the node's own: it passes the local gate, and a stale read is about the local
+    /// Whether it is the node's own: a stale read is about the local
     /// replica itself.
     pub as_node: bool,
     /// Whether to retry while the group has no leader.

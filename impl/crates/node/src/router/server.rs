@@ -9,28 +9,21 @@ use crate::{Handle, introductions::Introductions};
 use roadstead_base::response::{Rejection, Response};
 use roadstead_net::port::{LinkState, PeerStatus, PortEvent};
 use roadstead_rt::time::Instant;
-use roadstead_shard::{Condition, Input, OpenGroup, PeerCall, Trouble};
-use roadstead_spec::{
-    GroupId, NodeId,
-    wire::{Version, body::Purpose},
-};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use roadstead_shard::{Input, PeerCall};
+use roadstead_spec::{GroupId, NodeId, wire::Version};
+use std::{collections::BTreeMap, sync::Arc};
 
 pub(crate) struct Server {
     handle: Handle,
     has_stale_links: bool,
-    routed: BTreeSet<GroupId>,
     early: EarlyRequests,
     streams: Senders,
 }
 
 impl Server {
     pub(crate) fn new(handle: Handle) -> Self {
-        let (routed, early, streams) = Default::default();
-        Self { handle, has_stale_links: true, routed, early, streams }
+        let (early, streams) = Default::default();
+        Self { handle, has_stale_links: true, early, streams }
     }
 
     pub(crate) const fn handle(&self) -> &Handle {
@@ -82,53 +75,23 @@ impl Server {
             // The leader may be within reach again.
             state.hosts.retain(|_, host| host.path == Path::Direct);
         }
+        state.started.get_or_insert_with(Instant::now);
         (state.node, state.links) = (Some(node), Arc::new(links));
         self.has_stale_links = false;
         self.early.release(is_up, inbox);
     }
 
-    /// Connects a state machine to the tag index.
-    pub(crate) fn index(&self, group: &mut OpenGroup) {
-        if let Ok(machine) = &mut group.machine {
-            machine.report_tags_to(self.handle.directory.tags.register(group.record.group));
-        }
-    }
-
-    pub(crate) fn set_routed(&mut self, groups: &[GroupId]) {
-        self.handle.directory.lock().started = Some(Instant::now());
-        self.routed = groups.iter().copied().collect();
-        for group in groups {
-            self.condition_changed(*group, self.handle.internal().condition(*group));
-        }
-    }
-
-    pub(crate) fn condition_changed(&self, group: GroupId, condition: Option<Condition>) {
-        let directory = &self.handle.directory;
-        let mut state = directory.lock();
+    pub(crate) fn condition_changed(&self, group: GroupId) {
+        let mut state = self.handle.directory.lock();
         state.hosts.remove(&group);
         state.next_probe.remove(&group);
-        state.absent.remove(&group);
-        state.unindexed.remove(&group);
-        if !self.routed.contains(&group) {
-            return;
-        }
-        match condition.filter(|it| it.trouble != Some(Trouble::Removed)) {
-            None => _ = state.absent.insert(group),
-            Some(Condition { leader: Some(_), trouble: None, .. })
-                if directory.tags.count(group).is_some() => {}
-            Some(_) => _ = state.unindexed.insert(group),
-        }
     }
 
     pub(crate) fn serve(&mut self, call: PeerCall) {
-        let (response, call) = match call.purpose {
-            Purpose::FindTags => (self.handle.serve_tags(&call.bytes), call),
-            _ => match self.streams.credit(&self.handle, call) {
-                Ok(()) => return,
-                Err(call) => (Response::Rejected(Rejection::NoSuchGroup), call),
-            },
-        };
-        let handle = self.handle.clone();
-        roadstead_rt::spawn(async move { handle.respond(call, response).await });
+        if let Err(call) = self.streams.credit(&self.handle, call) {
+            let (handle, response) =
+                (self.handle.clone(), Response::Rejected(Rejection::NoSuchGroup));
+            roadstead_rt::spawn(async move { handle.respond(call, response).await });
+        }
     }
 }

@@ -3,89 +3,38 @@
 use super::{NodeReport, Question, Surveyed};
 use crate::{Handle, Internal, open::millis, status::StatusView};
 use roadstead_base::{env::clock::unix_time, health::Diagnostics};
-use roadstead_kv::{self as kv, Asker, AuthRequest};
 use roadstead_net::tls::Protection;
-use roadstead_rt::time::timeout;
 use roadstead_shard::Millis;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, health::Resources},
-    tenant::TENANT,
 };
-use std::time::Duration;
-
-const KV: &str = "kv";
-/// A stalled disk must not hold up the report of it.
-const DISK_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Handle {
-    /// The cluster's users cover only `kv` groups that are routed, or not public.
-    fn groups_without_login(&self) -> Vec<GroupId> {
-        let (has_users, routed) =
-            (self.internal().is_auth_enabled(), self.internal().routed_groups());
-        let open = self.internal().with_catalog(|catalog| {
-            let open = catalog.intent.groups().iter().filter(|(id, it)| {
-                let is_covered = it.service == KV && (!it.is_public || routed.contains(id));
-                it.is_listed() && it.service != TENANT && !(has_users && is_covered)
-            });
-            open.map(|it| *it.0).collect()
-        });
-        open.unwrap_or_default()
-    }
-
     /// The part that the node's event loop reports.
-    async fn bare_diagnostics(
-        &self,
-        peer: Option<NodeId>,
-        lists_kv_groups: bool,
-    ) -> Option<Diagnostics> {
+    async fn bare_diagnostics(&self, peer: Option<NodeId>) -> Option<Diagnostics> {
         let json: String =
-            self.survey(peer, Question::Diagnostics { lists_kv_groups }).await.ok()?;
+            self.survey(peer, Question::Diagnostics { lists_kv_groups: false }).await.ok()?;
         serde_json::from_str(&json).ok()
     }
 }
 
 impl Internal<'_> {
-    /// Whether authentication is enabled, according to this node's own data. A query of the default
-    /// group would count as load, and wait for a stalled state machine.
-    pub async fn has_authentication(self) -> bool {
-        if self.0.has_catalog() {
-            return self.is_auth_enabled();
-        }
-        let Some(&group) = self.routed_groups().first() else { return false };
-        let query = kv::Request::Auth(AuthRequest::Status).encode_for(&Asker::Node);
-        let Ok(Ok(bytes)) = timeout(DISK_TIMEOUT, self.stored_users(group, query)).await else {
-            return false;
-        };
-        matches!(kv::decode::<kv::Answer>(&bytes), Ok(Ok(kv::Response::Auth(it))) if it.enabled)
-    }
-
     /// Those of a peer, or of this node.
-    pub async fn diagnostics(
-        self,
-        peer: Option<NodeId>,
-        has_authentication: bool,
-    ) -> Option<Diagnostics> {
-        let lists_kv_groups = has_authentication && !self.0.has_catalog();
-        let mut found = self.0.bare_diagnostics(peer, lists_kv_groups).await?;
-        let routed = self.routed_groups();
+    pub async fn diagnostics(self, peer: Option<NodeId>) -> Option<Diagnostics> {
+        let mut found = self.0.bare_diagnostics(peer).await?;
         if peer.is_none() {
-            let head = self.with_catalog(|catalog| {
-                let groups = catalog.intent.groups().iter().take_while(|_| has_authentication);
-                let public = groups.filter(|(_, it)| it.is_listed() && it.is_public);
-                found.open.extend(public.filter(|it| it.1.service == KV).map(|it| *it.0));
-                catalog.head
-            });
+            let head = self.with_catalog(|catalog| catalog.head);
             found.head = self.0.has_catalog().then(|| head.unwrap_or_default());
             let conditions = self.conditions();
             for (id, trouble) in conditions.troubles() {
                 found.faults.entry(id).or_insert_with(|| trouble.into());
             }
-            found.routed.clone_from(&routed);
+            found.default_group.extend(self.default_group());
+            found.is_open = self.is_open();
         }
-        found.open.retain(|id| !routed.contains(id));
         if found.admits_anonymous && self.has_tenants() {
-            found.anonymous = self.0.groups_without_login();
+            found.anonymous = self.anonymous_groups();
         }
         found.tenants = self.tenant_facts(peer).await.unwrap_or_default();
         Some(found)
@@ -94,10 +43,8 @@ impl Internal<'_> {
     /// The groups that this node serves to clients with neither a certificate nor a login. Those of
     /// tenants are not among them.
     pub async fn open_groups(self) -> Vec<GroupId> {
-        let own = self.0.bare_diagnostics(None, false).await;
-        own.filter(|it| it.admits_anonymous)
-            .map(|_| self.0.groups_without_login())
-            .unwrap_or_default()
+        let own = self.0.bare_diagnostics(None).await;
+        own.filter(|it| it.admits_anonymous).map(|_| self.anonymous_groups()).unwrap_or_default()
     }
 }
 
@@ -130,15 +77,13 @@ impl Surveyed {
 }
 
 impl StatusView<'_> {
-    pub(super) fn diagnostics(&self, lists_kv_groups: bool) -> Diagnostics {
+    pub(super) fn diagnostics(&self) -> Diagnostics {
         let (mut found, now) = (Diagnostics::default(), millis(self.started));
         for record in self.registry.groups() {
             if record.service == CATALOG {
                 found.catalogs.extend(self.shard.status(record.group));
                 let trouble = self.shard.summary(record.group).and_then(|it| it.trouble);
                 found.faults.extend(trouble.map(|it| (record.group, it.into())));
-            } else if lists_kv_groups && record.service == KV {
-                found.open.push(record.group);
             }
             // The reason in a closed replica's status is the closure. A lag has an alarm of its own.
             if let Some(closure) = self.shard.closure(record.group)

@@ -150,8 +150,8 @@ fn a_group_without_a_quorum_is_recovered_under_a_new_incarnation() {
 #[test]
 fn a_peer_sends_the_reason_of_a_rejection_and_checks_the_incarnation() {
     run(async {
-        let nodes = cluster(2, raft(1, "text", &[2]), HeaderPolicy::Auto).await;
-        nodes[1].internal().route(vec![id(2), id(1)]);
+        let nodes = cluster(2, raft(1, "kv", &[2]), HeaderPolicy::Auto).await;
+        nodes[1].reservations.current.send_replace([(id(1), 1)].into());
         let hop = Hop::new(NodeId(2), RelayKind::Proxy).with(Purpose::Forward);
         let write = async || {
             nodes[0]
@@ -160,7 +160,7 @@ fn a_peer_sends_the_reason_of_a_rejection_and_checks_the_incarnation() {
                 .outcome()
                 .await
         };
-        assert_eq!(write().await, Reason::AwaitsUsers.into());
+        assert_eq!(write().await, Reason::Restoring.into());
         let other = GroupOptions { generation: 2, ..raft(1, "text", &[1]) };
         nodes[0].add_group(other, None).await.unwrap();
         assert_eq!(write().await, Rejection::NoSuchGroup.into());

@@ -3,7 +3,6 @@
 mod clock;
 mod cluster;
 mod executor;
-mod gates;
 mod groups;
 mod logs;
 mod machines;

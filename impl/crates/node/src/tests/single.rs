@@ -239,21 +239,17 @@ fn a_restart_keeps_the_data_and_waits_for_an_unknown_state_machine() {
 }
 
 #[test]
-fn only_several_routed_groups_have_gates() {
+fn equal_writes_of_the_node_or_its_clients_are_each_applied() {
     run(async {
         let (node, group) = written("text").await;
-        node.internal().route(vec![id(1)]);
+        node.internal().set_default_group(id(1));
         assert_eq!(node.internal().conditions().default_group(), Some(id(1)));
         assert_eq!(group.write("c").await.answer().unwrap(), "abc");
-        node.internal().route(vec![id(2), id(1)]);
-        let held = group.clone().with_timeout(Duration::from_millis(20));
-        assert!(matches!(held.write("x").await, Response::Rejected(_)));
         let own = |text: &'static str| {
             node.internal().request_as_node(None, id(1), Operation::Write(text.into()), DEADLINE)
         };
         let (first, second) = tokio::join!(own("d"), own("d"));
         assert_ne!(first.answer().unwrap(), second.answer().unwrap());
-        node.internal().open_gate(id(1), 1).await;
         let (first, second) = tokio::join!(group.write("e"), group.write("e"));
         assert_ne!(first.answer().unwrap(), second.answer().unwrap());
     });

@@ -3,7 +3,6 @@
 use super::*;
 use crate::{NoReport, NodeReport};
 use roadstead_base::response::Rejection;
-use roadstead_kv::UsersVersion;
 use roadstead_shard::{Millis, Summary};
 use serde_json::json;
 
@@ -16,15 +15,14 @@ fn resources_have_the_slow_syncs_and_the_time_until_expiry() {
 }
 
 #[test]
-fn diagnostics_list_the_groups_that_authentication_does_not_cover() {
+fn diagnostics_list_the_groups_that_admit_anonymous_clients() {
     run(async {
         let node =
             start(options(&[raft(1, "kv", &[1]), raft(2, "kv", &[1]), raft(3, "text", &[1])]))
                 .await;
-        node.internal().route(vec![id(1)]);
-        let found = async |has_users| node.internal().diagnostics(None, has_users).await.unwrap();
-        assert_eq!([found(false).await.open, found(true).await.open], [vec![], vec![id(2)]]);
-        assert!(!node.internal().has_authentication().await);
+        node.internal().set_default_group(id(1));
+        let found = async || node.internal().diagnostics(None).await.unwrap();
+        assert_eq!(found().await.default_group, [id(1)]);
 
         let public = |id, service, state| {
             group_record(id, json!({"service": service, "is_public": true, "state": state}))
@@ -37,17 +35,17 @@ fn diagnostics_list_the_groups_that_authentication_does_not_cover() {
             public(5, "kv", "deleted"),
         ];
         node.set_catalog(head(1, 1), records.clone());
-        assert_eq!([found(false).await.open, found(true).await.open], [vec![], vec![id(4)]]);
-        assert!(found(true).await.anonymous.is_empty(), "it matters only with tenants");
+        assert!(found().await.anonymous.is_empty(), "it matters only with tenants");
 
         records.push(tenant_record(6, &policy(6, 1)));
-        node.set_catalog(head(1, 2), records);
-        for (enabled, open) in [(false, &[1, 2, 3, 4].map(id)[..]), (true, &[id(3), id(4)])] {
-            let version = UsersVersion { enabled, ..UsersVersion::default() };
-            node.internal().known_users().send_modify(|it| it.version = Some(version));
-            assert_eq!(node.internal().has_authentication().await, enabled);
+        for (index, is_closed, open) in
+            [(2, false, &[1, 2, 3, 4].map(id)[..]), (3, true, &[1, 3, 4].map(id)[..])]
+        {
+            let settings =
+                serde_json::from_value(json!({"settings": {"is_closed": is_closed}})).unwrap();
+            node.set_catalog(head(1, index), [records.clone(), vec![settings]].concat());
             assert_eq!(
-                [node.internal().open_groups().await, found(enabled).await.anonymous],
+                [node.internal().open_groups().await, found().await.anonymous],
                 [open, open]
             );
         }
@@ -63,7 +61,7 @@ fn diagnostics_list_a_recovered_group_until_that_is_withdrawn() {
         }
         spawn_local(node.run());
         assert_eq!(
-            handle.internal().diagnostics(None, false).await.unwrap().recovered,
+            handle.internal().diagnostics(None).await.unwrap().recovered,
             [(id(2), 5)].into()
         );
     });
@@ -84,28 +82,6 @@ fn a_peers_pages_must_advance() {
                 node.internal().summaries(Some(NodeId(2))).await.map(|it| it.len()),
                 expected
             );
-        }
-    });
-}
-
-#[test]
-fn routes_are_reported_and_their_alarm_keeps_its_age() {
-    run(async {
-        let [host, peer] = host_and_peer("text").await;
-        let board = host.internal().route_board();
-        board.set_report("r".into());
-        assert!(
-            matches!(peer.internal().peer_routes(NodeId(1)).await, crate::PeerRoutes::Report(it) if it == "r")
-        );
-        assert!(matches!(
-            peer.internal().peer_routes(NodeId(3)).await,
-            crate::PeerRoutes::NotAsked
-        ));
-        let clock = Clock::stop();
-        for alarm in [Some(("a", 0.0)), Some(("b", 1.0)), None, Some(("b", 0.0))] {
-            board.set_alarm(alarm.map(|it| it.0.into()));
-            assert_eq!(board.alarm(NodeId(1)).as_ref().map(|it| (&*it.reason, it.seconds)), alarm);
-            clock.advance_ms(1_000);
         }
     });
 }

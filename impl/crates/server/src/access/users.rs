@@ -16,7 +16,7 @@ use roadstead_kv::{
 };
 use roadstead_net::{access::Credentials, tls::ClientName};
 use roadstead_node::{
-    Handle, NodeOptions,
+    Handle, NodeOptions, log_failed_login,
     router::{Scope, Target},
 };
 use roadstead_rt::time::{sleep, timeout};
@@ -58,7 +58,9 @@ pub(super) enum Standing {
     /// This member has no state that could tell.
     Unknown,
     Root,
-    Refused(Refusal),
+    NotRoot(AuthError),
+    /// Authentication is enabled, and the caller could not be checked.
+    Busy,
 }
 
 /// How a group's users are read.
@@ -68,8 +70,8 @@ enum Via {
     Quorum,
     /// From this member's stored state, which also a stopped group has.
     Disk,
-    /// On any node, even behind a gate or during a restore.
-    Closed(Consistency),
+    /// Linearizably, on any node, even during a restore.
+    Closed,
 }
 
 /// The inner error is the service's.
@@ -99,8 +101,7 @@ impl From<Unanswered> for Rejection {
 /// The users of this node's groups.
 pub(crate) struct Users {
     handle: Handle,
-    /// The groups that keys are routed to; the first decides what happens to users.
-    routed: Vec<GroupId>,
+    default_group: Option<GroupId>,
     jwt: Option<Jwt>,
     #[cfg(feature = "etcd")]
     passwords: roadstead_etcd::PasswordCheck,
@@ -121,10 +122,7 @@ impl Users {
     ) -> Self {
         Self {
             handle: handle.clone(),
-            #[cfg(feature = "etcd")]
-            routed: etcd.routed_groups(),
-            #[cfg(not(feature = "etcd"))]
-            routed: Vec::new(),
+            default_group: options.default_group(),
             jwt: options.etcd.jwt.clone(),
             #[cfg(feature = "etcd")]
             passwords: etcd.password_check(),
@@ -135,67 +133,26 @@ impl Users {
         }
     }
 
-    /// What the cluster's users say, and from which group.
-    pub(super) async fn of_cluster(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
-        let found = match self.of_routed(identity).await {
-            (group, Standing::Unknown) => (group, self.of_closed(identity).await),
-            found => found,
+    /// What the default group's users say.
+    pub(super) async fn of_default_group(&self, identity: &Identity) -> Standing {
+        let own = match self.default_group {
+            Some(group) => self.of_group(group, identity).await,
+            None => None,
         };
-        match found {
-            // The default group was lost or rolled back; nobody has disabled authentication.
-            (group, Standing::Off) if self.handle.internal().is_auth_enabled() => {
-                (group, Standing::Unknown)
-            }
-            found => found,
-        }
-    }
-
-    /// What the routed groups say if they serve no clients. A restore closes the default group, and
-    /// the others wait for it, so neither may stand in the way of the restore's next step.
-    async fn of_closed(&self, identity: &Identity) -> Standing {
-        let (first, others) = self.routed.split_first().unwrap_or((&Relay::USERS, &[]));
-        let standing = self.of_closed_group(*first, identity).await;
-        if !matches!(standing, Standing::Off) {
+        let standing = match own {
+            Some(standing) => standing,
+            None => self.of_peers(identity).await,
+        };
+        if !matches!(standing, Standing::Unknown) {
             return standing;
         }
-        // A recreated default group has no users, but their copies still count.
-        for group in others {
-            let copy = self.standing(*group, Via::Closed(Consistency::Stale), identity).await;
-            if let Ok(standing @ (Standing::Root | Standing::Refused(_))) = copy {
-                return standing;
-            }
-        }
-        Standing::Off
-    }
-
-    /// What one group's quorum says, even if the group serves no clients.
-    pub(super) async fn of_closed_group(&self, group: GroupId, identity: &Identity) -> Standing {
-        let via = Via::Closed(Consistency::Linearizable);
+        // A restore closes the default group, which must not stand in the way of its next step.
+        let (group, via) = (self.default_group.unwrap_or(Relay::USERS), Via::Closed);
         self.standing(group, via, identity).await.unwrap_or(Standing::Unknown)
     }
 
-    /// Whether the catalog's cluster is known to have authentication enabled.
-    pub(super) fn is_known_enabled(&self) -> bool {
-        self.handle.internal().is_auth_enabled()
-    }
-
-    /// What the first routed group says that is here and can tell, and which that is.
-    async fn of_routed(&self, identity: &Identity) -> (Option<GroupId>, Standing) {
-        let mut found = (None, Standing::Off);
-        for group in &self.routed {
-            match self.of_group(*group, identity).await {
-                Some(Standing::Unknown) => found = (Some(*group), Standing::Unknown),
-                // It may only lack its copy of what the one before cannot tell.
-                Some(Standing::Off) if found.0.is_some() => {}
-                Some(standing) => return (Some(*group), standing),
-                None => {}
-            }
-        }
-        if found.0.is_none() { (None, self.of_peers(identity).await) } else { found }
-    }
-
-    /// What the peers say, of a node that has no routed group: it is new, has lost its disk, or the
-    /// groups have moved away. What an operator does here reaches them, as addresses do.
+    /// What the peers say, of a node without the default group: it is new, has lost its disk, or the
+    /// group has moved away. What an operator does here reaches them, as addresses do.
     async fn of_peers(&self, identity: &Identity) -> Standing {
         // A peer that cannot be asked gives the same answer as one without users.
         let could_ask = self.handle.internal().can_relay().await;
@@ -215,7 +172,8 @@ impl Users {
                 let is_cut_off = !has_asked && !has_legacy_peer;
                 let waits = node.groups.total == 0 && !node.peers.is_empty() && is_cut_off;
                 // The group with the users may be on the very peers that are down.
-                let expects_group = !self.routed.is_empty() || self.peers_had_users.load(Relaxed);
+                let expects_group =
+                    self.default_group.is_some() || self.peers_had_users.load(Relaxed);
                 let may_miss_it = expects_group && !(were_all_up && are_all_up(&node));
                 if waits || may_miss_it { Standing::Unknown } else { Standing::Off }
             }
@@ -225,7 +183,7 @@ impl Users {
 
     /// `None` if no such group of keys is here. Without a quorum this member's last state decides,
     /// or nobody could repair the group.
-    pub(super) async fn of_group(&self, group: GroupId, identity: &Identity) -> Option<Standing> {
+    async fn of_group(&self, group: GroupId, identity: &Identity) -> Option<Standing> {
         let status = self.kv_group(group).await.ok()?;
         // In a PBFT group a linearizable read is an entry, which would change the very log or
         // digest that is asked for.
@@ -245,7 +203,7 @@ impl Users {
             Err(Unanswered::Rejected(Rejection::NoSuchGroup)) => return None,
             Err(Unanswered::Rejected(Rejection::GroupFailed(_))) => Standing::Unknown,
             // Or a flood of requests would open the node to its own machine.
-            Err(_) => Standing::Refused(Refusal::Busy),
+            Err(_) => Standing::Busy,
         })
     }
 
@@ -261,7 +219,9 @@ impl Users {
         }
         let asker = match identity {
             Identity::Nobody => Ok(Err(AuthError::NoUserName)),
-            Identity::Token(token) => Ok(Ok(jwt::asker(self.jwt.as_ref(), token))),
+            Identity::Token(token) => {
+                Ok(Ok(self.handle.internal().tokens().asker(self.jwt.as_ref(), token)))
+            }
             Identity::Certificate(name) => Ok(Ok(Asker::Certificate(name.to_string()))),
             Identity::Password(credentials) => {
                 let login = self.log_in(group, via, credentials).await;
@@ -276,10 +236,10 @@ impl Users {
         match answer {
             Ok(Ok(answer)) if answer.enabled => Ok(Standing::Root),
             Ok(Ok(_)) => Ok(Standing::Off),
-            Ok(Err(why)) => Ok(Standing::Refused(Refusal::NotRoot(why))),
+            Ok(Err(why)) => Ok(Standing::NotRoot(why)),
             Err(rejection) if via == Via::Quorum => Err(rejection),
             // Authentication is enabled: no failure may make that unknown again.
-            Err(_) => Ok(Standing::Refused(Refusal::Busy)),
+            Err(_) => Ok(Standing::Busy),
         }
     }
 
@@ -304,8 +264,8 @@ impl Users {
         group: GroupId,
         credentials: &Credentials,
     ) -> Result<LoginAnswer, Rejection> {
-        // A JWT holds in every group, so only a password of the first one may earn it.
-        let group = self.routed.first().filter(|_| self.jwt.is_some()).map_or(group, |it| *it);
+        // A JWT holds in every group, so only a password of the default group may earn it.
+        let group = self.default_group.filter(|_| self.jwt.is_some()).unwrap_or(group);
         let tokens = self.tokens(group, Consistency::Linearizable, credentials).await?;
         Ok(tokens.map(|(own, jwt)| jwt.unwrap_or(own)))
     }
@@ -318,9 +278,6 @@ impl Users {
         credentials: &Credentials,
     ) -> Answer<(String, Option<String>)> {
         self.kv_group(group).await?;
-        // A stale login bypasses the gate, and would be checked against outdated users.
-        #[cfg(feature = "etcd")]
-        self.etcd.prepare(group).await.map_err(|_| Unanswered::Unavailable(Reason::AwaitsUsers))?;
         // If the group does not answer, the login says so.
         #[cfg(feature = "etcd")]
         if consistency == Consistency::Linearizable {
@@ -348,32 +305,33 @@ impl Users {
         via: Via,
         Credentials { user, password }: &Credentials,
     ) -> Answer<(String, u64)> {
+        let failed = |why| {
+            log_failed_login(group, user, why);
+            Ok(Err(why))
+        };
         let request = AuthRequest::Login(user.clone());
         let (login, revision) = match self.ask(group, via, &Asker::Node, request).await? {
             Ok(AuthResponse { login: Some(login), users_revision, .. }) => (login, users_revision),
-            Ok(_) => return Ok(Err(AuthError::Failed)),
-            Err(why) => return Ok(Err(why)),
+            Ok(_) => return failed(AuthError::Failed),
+            Err(why) => return failed(why),
         };
-        let is_right = self.verify(password, login.password).await?;
-        Ok(is_right.then_some((login.token, revision)).ok_or(AuthError::Failed))
+        if !self.verify(password, &login.password).await? {
+            return failed(AuthError::Failed);
+        }
+        Ok(Ok((self.handle.internal().tokens().issue(login.token), revision)))
     }
 
-    /// The operator of this name in the local copy of the catalog.
-    pub(super) fn listed(&self, name: &str) -> Option<Operator> {
-        self.handle.internal().with_catalog(|it| it.intent.operators().get(name).cloned())?
-    }
-
-    /// Whether the local copy of the catalog lists the caller as an operator. No group is asked.
-    pub(super) async fn is_operator(&self, identity: &Identity) -> Result<bool, Refusal> {
-        match (identity, self.name(identity).and_then(|name| self.listed(&name))) {
-            (Identity::Certificate(_), Some(Operator::Certificate)) => Ok(true),
-            (Identity::Password(given), Some(Operator::Password(hash))) => {
-                match self.verify(&given.password, hash).await {
-                    Err(Rejection::Busy(_)) => Err(Refusal::Busy),
-                    verified => Ok(verified.unwrap_or(false)),
-                }
+    /// The operator whose name and password these are. No group is asked.
+    pub(super) async fn operator(&self, given: &Credentials) -> Result<Option<Operator>, Refusal> {
+        let operator = self.handle.internal().operator(&given.user);
+        let Some(hash) = operator.as_ref().and_then(Operator::password) else { return Ok(None) };
+        match self.verify(&given.password, hash).await {
+            Ok(true) => Ok(operator),
+            Err(Rejection::Busy(_)) => Err(Refusal::Busy),
+            Ok(false) | Err(_) => {
+                tracing::warn!(operator = given.user, "a login has failed");
+                Ok(None)
             }
-            _ => Ok(false),
         }
     }
 
@@ -387,12 +345,12 @@ impl Users {
         }
     }
 
-    async fn verify(&self, password: &str, hash: String) -> Result<bool, Rejection> {
-        let pair = Sha256::new().chain_update(Sha256::digest(&hash));
+    async fn verify(&self, password: &str, hash: &str) -> Result<bool, Rejection> {
+        let pair = Sha256::new().chain_update(Sha256::digest(hash));
         let pair = Some(pair.chain_update(password).finalize().into());
         let last_right = || self.last_right.lock().unwrap_or_else(PoisonError::into_inner);
         let is_known = *last_right() == pair;
-        if !is_known && (password.is_empty() || !self.is_right(password, hash).await?) {
+        if !is_known && (password.is_empty() || !self.is_right(password, hash.to_owned()).await?) {
             return Ok(false);
         }
         *last_right() = pair;
@@ -431,11 +389,9 @@ impl Users {
             target.scope = Scope::Relay;
         }
         let answer = match via {
-            Via::Quorum => self.query(target, bytes, Consistency::Linearizable).await?,
+            Via::Quorum => self.query(target, bytes).await?,
             Via::Disk => self.read_disk(group, bytes).await?,
-            Via::Closed(consistency) => {
-                self.query(target, Message::Users(bytes).encode(), consistency).await?
-            }
+            Via::Closed => self.query(target, Message::Users(bytes).encode()).await?,
         };
         match kv::decode::<kv::Answer>(&answer) {
             Ok(Ok(kv::Response::Auth(answer))) => Ok(Ok(answer)),
@@ -450,13 +406,8 @@ impl Users {
             .unwrap_or(Err(UNREADABLE))
     }
 
-    async fn query(
-        &self,
-        target: Target,
-        bytes: Bytes,
-        consistency: Consistency,
-    ) -> Result<Bytes, Unanswered> {
-        let query = Operation::Query { bytes, consistency };
+    async fn query(&self, target: Target, bytes: Bytes) -> Result<Bytes, Unanswered> {
+        let query = Operation::Query { bytes, consistency: Consistency::Linearizable };
         match timeout(QUERY_TIMEOUT, self.handle.internal().send(target, query)).await {
             Ok(Outcome::Unavailable(reason)) => Err(Unanswered::Unavailable(reason)),
             Ok(Outcome::Plain(Response::Answered { answer, .. })) => Ok(answer),
@@ -471,13 +422,10 @@ impl Users {
     pub(crate) async fn warn_of_open_peers(self: Arc<Self>, has_token: bool) {
         loop {
             sleep(WARNING_INTERVAL).await;
-            let mut is_guarded = has_token;
-            for group in &self.routed {
-                if !is_guarded && let Ok(are_on) = self.are_on(*group, Via::Disk).await {
-                    is_guarded = are_on;
-                    break;
-                }
-            }
+            let is_guarded = match self.default_group.filter(|_| !has_token) {
+                Some(group) => self.are_on(group, Via::Disk).await.unwrap_or(false),
+                None => has_token,
+            };
             if is_guarded && self.handle.status().await.is_some_and(|it| !it.peers.is_empty()) {
                 return tracing::warn!(
                     "authentication or an admin token is enabled, but peers need no certificate: \

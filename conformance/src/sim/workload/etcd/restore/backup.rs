@@ -26,7 +26,9 @@ pub(in crate::sim) struct Backup {
 }
 
 /// Copies files to the disk of the running process, and opens them together.
-pub(super) fn open<'a>(files: impl IntoIterator<Item = &'a Bytes>) -> Source {
+pub(in crate::sim::workload::etcd) fn open<'a>(
+    files: impl IntoIterator<Item = &'a Bytes>,
+) -> Source {
     let open = |file: &Bytes| {
         let path = PathBuf::from(format!("/backup-{}", draw(0..u64::MAX)));
         fs::write(&path, file).expect("the simulated disk has no errors");
@@ -111,7 +113,7 @@ enum Change {
 }
 
 /// Replays the changes in a file without the product's state machine.
-fn contents(source: &Source) -> (i64, Keys) {
+pub(in crate::sim::workload::etcd) fn contents(source: &Source) -> (i64, Keys) {
     let (mut revision, mut keys) = (EMPTY, BTreeMap::new());
     let opening = source.scan(0, &mut |stored_key, mut stored| {
         if stored_key == "\0revision" {

@@ -53,8 +53,8 @@ impl<'a> Group<'a> {
         if let Some(tenant) = &self.tenant {
             return session.with_user(&User::Tenant(tenant.clone()));
         }
-        session.group = (self.is_copy() || chance(2)).then_some(self.id());
-        if self.is_copy() && self.etcd.swarm.authentication {
+        session.group = (!self.is_default() || chance(2)).then_some(self.id());
+        if !self.is_default() && self.etcd.swarm.authentication {
             session.user = User::RootOf(self.id());
         }
         session

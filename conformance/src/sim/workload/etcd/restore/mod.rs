@@ -1,7 +1,7 @@
 //! An operator saves and restores the groups of etcd's API while clients use them. Every response,
 //! watch and backup file is checked against the group's [timeline].
 
-mod backup;
+pub(super) mod backup;
 mod clients;
 mod disaster;
 mod operator;
@@ -13,11 +13,12 @@ pub(in crate::sim) use disaster::Stage;
 pub(super) use operator::{abandon, restore_in_place};
 
 use super::{
-    Etcd, chance,
+    Etcd, GROUPS, chance,
     connection::{Session, rpc},
     error::PRECONDITION,
     swarm::Swarm,
     tenants::Tenant,
+    users::PASSWORD,
 };
 use crate::sim::{
     plan::Plan,
@@ -71,9 +72,9 @@ pub(in crate::sim) async fn run(plan: Plan) {
     expect(&[InPlace, Undo, Resume, StoppedBackup, OfflineRestore, UnfinishedDirectory]);
     let etcd = Etcd::new(Swarm::of(&plan));
     tracing::info!("{:?}", etcd.swarm);
-    let groups = etcd.spaces.each_ref().map(|it| {
-        let options = plan.workload_group(it.group, "kv", it.hosts.clone());
-        Group::new(&etcd, options, it.prefix, Timeline::default())
+    let groups = [0, 1].map(|number| {
+        let ((id, prefix), hosts) = (GROUPS[number], etcd.swarm.hosts[number].clone());
+        Group::new(&etcd, plan.workload_group(id, "kv", hosts), prefix, Timeline::default())
     });
     match &plan.salvage {
         Some(salvage) => salvage.inherit(&groups),
@@ -95,10 +96,13 @@ pub(in crate::sim) async fn run(plan: Plan) {
 /// Creates what all backups must contain.
 pub(super) async fn set_up(etcd: &Etcd, groups: &[Group<'_>]) {
     awaits(NAME, "the first writes");
-    let mut session = etcd.session();
-    session.await_lease(LEASE_TTL).await;
-    if etcd.swarm.authentication {
-        etcd.enable_authentication().await;
+    for group in groups {
+        group.session().await_lease(LEASE_TTL).await;
+        if etcd.swarm.authentication && group.is_default() {
+            etcd.enable_authentication().await;
+        } else if etcd.swarm.authentication {
+            group.session().protect(PASSWORD).await;
+        }
     }
     join_all(groups.iter().map(Group::await_write)).await;
 }
@@ -145,9 +149,13 @@ impl<'a> Group<'a> {
         self.options.group.get()
     }
 
-    /// Whether the operator has created it. No route leads to such a group.
+    fn is_default(&self) -> bool {
+        self.id() == GROUPS[0].0
+    }
+
+    /// Whether the operator has created it.
     fn is_copy(&self) -> bool {
-        self.tenant.is_none() && self.etcd.spaces.iter().all(|it| it.group != self.id())
+        self.tenant.is_none() && GROUPS.iter().all(|it| it.0 != self.id())
     }
 
     /// The lowest revision that a request may see if it begins now.

@@ -17,7 +17,7 @@ use axum::{
     response::{Html, IntoResponse, Response},
 };
 use roadstead_base::api_types::ErrorCode;
-use roadstead_kv::{Asker, jwt};
+use roadstead_kv::Asker;
 use roadstead_net::tls::ClientName;
 use std::sync::Arc;
 
@@ -47,8 +47,7 @@ pub(super) async fn post(
     let (group, schema) = host.group(&id, visitor, |it| Schema::of(&it.service)).await?;
     let body = group.body(body).await?;
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token =
-        token.map(|token| jwt::asker(host.jwt.as_ref(), token.trim_start_matches("Bearer ")));
+    let token = token.map(|token| host.handle.internal().tokens().asker(host.jwt.as_ref(), token));
     let asker = token.or(client.map(|Extension(name)| Asker::Certificate(name.to_string())));
     host.aside(execute(Arc::new(group), schema, asker, body)).await?
 }

@@ -3,12 +3,9 @@
 use super::*;
 use crate::{
     router::early::EarlyRequests,
-    tests::{Clock, answered, detached, host_and_peer, led_by, responding},
+    tests::{Clock, detached, host_and_peer, led_by},
 };
-use roadstead_base::{
-    frame::{ConnId, Frame},
-    tags::Tag,
-};
+use roadstead_base::frame::{ConnId, Frame};
 use roadstead_net::port::{LinkState, PeerIdentity, PeerStatus};
 use roadstead_shard::{Condition, Input, Trouble};
 use roadstead_spec::wire::{ExtendedHeader, Header, MessageType, Version};
@@ -75,12 +72,9 @@ fn each_kind_of_link_decides_how_a_peer_is_reached() {
         assert_eq!(node.relays_to(NodeId(2)), is_unreachable.then_some(NodeId(3)).as_slice());
         node.set_condition(1, Some(led_by(Some(2), None)));
         assert_eq!(node.internal().is_cut_off(id(1)), is_unreachable);
-        Server::new(node.clone()).set_routed(&[]);
-        for (millis, is_dialling, is_connecting) in
-            [(1_999, true, is_unreachable), (1, false, is_half_open)]
-        {
+        node.directory.lock().started = Some(roadstead_rt::time::Instant::now());
+        for (millis, is_connecting) in [(1_999, is_unreachable), (1, is_half_open)] {
             clock.advance_ms(millis);
-            assert_eq!(node.internal().is_dialling(), is_dialling);
             assert_eq!(node.directory.lock().is_connecting(), is_connecting, "{link:?}");
         }
     }
@@ -133,62 +127,10 @@ fn early_requests_are_held_within_limits_until_their_peer_is_up() {
 }
 
 #[test]
-fn the_tag_index_speaks_only_for_healthy_replicas_that_report_to_it() {
-    let node = detached();
-    let _tags = [1, 3, 4].map(|it| node.directory.tags.register(id(it)));
-    let mut server = Server::new(node.clone());
-    server.set_routed(&[1, 2, 3, 4, 5, 6].map(id));
-    for (group, leader, trouble) in [
-        (1, None, None),
-        (1, Some(1), None),
-        (2, Some(1), None),
-        (3, None, None),
-        (4, Some(1), Some(Trouble::Lag)),
-        (5, None, Some(Trouble::Removed)),
-        (7, None, None),
-    ] {
-        server.condition_changed(id(group), Some(led_by(leader, trouble)));
-    }
-    assert_eq!(node.directory.lock().unindexed, [2, 3, 4].map(id).into());
-    assert_eq!(node.directory.lock().absent, [5, 6].map(id).into());
-    assert_eq!([1, 2].map(|it| node.internal().is_untagged(id(it))), [true, false]);
-}
-
-#[test]
-fn a_tag_lookup_asks_the_peers_unless_few_absent_groups_will_do() {
+fn a_peer_reports_its_replicas() {
     run(async {
-        for (links, is_stale, expected) in [
-            (&[Link::Up, Link::Up][..], true, Some(vec![1, 5, 6])),
-            (&[Link::Up, Link::Up], false, Some(vec![1, 6])),
-            (&[Link::Up], true, Some(vec![1, 6])),
-            (&[Link::OnlyIncoming], true, Some(vec![1, 5, 6])),
-            (&[Link::OnlyIncoming], false, None),
-        ] {
-            let node = linked(responding(|_, _| answered(&vec![6])), links);
-            node.directory.lock().absent = [id(5), id(6)].into();
-            node.directory.lock().unindexed = [id(1)].into();
-            let found = node.internal().groups_with(&[Tag::Alarm], is_stale, DEADLINE).await;
-            assert_eq!(found, expected.map(|it| it.into_iter().map(id).collect()), "{links:?}");
-        }
-    });
-}
-
-#[test]
-fn a_peer_reports_its_replicas_and_their_tags() {
-    run(async {
-        let [host, peer] = host_and_peer("kv").await;
+        let [_host, peer] = host_and_peer("kv").await;
         assert_eq!(peer.internal().remote_member(id(1)).await.unwrap().service, "kv");
-        assert!(
-            peer.internal().remote_member(id(2)).await.is_none()
-                && host.internal().is_untagged(id(1))
-        );
-        let tags = host.directory.tags.register(id(7));
-        tags.set(Tag::Lease(4_096), true);
-        let leases = Vec::from_iter((0..=4_096).map(Tag::Lease));
-        assert_eq!(
-            peer.internal().groups_with(&leases, false, DEADLINE).await,
-            Some([id(7)].into())
-        );
-        assert!(host.serve_tags(&postcard::to_allocvec(&leases).unwrap()).answer().is_err());
+        assert!(peer.internal().remote_member(id(2)).await.is_none());
     });
 }

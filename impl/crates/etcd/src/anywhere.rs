@@ -1,10 +1,9 @@
-//! Requests about users and leases, which reach a routed group on any node and past its gate.
+//! Requests about users and leases, which reach the default group on any node.
 
 use super::{
     asked::Asked,
     shared::{Answered, Shared, encode, query},
 };
-use roadstead_base::tags::Tag;
 use roadstead_kv::{NodeRequest, Request};
 use roadstead_node::router::Scope;
 use roadstead_shard::Operation;
@@ -70,26 +69,8 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        // Clients may name any group. Only routed ones are asked past their gates.
-        let scope = if self.keyspace.is_routed(group) { Scope::Relay } else { asked.scope };
+        // Clients may name any group, so peers admit requests for the others as a client's.
+        let scope = if self.default_group == Some(group) { Scope::Relay } else { asked.scope };
         self.ask(&Asked { scope, ..asked.clone() }, group, operation).await
-    }
-
-    /// The routed groups that may hold one of these tags.
-    pub(super) async fn groups_with(
-        &self,
-        asked: &Asked,
-        tags: &[Tag],
-        serializable: bool,
-    ) -> Vec<GroupId> {
-        match self
-            .handle
-            .internal()
-            .groups_with(tags, serializable, asked.left().min(SHORT_WAIT))
-            .await
-        {
-            Some(groups) => groups.into_iter().filter(|it| self.keyspace.is_routed(*it)).collect(),
-            None => self.keyspace.groups().collect(),
-        }
     }
 }

@@ -1,10 +1,13 @@
-//! Authenticates a native client: by its certificate, or by a user's password.
+//! Admits a native client to a group, and authenticates it: by its certificate, or by a user's password.
 //!
 //! A frame `login` is answered here, and never reaches the shard: passwords stay out of its queues
 //! and records.
 
 use super::{Port, connection::Connection, inner::Inner};
-use crate::{access::Credentials, tls::ClientName};
+use crate::{
+    access::Credentials,
+    tls::{ClientName, Proof},
+};
 use bytes::Bytes;
 use roadstead_base::{
     close::CloseReason,
@@ -24,6 +27,9 @@ use std::{collections::BTreeMap, pin::Pin};
 pub type LoginHandler = Box<dyn Fn(GroupId, Consistency, Credentials) -> Checking>;
 type Checking = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>>>>;
 
+/// Whether a group serves a client that has proven this, and that is or is not local.
+pub type ClientGuard = Box<dyn Fn(&Proof, bool, GroupId) -> Result<(), Rejection>>;
+
 /// Why a login is refused where nobody can check a password.
 pub const NO_PASSWORDS: &str =
     "password login is not supported: this node was built without the cargo feature `etcd`";
@@ -34,23 +40,50 @@ impl Port {
         let _ = self.inner.login.set(handler);
     }
 
+    /// Has `guard` check each request from now on; a second call does nothing.
+    pub fn guard_clients(&self, guard: ClientGuard) {
+        let _ = self.inner.guard.set(guard);
+    }
+
     /// The user that a client's certificate names.
     pub fn client_name(&self, conn: ConnId) -> Option<ClientName> {
         self.inner.clients.borrow().get(&conn)?.client.get().cloned()
     }
 }
 
-/// Takes the logins out of a client's frames, and answers them. Nothing is read from the connection
-/// meanwhile, so it has one password checked at a time.
+/// Takes the refused requests and the logins out of a client's frames, and answers them. Nothing is
+/// read from the connection meanwhile, so it has one password checked at a time.
 pub(super) async fn answer(
     inner: &Inner,
     connection: &Connection,
+    (proof, is_local): (&Proof, bool),
     frames: &mut Vec<Frame>,
 ) -> Result<(), CloseReason> {
-    let is_login = |frame: &mut Frame| matches!(frame.header, Header::Extended(it) if it.message_type == MessageType::Login);
-    for frame in Vec::from_iter(frames.extract_if(.., is_login)) {
-        let Header::Extended(header) = frame.header else { continue };
-        let response = match check(inner, &header, &frame.body).await {
+    let admit = |group| inner.guard.get().map_or(Ok(()), |guard| guard(proof, is_local, group));
+    let mut taken = Vec::new();
+    frames.retain(|frame| {
+        let (group, kind) = match &frame.header {
+            Header::Extended(it) => (it.group, it.message_type),
+            Header::LegacyRequest(it) => (GroupId::DEFAULT, it.message_type),
+            Header::LegacyResponse(_) => return true,
+        };
+        let is_request = matches!(kind, MessageType::ClientRequest | MessageType::Login);
+        let admitted = if is_request { admit(group) } else { Ok(()) };
+        let passes = admitted.is_ok() && kind != MessageType::Login;
+        taken.extend((!passes).then(|| (frame.clone(), admitted)));
+        passes
+    });
+    for (frame, admitted) in taken {
+        // NuRaft's header has no room for a reason.
+        let Header::Extended(header) = frame.header else {
+            let place = "from a client of a group that is not public";
+            return Err(CloseReason::OutOfPlace { what: MessageType::ClientRequest, place });
+        };
+        let checked = async {
+            admitted?;
+            check(inner, &header, &frame.body).await
+        };
+        let response = match checked.await {
             Ok(answer) => Response::Answered { applied: Index(0), term: Term(0), answer },
             Err(rejection) => Response::Rejected(rejection),
         };

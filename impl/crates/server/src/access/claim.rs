@@ -1,0 +1,183 @@
+//! What the caller of an HTTP request shows, and the checks of it that may have to wait.
+
+use super::{
+    Access, Remote, browser,
+    users::{Identity, Standing},
+};
+use axum::http::{Extensions, HeaderMap, Request, header};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use roadstead_http::{catalog::Rights, refusal::Refusal};
+use roadstead_kv::AuthError;
+use roadstead_net::{access::Credentials, tls::Proof};
+use roadstead_spec::{
+    GroupId,
+    access::{Action, Caller, Cluster, Denial, Login, Mode, Role, decide},
+};
+
+/// A request, and what its caller shows.
+pub(crate) struct Claim {
+    pub(super) action: Action,
+    /// The group that it uses.
+    group: Option<GroupId>,
+    proof: Proof,
+    has_token: bool,
+    is_local: bool,
+    identity: Identity,
+    /// Over loopback, for a name that is not this node's: a web page can have its own name resolve
+    /// to 127.0.0.1.
+    is_rebound: bool,
+    is_browser: bool,
+}
+
+impl Claim {
+    /// Whether it is an operator's request, rather than a client's.
+    pub(crate) const fn is_administrative(&self) -> bool {
+        !matches!(self.action, Action::Use(_))
+    }
+}
+
+impl Access {
+    /// A web page is not the operator, though it may use his machine and his certificate: for it
+    /// only headers count, unless it just reads the status, as the console does.
+    pub(super) fn claim<B>(
+        &self,
+        (action, group): (Action, Option<GroupId>),
+        remote: &Remote,
+        request: &Request<B>,
+    ) -> Claim {
+        let (headers, is_status) = (request.headers(), action == Action::Status);
+        let is_page = !is_status && headers.contains_key(header::ORIGIN);
+        let proof = if is_page { Proof::default() } else { remote.proof.clone() };
+        let identity = identity(headers);
+        let token = match &identity {
+            // A browser's login dialog has no other field for it.
+            Some(Identity::Password(it)) if is_status => Some(it.password.as_bytes()),
+            _ => headers
+                .get(header::AUTHORIZATION)
+                .and_then(|it| it.as_bytes().strip_prefix(b"Bearer ")),
+        };
+        let is_rebound = remote.is_loopback()
+            && !remote.terms.is_unix
+            && !browser::is_for_this_node(&self.browsers, remote.proof.protection, request);
+        Claim {
+            action,
+            group,
+            has_token: self.token.as_ref().zip(token).is_some_and(|(own, it)| own.matches(it)),
+            is_local: remote.is_loopback()
+                && remote.terms.trusts_local_callers()
+                && !is_rebound
+                && !is_page,
+            identity: identity
+                .or_else(|| proof.client.clone().map(Identity::Certificate))
+                .unwrap_or(Identity::Nobody),
+            proof,
+            is_rebound,
+            is_browser: is_status && browser::is_browser(headers),
+        }
+    }
+
+    /// Without a look at any password or user.
+    fn caller(&self, claim: &Claim) -> Caller {
+        Caller {
+            has_token: claim.has_token,
+            ..self.handle.internal().caller(&claim.proof, claim.is_local)
+        }
+    }
+
+    pub(super) fn decide(&self, claim: &Claim) -> Result<(), Denial> {
+        decide(&self.caller(claim), claim.action, &self.handle.internal().cluster_access())
+    }
+
+    /// Returns the caller's name for the audit log, and gives the request the extension [`Rights`].
+    pub(crate) async fn authorize(
+        &self,
+        claim: &Claim,
+        extensions: &mut Extensions,
+    ) -> Result<String, Refusal> {
+        let node = self.handle.internal();
+        let mut examined = self.examine(claim).await;
+        let is_current = match &examined {
+            Err(Refusal::Access(Denial::NoCatalog)) => node.await_catalog().await,
+            // The group may just have become public.
+            Err(Refusal::Access(Denial::Private)) => node.refresh_catalog().await,
+            _ => false,
+        };
+        if is_current {
+            examined = self.examine(claim).await;
+        }
+        let (caller, name) = examined.map_err(|why| match why {
+            Refusal::Access(Denial::Private) if !is_current => Refusal::Access(Denial::NoCatalog),
+            Refusal::Access(why) if claim.is_browser && !why.is_uncertain() => {
+                Refusal::Challenge(why)
+            }
+            Refusal::Access(Denial::Anonymous) if claim.is_rebound => Refusal::ForeignHost,
+            why => why,
+        })?;
+        let cluster = node.cluster_access();
+        let closed = Cluster { mode: Mode::Closed, ..cluster };
+        extensions.insert(Rights {
+            entrust: decide(&caller, Action::Entrust, &cluster),
+            is_listed: decide(&caller, Action::Administer, &closed).is_ok(),
+        });
+        Ok(name)
+    }
+
+    /// Looks at the password and then at the users, each only if the request still needs it.
+    async fn examine(&self, claim: &Claim) -> Result<(Caller, String), Refusal> {
+        let (node, mut caller) = (self.handle.internal(), self.caller(claim));
+        let action =
+            if claim.is_administrative() { claim.action } else { node.use_of(claim.group) };
+        let verdict = |caller: &Caller| decide(caller, action, &node.cluster_access());
+        let named =
+            |kind| format!("{kind} {}", self.users.name(&claim.identity).unwrap_or_default());
+        let mut name = match (claim.proof.nodes.first(), &claim.proof.client) {
+            (Some(node), _) => format!("node {node}"),
+            (_, Some(client)) if caller.role.is_some() => format!("operator {client}"),
+            (_, Some(client)) => format!("certificate {client}"),
+            _ if claim.has_token => "admin token".to_owned(),
+            _ => "anonymous".to_owned(),
+        };
+        if verdict(&caller).is_err()
+            && let Identity::Password(given) = &claim.identity
+            && let Some(operator) = self.users.operator(given).await?
+        {
+            (caller.role, name) = (Some(Role::of(&operator)), named("operator"));
+        }
+        let mut not_root = AuthError::Denied;
+        if verdict(&caller).is_err() && verdict(&Caller { login: Login::Root, ..caller }).is_ok() {
+            caller.login = match self.users.of_default_group(&claim.identity).await {
+                Standing::Off => Login::Disabled,
+                Standing::Unknown => Login::Unknown,
+                Standing::Busy => return Err(Refusal::Busy),
+                Standing::Root => {
+                    name = named("user");
+                    Login::Root
+                }
+                Standing::NotRoot(why) => {
+                    not_root = why;
+                    Login::Other
+                }
+            };
+        }
+        match verdict(&caller) {
+            Ok(()) => Ok((caller, name)),
+            Err(Denial::NotRoot) => Err(Refusal::NotRoot(not_root)),
+            Err(why) => Err(Refusal::Access(why)),
+        }
+    }
+}
+
+/// The user that the headers name, in the order in which etcd's interface reads them.
+fn identity(headers: &HeaderMap) -> Option<Identity> {
+    let keys = ["token", "grpc-metadata-token", "authorization", "grpc-metadata-authorization"];
+    let text = keys.iter().find_map(|key| headers.get(*key)?.to_str().ok())?;
+    let token = || Identity::Token(text.trim_start_matches("Bearer ").to_owned());
+    Some(basic(text).map_or_else(token, Identity::Password))
+}
+
+/// Source: RFC 7617.
+fn basic(authorization: &str) -> Option<Credentials> {
+    let bytes = BASE64_STANDARD.decode(authorization.strip_prefix("Basic ")?).ok()?;
+    let (user, password) = str::from_utf8(&bytes).ok()?.split_once(':')?;
+    Some(Credentials { user: user.to_owned(), password: password.to_owned() })
+}
