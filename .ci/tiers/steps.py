@@ -320,6 +320,7 @@ PARTS = {
             "chart", "the pods of the Helm chart form a cluster", f"{AS_BUILT} conformance/kubernetes/chart", 15, BUILT
         ),
         Step("resize", "the chart scales, and loses volumes", f"{AS_BUILT} conformance/kubernetes/resize", 15, BUILT),
+        Step("events", "Kubernetes uses a tenant for events", f"{AS_BUILT} conformance/kubernetes/events", 15, BUILT),
         Step(
             "hosting",
             "two Kubernetes API servers and Patroni run beside 1,000 idle tenants",

@@ -20,6 +20,7 @@
 //! - [`opening`]: whether a program creates a group, joins it, or must not open it.
 //! - [`history`]: whether two members hold the same history, and whom a member trusts.
 //! - [`corruption`]: who is outvoted when the states of members differ.
+//! - [`crash`]: what a member must apply after a crash, before it serves stale reads.
 //! - [`quiet`]: when an idle group stops its timers, and when it wakes.
 //! - [`dispatch`]: which group a frame belongs to.
 //! - [`watch`], [`lease`]: what a watch sends next, and when a lease ends.
@@ -41,6 +42,7 @@ pub mod census;
 pub mod clock;
 pub mod cluster;
 pub mod corruption;
+pub mod crash;
 pub mod database;
 pub mod dispatch;
 pub mod fence;

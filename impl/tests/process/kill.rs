@@ -4,7 +4,7 @@
 //! the choices of an earlier run.
 
 use crate::{
-    cluster::{Cluster, from_env},
+    cluster::{Cluster, from_env, roadstead, until},
     writers::{Figures, Load},
 };
 use rand::{
@@ -47,6 +47,47 @@ fn no_acknowledged_write_is_lost_by_kill_9_in_pbft_groups() {
 #[ignore = "step slow-tests"]
 fn no_acknowledged_write_is_lost_by_kill_9_over_the_legacy_header() {
     kill_at_random_moments(&Setting { groups: &[0], header: "legacy", pbft: false });
+}
+
+#[test]
+fn stale_reads_need_a_quorum_only_after_a_crash() {
+    let mut cluster = Cluster::start(&[1], "");
+    let read = |cluster: &Cluster| {
+        let line = "kv get key --group 1 --consistency stale --value-only --timeout 1 --endpoints";
+        let output = roadstead(&Vec::from_iter(line.split(' ').chain([cluster.endpoint(1)])));
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap().trim().to_owned())
+    };
+    let restart_cleanly = |cluster: &mut Cluster| {
+        let node = cluster.node(1);
+        node.terminate();
+        node.start();
+        node.wait_until_up();
+    };
+    cluster.does("kv put key old --group 1");
+    cluster.wait_until_level();
+    cluster.node(1).kill();
+    // As far as node 1 can tell, it may have forwarded and acknowledged this write.
+    until("a write", || cluster.command("kv put key new --group 1").0.then_some(()));
+    [2, 3].into_iter().for_each(|node| cluster.node(node).kill());
+
+    cluster.node(1).start();
+    cluster.node(1).wait_until_up();
+    assert_eq!(read(&cluster), None);
+    restart_cleanly(&mut cluster);
+    assert_eq!(read(&cluster), None, "a clean stop does not make up for the crash");
+
+    cluster.node(2).start();
+    assert_eq!(until("a read", || read(&cluster)), "new");
+    cluster.wait_for_leaders();
+    until("node 1 has caught up", || {
+        let [own, other] = [0, 1].map(|it| cluster.nodes[it].group(1));
+        (own?["applied"] == other?["commit"]).then_some(())
+    });
+    assert_eq!(until("a read", || read(&cluster)), "new");
+    cluster.node(2).kill();
+    assert_eq!(read(&cluster).unwrap(), "new");
+    restart_cleanly(&mut cluster);
+    assert_eq!(read(&cluster).unwrap(), "new");
 }
 
 /// What the nodes are started with.

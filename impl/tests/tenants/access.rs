@@ -57,6 +57,42 @@ fn certificate_server_name_and_authority_must_agree() {
 }
 
 #[test]
+fn the_host_name_chooses_among_the_tenants_of_one_certificate() {
+    let fixture = Fixture::start(1);
+    for name in ["kube", "logs", "else"] {
+        fixture.create(name, "");
+    }
+    fixture.refuses("tenant cert issue kube --also typo --out both", "no such tenant");
+    fixture.does("tenant cert issue kube --also logs --out both");
+    let env = std::fs::read_to_string(fixture.path("both/env")).unwrap();
+    assert!(env.contains(&format!("https://kube.{DOMAIN}:")), "{env}");
+    fixture.refuses("tenant cert issue kube --out both", "different set of tenants");
+    fixture.does("tenant cert rotate logs both");
+
+    let both = fixture.client("both");
+    let read = |client: &Client| client.http(1, "POST", "/v3/kv/range", RANGE).1;
+    for name in ["kube", "logs"] {
+        let put = format!(r#"{{"key": "aw==", "value": "{name}"}}"#);
+        assert_eq!(both.named(name).http(1, "POST", "/v3/kv/put", &put).0, 200);
+    }
+    for name in ["kube", "logs"] {
+        assert!(read(&fixture.client(name)).contains(&format!(r#""value":"{name}""#)));
+    }
+    let crossed = Client { authority: Some(format!("logs.{DOMAIN}")), ..both.named("kube") };
+    for client in [both.named("else"), crossed] {
+        assert!(read(&client).contains("do not name the same tenant"));
+    }
+    assert!(read(&both).contains("several tenants"));
+
+    fixture.does("tenant cert revoke kube both/previous.pem");
+    fixture.refuses("tenant cert rotate kube both", "revoke logs both/previous.pem");
+    fixture.does("tenant cert revoke logs both/client.pem");
+    assert!(read(&both.named("logs")).contains("does not accept"));
+    assert!(read(&both.named("kube")).contains("kvs"));
+    fixture.refuses("tenant cert rotate kube both", "was revoked");
+}
+
+#[test]
 fn the_host_name_of_a_node_selects_no_tenant() {
     let mut fixture = Fixture::start(1);
     let acme = fixture.create("acme", "");

@@ -221,6 +221,7 @@ fn a_tenant_moves_to_etcd_and_back() {
     fixture.create("twin", "");
     let clients = ["acme", "twin"].map(|name| {
         fixture.does(&format!("tenant restore {name} in.db --yes"));
+        fixture.does(&format!("tenant set {name} --public"));
         fixture.anonymous().named(name)
     });
     assert_eq!(read(&acme).unwrap(), "bmV3");

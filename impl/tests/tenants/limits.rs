@@ -121,7 +121,7 @@ async fn connections_and_watches_count_until_they_close() {
 #[tokio::test]
 async fn a_server_name_uses_the_allowance_only_with_a_valid_token() {
     let fixture = Fixture::start(1);
-    let (root, guest) = (fixture.create("acme", ""), fixture.anonymous().named("acme"));
+    let (root, guest) = (fixture.create("acme", "--public"), fixture.anonymous().named("acme"));
     let login = r#"{"name":"ann","password":"secret"}"#;
     for (path, body) in [
         ("user/add", r#"{"name":"root","options":{"no_password":true}}"#),

@@ -4,6 +4,7 @@ mod access;
 mod api;
 mod backup;
 mod commands;
+mod knowledge;
 mod lifecycle;
 mod limits;
 mod monitoring;

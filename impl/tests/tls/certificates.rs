@@ -197,7 +197,7 @@ async fn a_tenants_certificate_needs_no_chain_and_gives_no_other_right() {
         ),
         ("foreign", foreign(|_| {}), Ok(403)),
         ("also a node's", naming(&[node_name, uri(ACME)]), Ok(403)),
-        ("two tenants", naming(&[uri(ACME), uri("roadstead://tenant/b")]), Err(CertificateUnknown)),
+        ("two tenants", naming(&[uri(ACME), uri("roadstead://tenant/b")]), Ok(403)),
         ("a typo", naming(&[uri("Roadstead://tenants/acme")]), Err(CertificateUnknown)),
         ("no label", naming(&[uri("roadstead://tenant/a.b")]), Err(CertificateUnknown)),
         ("by a tenant", Form::Usual.make(&issuer, |_| {}).with(&issuer), Err(CertificateUnknown)),

@@ -46,12 +46,20 @@ pub fn register(catalog: &mut Catalog) {
         .breadth(recovery, system::<Follows>(RECOVERY), limits);
 
     let mut any_id = system::<Production>(RESTORE);
-    any_id.admit = |it, caller, auth| it.admit(&Caller::new(it.id, caller.certificate), auth);
+    any_id.admit = |it, caller, auth| {
+        let mut caller = *caller;
+        caller.tenant = it.id;
+        it.admit(&caller, auth)
+    };
     model
         .mutant("B-P11.id", "the group id alone identifies a tenant", SOURCE, &["I-P11"])
         .breadth(restore, any_id, limits);
     let mut any_certificate = system::<Production>(RECOVERY);
-    any_certificate.admit = |it, caller, _| it.admit(&Caller::new(caller.tenant, None), true);
+    any_certificate.admit = |it, caller, auth| {
+        let mut public = it.clone();
+        public.is_public = true;
+        public.admit(&Caller::new(caller.tenant, None), auth)
+    };
     model
         .mutant("B-P11.name", "any certificate with the name is accepted", SOURCE, &["I-P11"])
         .breadth(recovery, any_certificate, limits);

@@ -1,6 +1,7 @@
 //! Who may use a tenant, and within which limits.
 
 use super::{Fingerprint, TenantId, TenantName};
+use crate::version::Release;
 use alloc::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +52,7 @@ pub struct Policy {
     pub limits: Limits,
     /// The client certificates that it accepts.
     pub certificates: BTreeSet<Fingerprint>,
-    /// It accepts clients without a certificate even while its authentication is disabled.
+    /// It accepts clients without a certificate.
     pub is_public: bool,
 }
 
@@ -61,14 +62,41 @@ pub struct Policy {
 pub struct Caller {
     /// The tenant that the connection has selected.
     pub tenant: TenantId,
+    /// What the client has presented.
+    pub credential: Credential,
+}
+
+/// What a client has presented. The order of the variants is part of the stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Credential {
+    /// No certificate, as release 0.4 writes it. That release let a password stand in for the
+    /// certificate of a private tenant, and every member must apply such an entry alike.
+    NoneIn04,
     /// The certificate whose key the client holds.
-    pub certificate: Option<Fingerprint>,
+    Certificate(Fingerprint),
+    /// No certificate.
+    None,
 }
 
 impl Caller {
     /// A client of `tenant`.
     pub const fn new(tenant: TenantId, certificate: Option<Fingerprint>) -> Self {
-        Self { tenant, certificate }
+        let credential = match certificate {
+            Some(certificate) => Credential::Certificate(certificate),
+            None => Credential::None,
+        };
+        Self { tenant, credential }
+    }
+
+    /// The same client, as all members can read it at this cluster version.
+    #[must_use]
+    pub fn at(self, version: Release) -> Self {
+        match self.credential {
+            Credential::None if version < Release::CURRENT => {
+                Self { credential: Credential::NoneIn04, ..self }
+            }
+            _ => self,
+        }
     }
 }
 
@@ -91,6 +119,10 @@ pub enum Denial {
     Mismatch,
     #[error("the tenant name in the client certificate or server name is not a DNS label")]
     InvalidName,
+    #[error(
+        "the client certificate is for several tenants; connect to the host name of one of them"
+    )]
+    Ambiguous,
 }
 
 impl Policy {
@@ -101,15 +133,16 @@ impl Policy {
         Self { name, id, version: 1, state, limits, certificates, is_public: false }
     }
 
-    /// Whether a request may reach the tenant's data. If `is_auth_enabled`, the tenant's users are
-    /// checked next, so no certificate is needed.
+    /// Whether a request may reach the tenant's data. The tenant's users are checked next.
+    /// `is_auth_enabled` matters only for [`Credential::NoneIn04`].
     ///
     /// # Errors
     /// If the caller is a stranger, or the tenant does not serve.
     pub fn admit(&self, caller: &Caller, is_auth_enabled: bool) -> Result<(), Denial> {
-        let is_accepted = match &caller.certificate {
-            Some(certificate) => self.certificates.contains(certificate),
-            None => self.is_public || is_auth_enabled,
+        let is_accepted = match &caller.credential {
+            Credential::Certificate(certificate) => self.certificates.contains(certificate),
+            Credential::None => self.is_public,
+            Credential::NoneIn04 => self.is_public || is_auth_enabled,
         };
         match self.state {
             _ if caller.tenant != self.id || !is_accepted => Err(Denial::Unknown),

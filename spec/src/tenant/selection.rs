@@ -65,8 +65,8 @@ pub enum Certified<'a> {
     Nobody,
     /// That of a node, an operator or a user of the default group.
     Cluster,
-    /// One that names this tenant.
-    Tenant(&'a TenantName),
+    /// One that names these tenants.
+    Tenants(&'a [TenantName]),
 }
 
 /// The tenant that a client certificate and the hosts of a request name, if they name one.
@@ -74,23 +74,29 @@ pub enum Certified<'a> {
 /// names a tenant, so a mistyped name cannot reach the default group.
 ///
 /// # Errors
-/// If a name is invalid, or two sources disagree.
+/// If a name is invalid, two sources disagree, or no host chooses among a certificate's tenants.
 pub fn select<'a>(
     certified: Certified<'_>,
     subdomains: impl IntoIterator<Item = &'a str>,
 ) -> Result<Option<TenantName>, Denial> {
-    let mut selected = match certified {
-        Certified::Tenant(name) => Some(name.clone()),
-        Certified::Nobody | Certified::Cluster => None,
-    };
+    let mut selected: Option<TenantName> = None;
     for name in subdomains {
-        match &selected {
-            Some(known) if known.as_str().eq_ignore_ascii_case(name) => {}
-            None if certified == Certified::Nobody => {
-                selected = Some(name.to_ascii_lowercase().parse().or(Err(Denial::InvalidName))?);
+        let is_named = |it: &TenantName| it.as_str().eq_ignore_ascii_case(name);
+        selected = Some(match (selected, certified) {
+            (Some(known), _) if is_named(&known) => known,
+            (None, Certified::Nobody) => {
+                name.to_ascii_lowercase().parse().or(Err(Denial::InvalidName))?
             }
-            Some(_) | None => return Err(Denial::Mismatch),
-        }
+            (None, Certified::Tenants(names)) => {
+                names.iter().find(|it| is_named(it)).ok_or(Denial::Mismatch)?.clone()
+            }
+            (Some(_), _) | (None, Certified::Cluster) => return Err(Denial::Mismatch),
+        });
     }
-    Ok(selected)
+    match (selected, certified) {
+        (None, Certified::Tenants([only])) => Ok(Some(only.clone())),
+        // A default would take the keys of a client whose host name is mistyped.
+        (None, Certified::Tenants(_)) => Err(Denial::Ambiguous),
+        (selected, _) => Ok(selected),
+    }
 }

@@ -35,7 +35,7 @@ pub struct TenantInfo {
     pub members: Vec<NodeId>,
     /// The tenant's resource limits.
     pub limits: Limits,
-    /// Whether it accepts anonymous clients while its authentication is disabled.
+    /// Whether it accepts clients without a certificate.
     pub is_public: bool,
     /// The client certificates that it accepts.
     pub certificates: Vec<Certificate>,

@@ -11,7 +11,8 @@
 mod tenant;
 
 pub(super) use self::tenant::{
-    denied, is_denial, no_catalog, not_for_tenants, of_tenant, redact, reserved,
+    cannot_know, denial, denied, is_denial, no_catalog, not_for_tenants, of_tenant, of_verdict,
+    redact, reserved,
 };
 
 use roadstead_base::{

@@ -236,6 +236,9 @@ impl Shared {
             }
             _ => None,
         };
+        if stale.is_some() {
+            self.confirm_caller(asked).await?;
+        }
         let why = match self.submit(asked, group, operation).await {
             Ok(answered) => return Ok(answered),
             Err(why) => why,

@@ -24,6 +24,7 @@ pub fn replace_store(options: &NodeOptions, store: u128) -> Result<(), StartErro
 /// A node in memory has neither the lock nor the threads.
 pub(crate) struct DataDir {
     pub(crate) store_id: u128,
+    pub(crate) boot: u64,
     pub(crate) lock: Option<FolderLock>,
     pub(crate) space: Option<SpaceWatch>,
     pub(crate) reclaimer: Option<Reclaimer>,

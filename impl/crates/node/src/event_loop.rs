@@ -7,6 +7,7 @@ use super::{
     callers::Callers,
     calls::Calls,
     census::Census,
+    clean_stop::CleanStop,
     conditions::{NotApplying, Published},
     data_dir::DataDir,
     fence::Told,
@@ -327,11 +328,13 @@ impl EventLoop {
         }
         let ended = self.workers.fatal.take().map_or(Ok(()), |reason| Err(Fatal::new(reason)));
         let Workers { durability, applying, .. } = self.workers;
-        let DataDir { reclaimer, lock, .. } = self.data_dir;
+        let DataDir { store_id: store, boot, reclaimer, lock, .. } = self.data_dir;
         if ended.is_ok() {
             applying.stop();
             durability.stop();
             reclaimer.into_iter().for_each(Reclaimer::stop);
+            let behind = self.shard.behind_their_clients().into_iter().collect();
+            CleanStop { store, boot, behind }.write(&self.options.data, &*self.readers.state);
         }
         group_log::flush();
         for reply in self.ending.into_iter().flat_map(|ending| ending.replies) {

@@ -22,6 +22,7 @@ mod callers;
 mod calls;
 mod census;
 mod changes;
+mod clean_stop;
 mod cluster;
 mod conditions;
 mod control;

@@ -93,6 +93,7 @@ pub async fn open_probed(
         store.storage.set_probe(probe.clone());
     }
     let watermarks = store.storage.watermarks().clone();
+    let crashed = crate::clean_stop::crashed_replicas(&options.data, &store);
     let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
         StartError::System { what: "list set-aside/ in the data directory", source }
     })?;
@@ -186,6 +187,7 @@ pub async fn open_probed(
         port.serve_tenants(tenants);
     }
     let mut shard = Shard::new(shard_options(&options, store.boot), seed);
+    shard.set_crashed(crashed);
     shard.set_priority(None, options.priorities.node);
     for (group, priority) in options.priorities.groups.clone() {
         shard.set_priority(Some(group), priority);
@@ -197,7 +199,7 @@ pub async fn open_probed(
     }
     store.registry.superseded().for_each(|(group, old)| shard.supersede(group, old));
     store.registry.stores().for_each(|(node, store)| shard.set_store(node, store));
-    let (store_id, short_since) = (store.identity.store, None);
+    let (store_id, boot, short_since) = (store.identity.store, store.boot, None);
     let Store { registry, state, reader, lock, .. } = store;
     let mut node = EventLoop {
         started: Instant::now(),
@@ -207,7 +209,16 @@ pub async fn open_probed(
         readers: Readers { background, digests, internal: internal_sender, state, reader },
         port,
         options,
-        data_dir: DataDir { store_id, lock, space, reclaimer, flushes, set_aside, short_since },
+        data_dir: DataDir {
+            store_id,
+            boot,
+            lock,
+            space,
+            reclaimer,
+            flushes,
+            set_aside,
+            short_since,
+        },
         conditions: handle.conditions.clone(),
         calls: handle.calls.clone(),
         tokens: handle.internal().tokens(),

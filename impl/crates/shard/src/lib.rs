@@ -27,6 +27,7 @@ mod comparisons;
 mod completions;
 mod condition;
 mod context;
+mod crashed;
 mod disk;
 mod forwards;
 mod frames;

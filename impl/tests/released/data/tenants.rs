@@ -69,6 +69,11 @@ impl Fixture {
     }
 
     fn serves_its_tenants(&mut self) {
+        // The upgrade step for private tenants whose clients have only passwords.
+        self.rejects("active", "does not accept");
+        for tenant in ["active", "pbft", "restored", "suspended"] {
+            self.succeeds(&format!("tenant set {tenant} --public --timeout 30"));
+        }
         self.rejects("suspended", "suspended");
         self.succeeds("tenant resume suspended --timeout 30");
         for tenant in ["active", "pbft", "restored", "suspended", "full"] {

@@ -48,6 +48,13 @@ impl Site {
         (self.showing(signed).await, created.tenant.unwrap().group)
     }
 
+    async fn make_public(&self, name: &str) {
+        let mut settings = TenantSettings::default();
+        settings.is_public = Some(true);
+        let request = TenantRequest::new(name.parse().unwrap(), TenantChange::Set(settings));
+        self.node.handle().change_tenant("test", request).await.unwrap();
+    }
+
     async fn named(&self, tenant: &str) -> Caller {
         let mut caller = self.caller(None).await;
         caller.host = format!("{tenant}.db.test:7400");
@@ -136,10 +143,11 @@ async fn the_table_holds_for_a_tenants_host_name() {
     let ((root, _), open, secrets) =
         (site.tenant("acme").await, open_to_tenants(), with_groups(secrets));
     let (named, unknown) = (site.named("acme").await, site.named("typo").await);
+    turn_users_on(&root).await;
     for stranger in [&named, &unknown] {
         walk((stranger, &root), &secrets, |_, _| Some(false)).await;
     }
-    turn_users_on(&root).await;
+    site.make_public("acme").await;
     walk((&named, &root), &secrets, |rule, asked| {
         Some(open.contains(asked) && ["probe", "discovery", "client"].contains(&rule))
     })
@@ -147,11 +155,7 @@ async fn the_table_holds_for_a_tenants_host_name() {
     let login =
         named.etcd("auth/authenticate", json!({"name": "root", "password": PASSWORD})).await;
     let named = named.with("authorization", login["token"].as_str().unwrap());
-    // The last method disables authentication, which locks this client out.
-    walk((&named, &root), &secrets, |_, asked| {
-        (!asked.ends_with("/disable")).then(|| open.contains(asked))
-    })
-    .await;
+    walk((&named, &root), &secrets, |_, asked| Some(open.contains(asked))).await;
 }
 
 /// A tenant can leave out its certificate, and can then make itself root of an open default group.
@@ -304,7 +308,8 @@ async fn the_status_needs_the_clusters_credentials_once_there_are_tenants() {
 #[tokio::test]
 async fn a_connection_stays_with_its_tenant() {
     let site = Site::start(Some(Demands::STRICT), |_| {}).await.with_operators().await;
-    turn_users_on(&site.tenant("acme").await.0).await;
+    site.tenant("acme").await;
+    site.make_public("acme").await;
     let mut caller = site.named("acme").await;
     assert_eq!(caller.ask("GET /version").await.status, 200);
     for host in ["other.db.test", "localhost"] {

@@ -83,6 +83,20 @@ impl Intent {
         self.tenant(name).filter(|(id, _)| self.groups()[id].state != GroupState::Creating)
     }
 
+    /// Whether this catalog is in a position to reject the clients of a name. It is not while the
+    /// tenant is being created, or may be on its way from a backup.
+    pub fn knows_tenant(&self, name: &str) -> bool {
+        if let Some((_, tenant)) = self.tenant(name) {
+            return tenant.effective > 0;
+        }
+        // A cluster that has never created a tenant looks like one that waits for its restore. That
+        // brings the times of creation after it has added all groups.
+        let has_created = self.tenants().any(|(_, it)| it.created_at.is_some())
+            || self.groups().values().any(|it| it.purged_tenant.is_some());
+        let has_unnamed = self.tenants.unconfirmed.iter().any(|id| self.tenant_in(*id).is_none());
+        has_created && !has_unnamed && !self.settings().may_lack_tenants
+    }
+
     /// The groups for which [`confirm_policy`](super::confirm_policy) is due.
     pub fn unconfirmed_tenants(&self) -> &BTreeSet<GroupId> {
         &self.tenants.unconfirmed

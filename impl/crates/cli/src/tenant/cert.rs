@@ -12,14 +12,18 @@ use roadstead_spec::{
     cluster::TenantSettings,
     tenant::{Fingerprint, TenantName},
 };
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 const ISSUE_HELP: &str = "\
 The user's roles apply only once the tenant has run `etcdctl auth enable`. Until then, every \
 certificate has full access to the tenant.
 
-Example:
-  roadstead tenant cert issue acme --common-name ada --out ada/";
+Examples:
+  roadstead tenant cert issue acme --common-name ada --out ada/
+  roadstead tenant cert issue kube --also kube-events --out kube/";
 
 const ADD_HELP: &str = "\
 The certificate needs the subject alternative name URI:roadstead://tenant/NAME. Its common name is \
@@ -56,6 +60,9 @@ pub(crate) struct Issue {
     /// User in the tenant that the certificate authenticates as
     #[arg(long, value_name = "USER", default_value = ROOT, value_parser = common_name)]
     common_name: String,
+    /// Make it valid for this tenant too; may be repeated. Clients then choose by host name
+    #[arg(long, value_name = "TENANT")]
+    also: Vec<TenantName>,
     #[command(flatten)]
     validity: Validity,
     #[command(flatten)]
@@ -124,8 +131,17 @@ async fn issue(args: &Issue, output: Output) -> Result<(), Failure> {
         return Err(Failure::Usage("certificates need TLS; connect with --cacert".to_owned()));
     }
     let dir = &Directory::open(&args.out)?;
-    let env = Env::prepare(tenants, name, dir, &args.env).await?;
-    let credentials = Credentials { tenants, name, dir, days: args.validity.days };
+    let others = BTreeSet::from_iter(args.also.iter().filter(|it| *it != name).cloned());
+    let others = &Vec::from_iter(others);
+    for other in others {
+        tenants.get(other).await?;
+    }
+    let by_host_name = match others[..] {
+        [] => None,
+        _ => Some(args.env.by_host_name(tenants, name).await?),
+    };
+    let env = Env::prepare(tenants, name, dir, by_host_name.as_ref().unwrap_or(&args.env)).await?;
+    let credentials = Credentials { tenants, name, others, dir, days: args.validity.days };
     let response =
         credentials.ensure(&args.common_name, Method::PATCH, TenantSettings::default()).await?;
     report(&response, format!("{}\n{}", published(&credentials)?, env.write(output)?), output)
@@ -145,7 +161,8 @@ async fn add(Add { name, file, writer }: &Add, output: Output) -> Result<(), Fai
 
 async fn rotate(args: &Rotate, output: Output) -> Result<(), Failure> {
     let (tenants, dir) = (&Tenants::new(&args.writer)?, &Directory::open(&args.dir)?);
-    let credentials = Credentials { tenants, name: &args.name, dir, days: args.validity.days };
+    let (name, others) = (&args.name, &pem::other_tenants(&dir.file(CERT), &args.name)?);
+    let credentials = Credentials { tenants, name, others, dir, days: args.validity.days };
     let response = credentials.rotate().await?;
     let (new, next) = (published(&credentials)?, credentials.revoke_previous_command());
     report(
@@ -165,6 +182,14 @@ async fn revoke(args: &Revoke, output: Output) -> Result<(), Failure> {
             "this certificate was not registered, or is already revoked; `roadstead tenant show \
              {name}` lists the valid ones"
         ));
+    }
+    if args.certificate.is_file() {
+        for other in pem::other_tenants(&args.certificate, name)? {
+            output.warn(&format!(
+                "the certificate is also for tenant {other}; to revoke it there, run `roadstead \
+                 tenant cert revoke {other} {fingerprint}`"
+            ));
+        }
     }
     report(&response, format!("tenant {name} now rejects certificate {fingerprint}"), output)
 }

@@ -103,7 +103,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let dir = &Directory::open(out)?;
     let env = Env::prepare(tenants, name, dir, &args.env).await?;
     let response = if has_tls {
-        let credentials = Credentials { tenants, name, dir, days: args.validity.days };
+        let credentials = Credentials { tenants, name, others: &[], dir, days: args.validity.days };
         credentials.ensure(ROOT, Method::PUT, request).await?
     } else {
         tenants.send(Method::PUT, name, &request).await?

@@ -34,6 +34,8 @@ pub(super) const ROOT: &str = "root";
 pub(super) struct Credentials<'a> {
     pub(super) tenants: &'a Tenants,
     pub(super) name: &'a TenantName,
+    /// Further tenants that the certificate is for, sorted.
+    pub(super) others: &'a [TenantName],
     pub(super) dir: &'a Directory,
     /// How long a new certificate is valid.
     pub(super) days: i32,
@@ -58,6 +60,9 @@ impl Credentials<'_> {
         }
         let published = self.describe_for(CERT, user)?;
         self.check_accepted(self.tenants.find(self.name).await?.as_ref(), &published)?;
+        for other in self.others {
+            self.check_accepted(self.tenants.find(other).await?.as_ref(), &published)?;
+        }
         self.check_key()?;
         let response = self.tenants.send(method, self.name, &settings).await?;
         self.check_accepted(response.tenant.as_ref(), &published)?;
@@ -75,17 +80,21 @@ impl Credentials<'_> {
             return self.ensure(user, Method::PATCH, TenantSettings::default()).await;
         }
         if !self.dir.has(PENDING) {
-            let tenant = self.tenants.get(self.name).await?;
-            // Whoever holds a revoked certificate may still be able to read this directory.
-            if !pem::has_expired(&published) {
-                self.check_accepted(Some(&tenant), &published)?;
-            }
             let previous = self.dir.has(PREVIOUS_CERT).then(|| self.describe(PREVIOUS_CERT));
-            if previous.transpose()?.is_some_and(|it| it != published && accepts(&tenant, &it)) {
-                return Err(Failure::refused(format!(
-                    "the certificate from before the last rotation is still valid; first run `{}`",
-                    self.revoke_previous_command()
-                )));
+            let previous = previous.transpose()?.filter(|it| *it != published);
+            for name in self.names() {
+                let tenant = self.tenants.get(name).await?;
+                // Whoever holds a revoked certificate may still be able to read this directory.
+                if !pem::has_expired(&published) {
+                    self.check_accepted(Some(&tenant), &published)?;
+                }
+                if previous.as_ref().is_some_and(|it| accepts(&tenant, it)) {
+                    return Err(Failure::refused(format!(
+                        "the certificate from before the last rotation is still valid; first run \
+                         `{}`",
+                        self.revoke_previous_command()
+                    )));
+                }
             }
             self.dir.write(PREVIOUS_KEY, &self.dir.read(KEY)?, SECRET)?;
             self.dir.write(PREVIOUS_CERT, &self.dir.read(CERT)?, READABLE)?;
@@ -96,7 +105,12 @@ impl Credentials<'_> {
     /// The command that completes a rotation.
     pub(super) fn revoke_previous_command(&self) -> String {
         let file = crate::shell::quoted(&self.dir.file(PREVIOUS_CERT));
-        format!("roadstead tenant cert revoke {} {file}", self.name)
+        let revoke = |name| format!("roadstead tenant cert revoke {name} {file}");
+        Vec::from_iter(self.names().map(revoke)).join(" && ")
+    }
+
+    fn names(&self) -> impl Iterator<Item = &TenantName> {
+        [self.name].into_iter().chain(self.others)
     }
 
     async fn register(
@@ -107,7 +121,8 @@ impl Credentials<'_> {
     ) -> Result<TenantResponse, Failure> {
         let is_new = !self.dir.has(PENDING) || pem::has_expired(&self.describe(PENDING)?);
         if is_new {
-            let issued = authority::tenant(self.name, user, self.days).map_err(Failure::refused)?;
+            let names = Vec::from_iter(self.names().cloned());
+            let issued = authority::tenants(&names, user, self.days).map_err(Failure::refused)?;
             self.dir.write(PENDING, (issued.cert + &issued.key).as_bytes(), SECRET)?;
         }
         settings.certificates.push(self.describe_for(PENDING, user)?);
@@ -116,6 +131,9 @@ impl Credentials<'_> {
             self.dir.remove(PENDING)?;
         }
         let response = response?;
+        for other in self.others {
+            self.tenants.send(Method::PATCH, other, &settings).await?;
+        }
         self.dir.write(KEY, &self.pending_key()?, SECRET)?;
         self.dir.write(CERT, pem::certificates(&self.dir.file(PENDING))?.as_bytes(), READABLE)?;
         self.dir.remove(PENDING)?;
@@ -136,6 +154,9 @@ impl Credentials<'_> {
 
     fn describe_for(&self, file: &str, user: &str) -> Result<Certificate, Failure> {
         let certificate = self.describe(file)?;
+        if pem::other_tenants(&self.dir.file(file), self.name)? != self.others {
+            return Err(self.in_use("a certificate for a different set of tenants"));
+        }
         match certificate.user.as_deref() {
             Some(other) if other != user => {
                 Err(self.in_use(&format!("a certificate of user {other:?}")))

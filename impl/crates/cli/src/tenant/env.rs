@@ -27,6 +27,25 @@ pub(super) struct Options {
     client_endpoints: Vec<List<String>>,
 }
 
+impl Options {
+    /// The same endpoints under the tenant's host name, which a certificate for several tenants needs.
+    pub(super) async fn by_host_name(
+        &self,
+        tenants: &Tenants,
+        name: &TenantName,
+    ) -> Result<Self, Failure> {
+        let domain = tenants.read::<TenantList>("?usage=false").await?.domain.ok_or_else(|| {
+            Failure::refused(
+                "clients choose among the tenants of a certificate by host name, but the cluster \
+                 has no tenant domain; set one first (docs/operate/tenant-access.md)",
+            )
+        })?;
+        let named = |it: HostPort| format!("{name}.{domain}:{}", it.port);
+        let endpoints = addresses(tenants, self).await?.into_iter().map(named).collect();
+        Ok(Self { client_endpoints: vec![List(endpoints)] })
+    }
+}
+
 /// The files' contents. They are prepared first, so that bad input changes nothing in the cluster.
 pub(super) struct Env<'a> {
     dir: &'a Directory,

@@ -41,21 +41,29 @@ pub(super) fn blocks(file: &Path, label: &str) -> Result<String, Failure> {
 
 /// What the catalog records about the first certificate in a file, which must name `tenant`.
 pub(super) fn describe(file: &Path, tenant: &TenantName) -> Result<Certificate, Failure> {
-    let parsed = TenantCertificate::from_pem(certificates(file)?.as_bytes());
-    let parsed = parsed.map_err(|error| invalid(file, error))?;
-    if parsed.tenant != *tenant {
-        return Err(invalid(
-            file,
-            format!("the certificate is for tenant {}, not {tenant}", parsed.tenant),
-        ));
-    }
+    let parsed = parse(file, tenant)?;
     let mut certificate = Certificate::new(parsed.fingerprint);
     certificate.user = Some(parsed.user);
     certificate.expires_at = Some(parsed.not_after.as_secs());
     Ok(certificate)
 }
 
-/// The same for a certificate that is to be registered.
+/// The tenants that it names beside `tenant`, sorted.
+pub(super) fn other_tenants(file: &Path, tenant: &TenantName) -> Result<Vec<TenantName>, Failure> {
+    Ok(parse(file, tenant)?.tenants.into_iter().filter(|it| it != tenant).collect())
+}
+
+fn parse(file: &Path, tenant: &TenantName) -> Result<TenantCertificate, Failure> {
+    let parsed = TenantCertificate::from_pem(certificates(file)?.as_bytes());
+    let parsed = parsed.map_err(|error| invalid(file, error))?;
+    if !parsed.tenants.contains(tenant) {
+        let named = Vec::from_iter(parsed.tenants.iter().map(TenantName::as_str)).join(" and ");
+        return Err(invalid(file, format!("the certificate is for tenant {named}, not {tenant}")));
+    }
+    Ok(parsed)
+}
+
+/// Like [`describe`], for a certificate that is to be registered.
 pub(super) fn describe_unexpired(file: &Path, tenant: &TenantName) -> Result<Certificate, Failure> {
     let certificate = describe(file, tenant)?;
     if has_expired(&certificate) {

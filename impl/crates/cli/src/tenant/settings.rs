@@ -45,7 +45,7 @@ pub(super) struct Settings {
     /// Admit anyone who uses the tenant's host name, until the tenant enables authentication
     #[arg(long)]
     public: bool,
-    /// Require a certificate or a login: the opposite of --public
+    /// Require a certificate: the opposite of --public
     #[arg(long, conflicts_with = "public")]
     private: bool,
 }

@@ -91,7 +91,7 @@ fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
     let access = if tenant.is_public {
         "anyone, until the tenant enables authentication"
     } else {
-        "with a certificate or a login"
+        "with a certificate"
     };
     let facts = [
         ("id", Some(tenant.id.to_string())),

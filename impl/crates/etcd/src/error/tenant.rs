@@ -2,7 +2,10 @@
 
 use super::Cause;
 use roadstead_kv::tenant::Refusal;
-use roadstead_spec::{GroupId, tenant::Denial};
+use roadstead_spec::{
+    GroupId,
+    tenant::{Denial, Verdict},
+};
 use tonic::{Code, Status};
 
 /// What a tenant's group has refused.
@@ -24,9 +27,32 @@ pub(crate) fn denied(denial: Denial) -> Status {
     of_tenant(Refusal::Denied(denial))
 }
 
+pub(crate) fn of_verdict(verdict: Verdict) -> Result<(), Status> {
+    match verdict {
+        Verdict::Admit => Ok(()),
+        Verdict::Deny(denial) => Err(denied(denial)),
+        Verdict::Unavailable => Err(cannot_know()),
+    }
+}
+
+pub(crate) fn cannot_know() -> Status {
+    Status::unavailable(
+        "roadstead: this node cannot confirm the tenant or these credentials now; try again, use \
+         another endpoint, or ask your operator whether the tenant has been created",
+    )
+}
+
 /// Whether the client may not use its tenant at all.
 pub(crate) fn is_denial(status: &Status) -> bool {
-    matches!(Cause::of(status), Some(Cause::Tenant(Refusal::Denied(_))))
+    denial(status).is_some()
+}
+
+/// The reason for that.
+pub(crate) fn denial(status: &Status) -> Option<Denial> {
+    match Cause::of(status) {
+        Some(Cause::Tenant(Refusal::Denied(denial))) => Some(denial),
+        _ => None,
+    }
 }
 
 /// A node without a copy of the catalog cannot tell whether a tenant exists.

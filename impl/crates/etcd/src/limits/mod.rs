@@ -4,7 +4,7 @@
 //! client that retries at once, whose rejections would otherwise cost as much as its requests.
 //!
 //! Anyone can send a tenant's server name. A connection is therefore a *guest*, and uses nothing of
-//! the tenant's allowance, until it has shown credentials.
+//! the tenant's allowance, until it has shown the credentials that the tenant requires.
 
 mod bodies;
 mod cost;
@@ -64,7 +64,6 @@ impl Shared {
     ) -> Share {
         let allowance =
             self.handle.internal().allowance_of(policy, || Memory::new(&self.calls, &self.watches));
-        let is_known = certificate.map_or(policy.is_public, |it| policy.certificates.contains(&it));
         let passwords = self.passwords.of_guest(&allowance.guest_logins);
         let of_guest = Arc::new(Accounts { passwords, ..Accounts::clone(&share.accounts) });
         let accounts = Accounts {
@@ -77,7 +76,7 @@ impl Shared {
         let renewals = Accounts { calls: renewals.clone(), waiting: renewals, ..accounts.clone() };
         let limiter = Limiter {
             certificate,
-            is_guest: AtomicBool::new(!is_known),
+            is_guest: AtomicBool::new(certificate.is_none()),
             is_surplus: AtomicBool::new(false),
             slot: Mutex::default(),
             uncharged: Throttle::default(),

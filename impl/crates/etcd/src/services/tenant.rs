@@ -7,10 +7,12 @@ use crate::{
     error,
     limits::{Limiter, RENEWAL},
     memory::{self, Call},
+    shared::query,
 };
 use axum::http::{HeaderMap, Request, Response};
 use roadstead_base::flow::Account;
-use roadstead_kv::{self as kv, Asker, AuthRequest};
+use roadstead_kv::{self as kv, Asker, AuthRequest, NodeRequest, UsersVersion};
+use roadstead_node::router::Scope;
 use roadstead_rt::time::Instant;
 use tonic::{Status, body::Body};
 
@@ -30,7 +32,7 @@ pub(super) async fn enter(
     let _entering = entering.inspect_err(|status| limiter.note_failure(method, status))?;
     let check = async {
         let services = tenant.admit().await?;
-        if share.charged().is_none() && Box::pin(services.has_valid_token(headers, share)).await {
+        if share.charged().is_none() && Box::pin(services.may_use_allowance(headers, share)).await {
             share.prove();
         }
         Ok(services)
@@ -86,6 +88,19 @@ impl Services {
     }
 
     /// This precedes a guest's call, so that a new connection for each call evades no limit.
+    async fn may_use_allowance(&self, headers: &HeaderMap, share: &Share) -> bool {
+        self.has_valid_token(headers, share).await || self.needs_no_login().await
+    }
+
+    async fn needs_no_login(&self) -> bool {
+        let shared = &self.etcd().without_caller().0;
+        let Some(tenancy) = &shared.tenancy else { return false };
+        let asked = Asked { scope: Scope::Relay, ..Asked::by_this_node() };
+        let version = query(NodeRequest::UsersVersion.encode(), true);
+        let answered = shared.ask(&asked, tenancy.group, version).await;
+        answered.and_then(|it| it.decode::<UsersVersion>()).is_ok_and(|it| !it.enabled)
+    }
+
     async fn has_valid_token(&self, headers: &HeaderMap, share: &Share) -> bool {
         let shared = &self.etcd().0;
         let asked = Asked::of_headers(headers, Some(share.clone()), &shared.policy, Instant::now());

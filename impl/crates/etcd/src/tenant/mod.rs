@@ -4,34 +4,24 @@
 //! The services know no other. [`requests`] adds the caller to all that they send to it.
 //!
 //! The group decides who is admitted. The node's copy of the catalog only rejects clients early.
+//! [`admission`] keeps both from deciding by an old policy.
 
+mod admission;
 mod login;
 mod members;
 mod requests;
 
 pub(super) use self::members::Dialled;
 
-use crate::{
-    Etcd, Services, Share,
-    asked::{self, Asked},
-    error,
-    shared::Shared,
-};
+use crate::{Etcd, Services, Share, asked, error, shared::Shared};
 use roadstead_base::catalog::Catalog;
-use roadstead_kv::NodeRequest;
 use roadstead_net::tls::ClientName;
-use roadstead_rt::time::sleep;
 use roadstead_spec::{
     GroupId,
-    tenant::{Caller, Denial, Fingerprint, Policy, TenantId, TenantName, TenantState},
+    tenant::{Caller, Denial, Doubt, Fingerprint, Policy, TenantId, TenantName},
 };
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 use tonic::Status;
-
-/// How often an open stream checks its client against the local catalog.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// After this many checks it also asks the group, since that catalog may be stale.
-const CHECKS_PER_QUERY: usize = 5;
 
 /// The services of one connection to a tenant.
 #[derive(Clone, Debug)]
@@ -44,6 +34,7 @@ pub(super) struct Tenancy {
     pub(super) group: GroupId,
     /// `None` for work that all clients share, which must outlast each one's certificate.
     caller: Option<Caller>,
+    confirmation: Arc<admission::Confirmation>,
     pub(super) dialled: Option<Dialled>,
     /// The node's own API. Only [`members`] uses it, for the addresses of nodes.
     node: Etcd,
@@ -68,12 +59,14 @@ impl Services {
             return Err(error::no_catalog());
         }
         let find = || node.find_tenant(&name, certificate, dialled.clone());
-        let (etcd, policy) = match find().await {
-            Err(why) if error::is_denial(&why) => {
-                node.0.handle.internal().refresh_catalog().await;
-                find().await?
+        let (etcd, policy) = match find().filter(|(etcd, _)| etcd.0.check_catalog().is_ok()) {
+            Some(found) => found,
+            None => {
+                let is_current = node.0.handle.internal().refresh_catalog().await;
+                let Some(found) = find() else { return Err(node.no_tenant(&name, is_current)) };
+                found.0.0.settle(is_current, false).await?;
+                found
             }
-            found => found?,
         };
         let tenant = Some(Tenant(Self::new(&etcd)));
         Ok(Share {
@@ -89,42 +82,32 @@ impl Services {
 impl Tenant {
     /// The services for the next call, unless the catalog rejects the client.
     pub(super) async fn admit(&self) -> Result<Services, Status> {
-        let shared = &self.0.etcd().0;
-        if shared.check_catalog().is_err() {
-            // The tenant may just have been resumed.
-            Box::pin(shared.handle.internal().refresh_catalog()).await;
-            shared.check_catalog()?;
-        }
-        Ok(self.0.clone())
+        self.0.etcd().0.admit_caller().await.map(|()| self.0.clone())
     }
 }
 
 impl Etcd {
-    async fn find_tenant(
+    /// The tenant that has this name in the local catalog, whether or not it admits the client.
+    fn find_tenant(
         &self,
         name: &TenantName,
         certificate: Option<Fingerprint>,
         dialled: Option<Dialled>,
-    ) -> Result<(Self, Policy), Status> {
-        let found = self.0.handle.internal().with_catalog(|catalog| {
+    ) -> Option<(Self, Policy)> {
+        let (group, policy, version) = self.0.handle.internal().with_catalog(|catalog| {
             let (group, tenant) = catalog.intent.resolve_tenant(name.as_str())?;
-            Some((group, tenant.policy.clone()))
-        });
-        let (group, policy) = found.flatten().ok_or_else(|| error::denied(Denial::Unknown))?;
-        let (id, caller) = (policy.id, Some(Caller::new(policy.id, certificate)));
-        let etcd = Tenancy { id, group, caller, dialled, node: self.clone() }.into_etcd();
-        if certificate.is_none() && !policy.is_public {
-            // Only the group knows whether the client could log in. If it cannot, it must not learn
-            // that the tenant exists.
-            match etcd.0.check_group().await {
-                Err(why) if !error::is_denial(&why) && policy.state == TenantState::Deleted => {
-                    return Err(error::denied(Denial::Unknown));
-                }
-                checked => checked?,
-            }
-        }
-        etcd.0.check_catalog()?;
-        Ok((etcd, policy))
+            Some((group, tenant.policy.clone(), catalog.intent.version()))
+        })??;
+        let (id, caller) = (policy.id, Some(Caller::new(policy.id, certificate).at(version)));
+        let (node, confirmation) = (self.clone(), Arc::default());
+        Some((Tenancy { id, group, caller, confirmation, dialled, node }.into_etcd(), policy))
+    }
+
+    /// The error for a name that the local catalog lacks.
+    fn no_tenant(&self, name: &TenantName, is_current: bool) -> Status {
+        let (denial, is_known) = (Denial::Unknown, self.0.knows_tenant(name.as_str()));
+        let doubt = Doubt { denial, is_current, is_known, is_bound: false, group: None };
+        error::of_verdict(doubt.verdict()).err().unwrap_or_else(error::cannot_know)
     }
 
     /// The same store, on behalf of no client.
@@ -197,42 +180,5 @@ impl Tenancy {
 impl Shared {
     pub(super) const fn is_tenant(&self) -> bool {
         self.tenancy.is_some()
-    }
-
-    /// Waits until the client of a stream has lost its tenant. This ends idle streams. It does not
-    /// protect data, since the group checks the client before anything is sent.
-    pub(super) async fn denied(&self) -> Status {
-        if !self.is_tenant() {
-            return std::future::pending().await;
-        }
-        loop {
-            for _ in 0..CHECKS_PER_QUERY {
-                sleep(CHECK_INTERVAL).await;
-                if let Err(why) = self.check_catalog() {
-                    return why;
-                }
-            }
-            match Box::pin(self.check_group()).await {
-                Err(why) if error::is_denial(&why) => return why,
-                _ => {}
-            }
-        }
-    }
-
-    fn check_catalog(&self) -> Result<(), Status> {
-        let Some(tenancy @ Tenancy { caller: Some(caller), .. }) = &self.tenancy else {
-            return Ok(());
-        };
-        // The catalog does not know whether authentication is enabled, so the group decides that.
-        let admitted = tenancy.with_policy(|policy| policy.admit(caller, true));
-        admitted.unwrap_or(Err(Denial::Deleted)).map_err(error::denied)
-    }
-
-    /// A stale read, which does not wake a sleeping group.
-    async fn check_group(&self) -> Result<(), Status> {
-        let asked = &Asked { require_leader: false, ..Asked::by_this_node() };
-        self.node_query::<u64>(asked, self.default_group()?, &NodeRequest::Size, true)
-            .await
-            .map(drop)
     }
 }

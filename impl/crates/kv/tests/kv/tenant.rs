@@ -14,19 +14,21 @@ use roadstead_kv::{
 use roadstead_spec::{
     EntryId,
     tenant::{Caller, Denial, Policy, TenantId, TenantState},
+    version::Release,
 };
 use std::time::Duration;
 
 const ID: TenantId = TenantId::new(7);
+const CERTIFICATE: [u8; 32] = [1; 32];
 const DISARM: Request = Request::Alarm(AlarmRequest::Deactivate(Alarm::NoSpace(0)));
 
 fn caller() -> Caller {
-    Caller::new(ID, Some([1; 32].into()))
+    Caller::new(ID, Some(CERTIFICATE.into()))
 }
 
 fn first_policy() -> Policy {
     let mut policy = Policy::new("acme".parse().unwrap(), ID);
-    policy.certificates.extend(caller().certificate);
+    policy.certificates.insert(CERTIFICATE.into());
     policy.limits.quota_bytes = Some(2_000);
     policy
 }
@@ -106,7 +108,7 @@ fn only_an_admitted_caller_reaches_the_data() {
     let mut member = Member::new();
     for request in [Request::Put(put("k", 1)), Request::Range(RangeRequest::key("k"))] {
         for bytes in [request.encode(), request.encode_for(&Asker::Node)] {
-            let other = Caller::new(TenantId::new(8), caller().certificate);
+            let other = Caller::new(TenantId::new(8), Some(CERTIFICATE.into()));
             for stranger in [other, Caller::new(ID, None), Caller::new(ID, Some([2; 32].into()))] {
                 member.denies(envelop(&stranger, &bytes), Denial::Unknown);
             }
@@ -121,6 +123,27 @@ fn only_an_admitted_caller_reaches_the_data() {
         member.write(&request).unwrap();
     }
     member.denies(envelop(&caller(), &member.next_policy(|_| ())), Denial::Unknown);
+}
+
+#[test]
+fn users_replace_the_certificate_only_in_entries_that_release_0_4_can_read() {
+    let (mut member, root) = (Member::new(), || "root".to_owned());
+    for request in [
+        AuthRequest::AddUser { name: root(), password: None },
+        AuthRequest::GrantRole { user: root(), role: root() },
+        AuthRequest::Enable { secret: [3; 32] },
+    ] {
+        member.write(&Request::Auth(request)).unwrap();
+    }
+    let request = Request::Put(put("k", 1)).encode_for(&Asker::Certificate(root()));
+    let [old, new] = [Release::PREVIOUS, Release::CURRENT]
+        .map(|version| envelop(&Caller::new(ID, None).at(version), &request));
+    let of_0_4 = postcard::to_extend(&(ID, None::<()>), vec![0x03, 0x7e]).unwrap();
+    assert_eq!(old, [&of_0_4, &request[..]].concat());
+    decode::<Answer>(&member.apply(old)).unwrap().unwrap();
+    member.denies(new.clone(), Denial::Unknown);
+    member.set(|it| it.is_public = true);
+    decode::<Answer>(&member.apply(new)).unwrap().unwrap();
 }
 
 #[test]

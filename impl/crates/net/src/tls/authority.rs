@@ -140,8 +140,14 @@ impl Authority {
     /// # Errors
     /// Fails if the system's random number generator is unavailable.
     pub fn tenant(&self, name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
+        self.tenants(std::slice::from_ref(name), user, days)
+    }
+
+    fn tenants(&self, names: &[TenantName], user: &str, days: i32) -> Result<Signed, Error> {
         let mut params = params(user, &[], days)?;
-        params.subject_alt_names.push(SanType::URI(format!("{URI_PREFIX}{name}").try_into()?));
+        for name in names {
+            params.subject_alt_names.push(SanType::URI(format!("{URI_PREFIX}{name}").try_into()?));
+        }
         self.sign(params, &[ExtendedKeyUsagePurpose::ClientAuth])
     }
 
@@ -165,8 +171,16 @@ impl Authority {
 /// # Errors
 /// Fails if the system's random number generator is unavailable.
 pub fn tenant(name: &TenantName, user: &str, days: i32) -> Result<Signed, Error> {
+    tenants(std::slice::from_ref(name), user, days)
+}
+
+/// The same for several tenants.
+///
+/// # Errors
+/// Fails if the system's random number generator is unavailable.
+pub fn tenants(names: &[TenantName], user: &str, days: i32) -> Result<Signed, Error> {
     let issuer = Issuer::new(params(ISSUER, &[], days)?, new_key()?);
-    Authority { issuer, cert: String::new() }.tenant(name, user, days)
+    Authority { issuer, cert: String::new() }.tenants(names, user, days)
 }
 
 /// A self-signed server certificate for these names and IP addresses.

@@ -7,7 +7,7 @@ use super::{
     tenant::{Tenancy, TenantCertificate},
     verifier::{Verifier, has_short_key, other, readable},
 };
-use roadstead_spec::tenant::InvalidName;
+use roadstead_spec::tenant::{InvalidName, TenantName};
 use rustls::{
     DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
     client::danger::HandshakeSignatureValid,
@@ -37,8 +37,8 @@ pub enum InvalidTenantCertificate {
     #[error("no readable certificate in PEM format ({0}); check it with `openssl x509 -in FILE`")]
     Malformed(String),
     #[error(
-        "the certificate must name exactly one tenant; reissue it with the subject alternative \
-         name URI:{URI_PREFIX}NAME"
+        "the certificate must name a tenant; reissue it with the subject alternative name \
+         URI:{URI_PREFIX}NAME"
     )]
     NotOneTenant,
     #[error("the certificate's URI is invalid: {0}")]
@@ -55,7 +55,7 @@ impl TenantCertificate {
     /// Parses the first certificate of a PEM file. Expired certificates are accepted.
     ///
     /// # Errors
-    /// Fails if the certificate does not name exactly one tenant, or is not suitable for client
+    /// Fails if the certificate names no tenant, or is not suitable for client
     /// authentication.
     pub fn from_pem(pem: &[u8]) -> Result<Self, InvalidTenantCertificate> {
         let text = roadstead_base::input::text(pem);
@@ -71,11 +71,13 @@ impl TenantCertificate {
     ) -> Result<Option<Self>, InvalidTenantCertificate> {
         use InvalidTenantCertificate as Invalid;
         let fields = constraints::parse(certificate).map_err(malformed)?;
-        let tenant = match &own_uris(&fields)[..] {
-            [] => return Ok(None),
-            [uri] => uri.strip_prefix(URI_PREFIX).ok_or(Invalid::NotOneTenant)?.parse()?,
-            _ => return Err(Invalid::NotOneTenant),
-        };
+        let mut tenants = Vec::<TenantName>::new();
+        for uri in own_uris(&fields) {
+            tenants.push(uri.strip_prefix(URI_PREFIX).ok_or(Invalid::NotOneTenant)?.parse()?);
+        }
+        let Some(tenant) = tenants.first().cloned() else { return Ok(None) };
+        tenants.sort();
+        tenants.dedup();
         webpki::EndEntityCert::try_from(&readable(certificate)).map_err(malformed)?;
         if !constraints::allows(&fields, Purpose::Client) {
             return Err(Invalid::Usage);
@@ -91,7 +93,7 @@ impl TenantCertificate {
             None => "root".to_owned(),
         };
         let fingerprint = <[u8; 32]>::from(Sha256::digest(certificate)).into();
-        Ok(Some(Self { tenant, user, not_after: named.not_after, fingerprint }))
+        Ok(Some(Self { tenant, tenants, user, not_after: named.not_after, fingerprint }))
     }
 }
 

@@ -3,15 +3,17 @@
 use roadstead_spec::tenant::{Fingerprint, TenantName};
 use std::time::Duration;
 
-/// A certificate with the subject alternative name `URI:roadstead://tenant/NAME`.
+/// A certificate with the subject alternative name `URI:roadstead://tenant/NAME`, once or several times.
 ///
 /// Anybody can make one, so it gives access only if the tenant's policy lists its fingerprint. It
 /// never identifies a node, an operator or a user of the default group, whoever signed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TenantCertificate {
-    /// The tenant that the certificate names.
+    /// The first tenant that the certificate names.
     pub tenant: TenantName,
+    /// All tenants that it names, sorted. Among several, the client's host name chooses.
+    pub tenants: Vec<TenantName>,
     /// The user inside the tenant: its Common Name, or `root` if it has none.
     pub user: String,
     /// The expiry time, relative to the Unix epoch.

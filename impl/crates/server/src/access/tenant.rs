@@ -17,7 +17,7 @@ impl Access {
         request: &Request<B>,
     ) -> Result<Option<TenantName>, Refusal> {
         let certified = match &remote.selectors.certificate {
-            Some(certificate) => Certified::Tenant(&certificate.tenant),
+            Some(certificate) => Certified::Tenants(&certificate.tenants),
             None if self.hosts.domain().is_none() => return Ok(None),
             None if remote.proof.protection == Protection::Certificate => Certified::Cluster,
             None => Certified::Nobody,

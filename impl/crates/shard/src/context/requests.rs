@@ -1,8 +1,8 @@
 //! Tracks requests outside their groups: those that wait for a peer or for the applier.
 
 use crate::{
-    answers::AnswerLanes, certified::Certified, forwards::Forwards, queries::Queries,
-    relayed::RelayedWrites,
+    answers::AnswerLanes, certified::Certified, crashed::Crashed, forwards::Forwards,
+    queries::Queries, relayed::RelayedWrites,
 };
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ pub(crate) struct Requests {
     /// Requests that wait for another member's answer.
     pub(crate) forwarded: Forwards,
     pub(crate) relayed: RelayedWrites,
+    pub(crate) crashed: Crashed,
     /// Answers to what other members have forwarded.
     pub(super) answers: AnswerLanes,
     /// Queries that the applier runs.

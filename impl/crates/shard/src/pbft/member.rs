@@ -30,7 +30,9 @@ use roadstead_spec::{
 use roadstead_store::entry::Entry;
 
 impl Member for Replica {
-    fn request(&mut self, ctx: &mut Context, _: Origin, request: Request) {
+    fn request(&mut self, ctx: &mut Context, origin: Origin, mut request: Request) {
+        self.update_crashed(ctx);
+        ctx.requests.crashed.strengthen(self.core.key.local, origin, &mut request);
         if let Some(rejection) = self.without_vote(&request) {
             return self.clients.intake.reject(ctx, request.reply, rejection);
         }
@@ -191,6 +193,7 @@ impl Member for Replica {
 
     fn on_tick(&mut self, ctx: &mut Context) {
         self.tick_handover(ctx);
+        self.update_crashed(ctx);
         if self.apply.lacks_space() {
             self.pump_apply(ctx);
         }
@@ -478,6 +481,11 @@ impl Replica {
             }
             _ => (!self.core.has_seat()).then_some(Rejection::NotLeader { leader: None }.into()),
         }
+    }
+
+    fn update_crashed(&self, ctx: &mut Context) {
+        let floor = || Some(self.log.chain.last().index);
+        ctx.requests.crashed.update(self.core.key.local, self.apply.given, floor);
     }
 
     pub(super) fn multicast_standing(&self, ctx: &mut Context) {

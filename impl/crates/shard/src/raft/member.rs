@@ -17,7 +17,7 @@ use crate::{
 use roadstead_applier::Outcome;
 use roadstead_base::{answer::Answer, api_types::GroupStatus, frame::Frame, response::Rejection};
 use roadstead_spec::{
-    EntryId, Index, NodeId, lease,
+    EntryId, Index, NodeId, crash, lease,
     outbox::Ticket,
     quiet::{self, Rest},
     raft::{Event, Role},
@@ -30,7 +30,9 @@ use roadstead_store::entry::Entry;
 const QUEUE_ITEMS_KEPT: usize = 16;
 
 impl Member for Replica {
-    fn request(&mut self, ctx: &mut Context, origin: Origin, request: Request) {
+    fn request(&mut self, ctx: &mut Context, origin: Origin, mut request: Request) {
+        self.update_crashed(ctx);
+        ctx.requests.crashed.strengthen(self.core.key.local, origin, &mut request);
         self.admission().request(ctx, origin, request);
     }
 
@@ -168,6 +170,7 @@ impl Member for Replica {
             self.pump_apply(ctx);
         }
         self.measure_lag(ctx);
+        self.update_crashed(ctx);
         self.follow_priorities(ctx);
         self.bridge_partition(ctx);
 
@@ -403,6 +406,14 @@ impl Replica {
     /// The timer of the commit notice has expired.
     pub(crate) fn send_commit_notice(&mut self, ctx: &mut Context) {
         self.step(ctx, self.commit_notice.is_due().then_some(Event::HeartbeatTimeout));
+    }
+
+    fn update_crashed(&self, ctx: &mut Context) {
+        let (core, state) = (&self.core, &self.core.state);
+        ctx.requests.crashed.update(core.key.local, self.apply.given, || {
+            let commit = core.id_at(state.commit);
+            crash::raft_floor(state.hard.term, commit, core.leads(), self.leader_commit)
+        });
     }
 
     fn owes_heartbeat(&self, ctx: &Context) -> bool {

@@ -81,9 +81,6 @@ impl Operator<'_> {
         if tenant.has_users {
             session.protect(&tenant.password()).await;
             tenant.is_protected.set(true);
-            if chance(2) {
-                tenant.change(set(|it| it.is_public = Some(false))).await;
-            }
         }
         retry(async || group.write(&mut session).await).await;
         reach(Situation::Tenant);

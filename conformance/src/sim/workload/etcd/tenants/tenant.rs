@@ -110,9 +110,7 @@ impl Tenant {
 
     pub(in crate::sim::workload::etcd) fn explains(&self, error: Error, begun: Micros) -> bool {
         match error {
-            // A node that is cut off from the catalog has not heard of it.
-            Error::NoTenant => true,
-            Error::TenantClosed => self.may_deny.get(),
+            Error::NoTenant | Error::TenantClosed => self.may_deny.get(),
             Error::NoSpace => begun < self.may_be_full_until.get(),
             Error::Unauthenticated => self.has_users,
             _ => false,

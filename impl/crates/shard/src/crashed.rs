@@ -1,0 +1,56 @@
+//! Replicas whose state may be older than one that they have acknowledged or served before the node
+//! started. Their clients' stale reads are linearizable until they reach their
+//! [floor](roadstead_spec::crash).
+//!
+//! The node's own reads pass: they describe the replica, or save it when no quorum is left.
+
+use crate::{
+    Shard,
+    io::{Operation, Request},
+    member::Origin,
+};
+use roadstead_spec::{Index, wire::body::Consistency};
+use roadstead_store::prefix::Local;
+use std::collections::BTreeMap;
+
+/// Each of these replicas, with its floor once that is known.
+#[derive(Debug, Default)]
+pub(crate) struct Crashed(BTreeMap<Local, Option<Index>>);
+
+impl Crashed {
+    /// Forgets a replica once the applier, which has entries through `given`, has its floor.
+    pub(crate) fn update(&mut self, local: Local, given: Index, floor: impl Fn() -> Option<Index>) {
+        let Some(known) = self.0.get_mut(&local) else { return };
+        // Each floor suffices, and under load the latest one may never be reached.
+        *known = known.iter().copied().chain(floor()).min();
+        if known.is_some_and(|floor| floor <= given) {
+            self.0.remove(&local);
+        }
+    }
+
+    pub(crate) fn strengthen(&self, local: Local, origin: Origin, request: &mut Request) {
+        if let Operation::Query { consistency, .. } = &mut request.operation
+            && origin == Origin::Client
+            && self.0.contains_key(&local)
+        {
+            *consistency = Consistency::Linearizable;
+        }
+    }
+}
+
+impl Shard {
+    /// Names the replicas that may have gone back in time, before they are opened.
+    pub fn set_crashed(&mut self, replicas: impl IntoIterator<Item = Local>) {
+        self.ctx.requests.crashed = Crashed(replicas.into_iter().map(|it| (it, None)).collect());
+    }
+
+    /// The replicas that lack something that they have acknowledged or served, or may do so.
+    pub fn behind_their_clients(&mut self) -> Vec<Local> {
+        let requests = &self.ctx.requests;
+        let acknowledging = self.slots.iter_mut().flatten().filter_map(|slot| {
+            let floor = slot.running()?.member_mut().intake().floor(requests, Index(0));
+            (floor > Index(0)).then_some(slot.key.local)
+        });
+        acknowledging.chain(requests.crashed.0.keys().copied()).collect()
+    }
+}
