@@ -6,6 +6,9 @@
 //! two conflicting nodes, the one that claims later therefore sees the other's claim or replica. A
 //! claim need not survive a crash, because the responses that depend on it do not either.
 //!
+//! A group in a node's configuration has a replica from the start. That replica is *held*: it counts
+//! as a claim, and takes part in nothing, until [`Facts::with_held_replica`] releases it.
+//!
 //! This module's tests check the invariant in every interleaving of three nodes that may crash.
 
 #[cfg(test)]
@@ -107,7 +110,7 @@ pub struct Peer {
     /// Its response to a query that was sent under the current claim. A peer responds only if it
     /// accepts this node's data directory.
     pub holding: Option<Holding>,
-    /// Whether it has accepted this data directory before.
+    /// Whether it has accepted this data directory before. For a held replica: in an earlier run.
     pub was_met: bool,
     /// Set if it knows this node by another data directory, with that one's id once it has sent it.
     pub other_store: Option<Option<StoreId>>,
@@ -137,6 +140,8 @@ pub enum Decision {
     Wait(Vec<NodeId>),
     /// Fail, because this peer has or is opening another group with the same id.
     Conflict(NodeId, Difference),
+    /// Give up the claim until the next start, so that this peer's can succeed.
+    Yield(NodeId, Difference),
     /// Fail, because this peer knows the node by this other data directory.
     WrongStore(NodeId, StoreId),
     /// Create the replica.
@@ -150,6 +155,20 @@ pub enum Decision {
     Joining,
     /// Report that the node was removed.
     Removed,
+}
+
+/// The founders that must have recorded a node's data directory before the node takes part in a Raft
+/// group: as many as the group tolerates failures, with the lowest ids.
+///
+/// Only a peer can tell a wiped directory from a new one. Any majority is not enough, because it may
+/// consist of wiped founders and of those that have never run. A node's witnesses are always the same,
+/// so if it is wiped along with no more than a minority, one of them remembers it. The majority with
+/// the lowest ids includes its own witnesses, and can start without the others.
+pub fn witnesses(node: NodeId, founders: &[NodeId]) -> Vec<NodeId> {
+    let mut others = Vec::from_iter(founders.iter().copied().filter(|it| *it != node));
+    others.sort_unstable();
+    others.truncate(others.len() / 2);
+    others
 }
 
 impl Facts {
@@ -207,6 +226,48 @@ impl Facts {
         let is_new = self.has_census && founders.len() > 1;
         let done = if creates { Decision::Create { is_new } } else { Decision::Joining };
         conflict.or(wrong_store).or(wait).unwrap_or(done)
+    }
+
+    /// Decides for a node whose replica is held. [`Decision::Member`] releases it.
+    ///
+    /// It may do without a peer if a majority of all nodes wants the same group, since that peer can
+    /// then neither find a majority, nor ask all nodes without seeing this claim. That does not hold
+    /// for a peer that may have asked in an earlier run, before the claim.
+    pub fn with_held_replica(
+        &self,
+        node: NodeId,
+        founders: &[NodeId],
+        witnesses: &[NodeId],
+        wanted: &Identity,
+    ) -> Decision {
+        if self.has_lost_data {
+            return Decision::Member; // it is fenced, and founds nothing
+        }
+        let is_majority = |nodes: usize| 2 * nodes > self.peers.len() + 1;
+        let (mut agreeing, mut exists, mut rivals) = (1, false, Vec::new());
+        for (peer, holding) in self.holdings() {
+            let (Holding::Claim(theirs) | Holding::Replica(theirs, _)) = holding else { continue };
+            let is_replica = matches!(holding, Holding::Replica(..));
+            match wanted.difference(theirs) {
+                None => (agreeing, exists) = (agreeing + 1, exists || is_replica),
+                Some(difference) => rivals.push((peer, difference, is_replica)),
+            }
+        }
+        let matters = |peer: &Peer| !exists && (peer.was_met || !is_majority(agreeing));
+        let mut rivals = rivals.into_iter();
+        match rivals.find(|(peer, _, is_replica)| {
+            (*is_replica && !exists) || self.peers.get(peer).is_some_and(matters)
+        }) {
+            Some((peer, difference, false)) if peer < node && !is_majority(founders.len()) => {
+                Decision::Yield(peer, difference)
+            }
+            Some((peer, difference, _)) => Decision::Conflict(peer, difference),
+            None => {
+                let needed = self.silent().filter(|it| matters(it.1) || witnesses.contains(&it.0));
+                let needed = Vec::from_iter(needed.map(|it| it.0));
+                if needed.is_empty() { Decision::Member } else { Decision::Wait(needed) }
+            }
+        }
     }
 
     /// Decides for a node whose replica's configuration, at `index`, does not name it. A new member

@@ -143,7 +143,7 @@ async fn neither_a_client_nor_two_members_replace_the_data_of_a_pbft_group() {
 /// Rolls group 1 back and forth while a follower is down.
 fn restore_in_place(mut cluster: Cluster) {
     let file = file(&cluster, "all.backup");
-    let restore = format!("backup restore {file} --in-place");
+    let restore = format!("backup restore {file} --in-place --keep-revisions");
     cluster.does("kv put a saved");
     cluster.does(&format!("backup save {file}"));
     cluster.does("kv put a live");

@@ -15,7 +15,9 @@ mod embedded;
 mod epochs;
 #[path = "../../../conformance/src/nemesis/faulty_disk.rs"]
 mod fault_file;
+mod first_start;
 mod founders;
+mod going_back;
 mod groups;
 mod headers;
 mod kill;

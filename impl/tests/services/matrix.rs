@@ -280,7 +280,7 @@ impl Life {
         self.cluster.kill_all();
         self.cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
         self.cluster.start_all();
-        saver.does("backup restore all.backup");
+        saver.does("backup restore all.backup --keep-revisions");
         saver.does("backup restore all.backup --to 9 --consensus-protocol raft");
         let digests = |user: &User| {
             [GROUP, 9].map(|group| {

@@ -24,6 +24,13 @@ fn read(client: &Client) -> Result<Value, String> {
     call(client, "kv/range", &json!({ "key": KEY })).map(|it| it["kvs"][0]["value"].clone())
 }
 
+/// The cluster id and the revision.
+fn header(client: &Client) -> (u64, u64) {
+    let response = call(client, "kv/range", &json!({ "key": KEY })).unwrap();
+    let number = |name| response["header"][name].as_str().unwrap().parse().unwrap();
+    (number("cluster_id"), number("revision"))
+}
+
 fn add_user(client: &Client, name: &str) {
     call(client, "auth/user/add", &json!({ "name": name, "options": { "no_password": true } }))
         .unwrap();
@@ -107,6 +114,11 @@ fn an_online_restore_of_the_cluster_brings_its_tenants_back() {
     survives_the_loss_of(Fixture::start(4), "--protocol pbft", false);
 }
 
+#[test]
+fn a_tenant_that_is_restored_online_has_another_cluster_id() {
+    survives_the_loss_of(Fixture::start(1), "", false);
+}
+
 fn survives_the_loss_of(mut fixture: Fixture, options: &str, is_offline: bool) {
     let (revoked, gone) = (fixture.create("acme", options), fixture.create("gone", ""));
     write(&revoked, "kept");
@@ -117,6 +129,8 @@ fn survives_the_loss_of(mut fixture: Fixture, options: &str, is_offline: bool) {
     let notes = |it: &Fixture| [field(it, "acme", "certificates"), field(it, "gone", "state")];
     let before = notes(&fixture);
     assert!(fixture.does("backup save all.backup").contains("tenant acme"));
+    write(&fixture.client("current"), "lost");
+    let seen = header(&fixture.client("current"));
 
     fixture.cluster.kill_all();
     for node in &fixture.cluster.nodes {
@@ -134,6 +148,9 @@ fn survives_the_loss_of(mut fixture: Fixture, options: &str, is_offline: bool) {
     }
     let current = fixture.client("current");
     assert_eq!(read(&current).unwrap(), "kept");
+    // Its terms start again, and its revisions go on.
+    let now = header(&current);
+    assert!(now.0 != seen.0 && now.1 > seen.1, "{seen:?}, then {now:?}");
     assert!(read(&revoked).is_err() && read(&gone).is_err());
     assert_eq!(notes(&fixture), before);
     fixture.does("tenant backup gone gone.db");

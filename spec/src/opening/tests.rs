@@ -145,3 +145,111 @@ fn the_most_advanced_peer_knows_whether_an_unlisted_replica_was_removed() {
     assert_eq!(decide([view(1, 4, &ALL), view(2, 9, &ALL)], others, false), Decision::Joining);
     assert_eq!(decide([view(1, 4, &ALL), None], &ALL, false), Decision::Removed);
 }
+
+/// What a node does about the group in its configuration.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Configured {
+    /// It runs without that table, or has yielded.
+    #[default]
+    Absent,
+    Held,
+    Released,
+}
+
+/// The sets of nodes that can be released together, if each has these founders in its file. They
+/// restart at any moment, and may have run without the table before. `mutate` changes their facts.
+fn released(founders: [&[NodeId]; 3], mutate: fn(&mut Peer)) -> BTreeSet<[bool; 3]> {
+    let wanted = |node: usize| identity(founders[node].iter().map(|it| 1 << it.0).sum());
+    let holding = |node, phase| match phase {
+        Configured::Absent => Holding::Nothing,
+        Configured::Held => Holding::Claim(wanted(node)),
+        Configured::Released => Holding::Replica(wanted(node), None),
+    };
+    // Each node's phase, what it has heard from each peer, and whether it met that one before its
+    // start. Then whether each pair has met, by the node that is not in the pair.
+    type Node = (Configured, [Option<Configured>; 2], [bool; 2]);
+    let mut pending = vec![<([Node; 3], [bool; 3])>::default()];
+    let mut seen = BTreeSet::new();
+    while let Some((nodes, met)) = pending.pop() {
+        for (node, (phase, heard, was_met)) in nodes.into_iter().enumerate() {
+            let peer = |place: usize| (node + 1 + place) % 3;
+            let mut go = |own: Node, met| {
+                let mut next = nodes;
+                next[node] = own;
+                pending.extend(seen.insert((next, met)).then_some((next, met)));
+            };
+            if phase != Configured::Released {
+                go((Configured::Held, [None; 2], [met[peer(1)], met[peer(0)]]), met);
+            }
+            if phase != Configured::Held {
+                continue;
+            }
+            let mut facts = Facts::default();
+            for place in [0, 1] {
+                if heard[place].is_none() {
+                    let (mut heard, mut met) = (heard, met);
+                    (heard[place], met[peer(1 - place)]) = (Some(nodes[peer(place)].0), true);
+                    go((phase, heard, was_met), met);
+                }
+                let holding = heard[place].map(|it| holding(peer(place), it));
+                let mut known = Peer { holding, was_met: was_met[place], other_store: None };
+                mutate(&mut known);
+                facts.peers.insert(ALL[peer(place)], known);
+            }
+            let next = match facts.with_held_replica(ALL[node], founders[node], &[], &wanted(node))
+            {
+                Decision::Member => (Configured::Released, [None; 2], [false; 2]),
+                Decision::Yield(..) => Node::default(),
+                _ => (phase, [None; 2], was_met),
+            };
+            go(next, met);
+        }
+    }
+    seen.iter().map(|(nodes, _)| nodes.map(|it| it.0 == Configured::Released)).collect()
+}
+
+const TWO_AGAINST_ONE: [&[NodeId]; 3] = [&ALL, &ALL, &[ALL[2]]];
+
+#[test]
+fn one_configured_group_per_id() {
+    let pairs = released(TWO_AGAINST_ONE, |_| ());
+    assert!(pairs.contains(&[true, true, false]) && pairs.contains(&[false, false, true]));
+    assert!(pairs.iter().all(|[first, second, other]| !((*first || *second) && *other)));
+    let singles = released([&ALL[..1], &ALL[1..2], &ALL[2..]], |_| ());
+    assert!(singles.contains(&[true, false, false]));
+    assert!(singles.iter().all(|it| it.iter().filter(|it| **it).count() <= 1));
+}
+
+#[test]
+fn forgetting_earlier_runs_or_taking_silence_for_consent_splits_a_configured_group() {
+    let mutants: [fn(&mut Peer); 2] =
+        [|it| it.was_met = false, |it| _ = it.holding.get_or_insert(Holding::Nothing)];
+    for mutate in mutants {
+        assert!(released(TWO_AGAINST_ONE, mutate).contains(&[true, true, true]));
+    }
+}
+
+#[test]
+fn a_wiped_founder_has_a_witness_that_remembers_it() {
+    for count in 1..=7_u32 {
+        let founders = Vec::from_iter((1..=count).rev().map(NodeId));
+        for wiped in (0..1_u32 << count).filter(|it| 2 * it.count_ones() < count) {
+            let is_wiped = |node: &NodeId| wiped >> (node.0 - 1) & 1 == 1;
+            for node in founders.iter().copied().filter(is_wiped) {
+                assert!(!witnesses(node, &founders).iter().all(is_wiped), "{count}: {wiped:b}");
+            }
+        }
+        let last = NodeId(count / 2 + 1);
+        let mut needed = (1..=last.0).flat_map(|it| witnesses(NodeId(it), &founders));
+        assert!(needed.all(|it| it <= last), "the first majority of {count} starts alone");
+    }
+}
+
+#[test]
+fn a_held_replica_waits_for_its_witness_even_if_the_group_exists() {
+    let decide = |it: &Facts| it.with_held_replica(NODE, &ALL, &ALL[1..2], &identity(1));
+    assert_eq!(decide(&facts([replica(1), None])), Decision::Member);
+    let without_witness = facts([None, replica(1)]);
+    assert_eq!(decide(&without_witness), Decision::Wait(vec![ALL[1]]));
+    assert_eq!(decide(&Facts { has_lost_data: true, ..without_witness }), Decision::Member);
+}

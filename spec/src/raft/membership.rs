@@ -46,13 +46,17 @@ impl State {
     }
 
     /// Hard state and log with which this member goes on as the only one, after a quorum was lost:
-    /// all that it holds, and a configuration in a new term. This is no step of Raft, and may lose
-    /// committed entries. It must begin a new incarnation of the group.
-    pub fn alone(&self) -> (HardState, LogShape) {
-        let (term, mut log) = (self.hard.term.next(), self.log.clone());
-        log.append(term, 1);
+    /// all that it holds, and then a configuration and so many `commands`, in a term that the lost
+    /// members have not reached. This is no step of Raft, and may lose committed entries. It must
+    /// begin a new incarnation of the group.
+    pub fn alone(&self, commands: u64) -> (HardState, LogShape) {
+        /// More elections than a member misses. Clients distrust a term below one that they saw.
+        const MISSED_TERMS_MAX: u64 = 1_000_000;
+        let term = crate::Term(self.hard.term.0.saturating_add(MISSED_TERMS_MAX));
+        let (mut log, at) = (self.log.clone(), self.log.last().next());
+        log.append(term, 1 + commands);
         let config = Config::founding(&NodeSet::of(self.id));
-        log.append_configs(&Configs::from_iter([(log.last(), config)]));
+        log.append_configs(&Configs::from_iter([(at, config)]));
         (HardState::new(term, Some(self.id)), log)
     }
 }

@@ -39,7 +39,7 @@ pub use location::{Entry, Location};
 pub use manifest::{CatalogCopy, Manifest};
 pub use plan::Plan;
 pub use procedure::{Prepared, Restorable, RestoreOptions, Restored};
-pub use source::{Format, Part, Source};
+pub use source::{Format, Part, Source, has_keys};
 pub use trailer::WithTrailer;
 pub use undo::{Undo, undo};
 

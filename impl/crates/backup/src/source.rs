@@ -24,7 +24,7 @@ use std::{
 const KV: &str = "kv";
 
 /// Whether a service stores its data as the key-value service does.
-pub(super) fn has_keys(service: &str) -> bool {
+pub fn has_keys(service: &str) -> bool {
     matches!(service, KV | TENANT)
 }
 

@@ -92,6 +92,9 @@ pub struct NodeConfig {
     pub log: LogConfig,
     /// The store id that `cluster init` assigned. With it, an empty data directory is a lost disk.
     pub store: Option<u128>,
+    /// Whether a node that starts without data is known to be new: its store id would reveal a lost
+    /// disk, or etcd's flags say so.
+    pub empty_means_new: bool,
     /// How `roadstead node` joins its cluster.
     pub join: Option<join::JoinOptions>,
     /// Which web pages and host names are served.
@@ -337,6 +340,7 @@ impl NodeConfig {
             admin_token: None,
             log: LogConfig::default(),
             store: None,
+            empty_means_new: false,
             join: None,
             browsers: Browsers::default(),
             advertised: None,
@@ -421,6 +425,7 @@ impl NodeConfig {
             admin_token,
             log,
             store,
+            empty_means_new: store.is_some(),
             advertised,
             priorities,
             browsers: browsers::read(top)?,

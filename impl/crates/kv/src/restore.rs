@@ -16,6 +16,18 @@ pub(super) const REVISION: &[u8] = b"\0revision";
 /// Far from where counting ends.
 pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
 
+/// What a forced recovery adds to the revision: more writes than a member misses.
+const RECOVERY_BUMP: i64 = 1_000_000_000;
+/// What a restore adds by default. It also exceeds the forced recoveries since the backup, and
+/// leaves room for thousands of restores below 2^53, where clients with floats lose precision.
+pub const RESTORE_BUMP: i64 = 1_000 * RECOVERY_BUMP;
+
+/// The first command after a forced recovery. Clients may have seen revisions that only the lost
+/// members had, so those are skipped, and compacted to cancel the watches that wait for them.
+pub fn skip_lost_revisions() -> Bytes {
+    Opening { bump: RECOVERY_BUMP, ..Opening::default() }.command()
+}
+
 /// A stored key and its value.
 pub type Stored = (Bytes, Bytes);
 

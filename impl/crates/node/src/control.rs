@@ -102,6 +102,7 @@ impl EventLoop {
             Command::Relay(command) => self.relay(command),
             Command::Cluster(command) => self.cluster_command(command),
             Command::Census(command) => self.fence_handler().take_census(command),
+            Command::Founding(round) => self.end_founding_round(round),
             Command::Survey { question, reply } => {
                 drop(reply.send(self.status_view().answer(question)))
             }

@@ -170,6 +170,7 @@ pub(crate) enum Command {
     NuRaft(super::nuraft::LinkCommand),
     Cluster(super::cluster::ClusterCommand),
     Census(super::census::CensusCommand),
+    Founding(super::founding::Round),
     Survey {
         question: super::survey::Question,
         reply: oneshot::Sender<Option<bytes::Bytes>>,

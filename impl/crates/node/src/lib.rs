@@ -36,6 +36,7 @@ mod export;
 mod fatal;
 mod fence;
 mod files;
+mod founding;
 mod group;
 mod handle;
 mod inputs;

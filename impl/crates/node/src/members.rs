@@ -178,7 +178,8 @@ impl GroupHandler<'_> {
     /// The new incarnation is written first. After a crash between the two writes the group still
     /// has no quorum, and is recovered again.
     fn begin_alone(&mut self, group: GroupId) -> Result<Incarnation, GroupError> {
-        let alone = self.shard.alone(group);
+        let command = self.registry.group(group).and_then(after_lost_writes);
+        let alone = self.shard.alone(group, command);
         let (write, mut opened) = alone.map_err(|why| GroupError::NotChanged { group, why })?;
         self.check_service(group, &opened.record.service)?;
         let (now, incarnation) = (millis(self.started), Incarnation(random::seed()));
@@ -202,6 +203,11 @@ impl GroupHandler<'_> {
             || GroupError::Service { group, service: service.to_owned(), known: services.names() };
         services.has(group, service).then_some(()).ok_or_else(unknown)
     }
+}
+
+/// The command that tells a group's state machine of a forced recovery, if it needs one.
+pub(super) fn after_lost_writes(record: &GroupRecord) -> Option<bytes::Bytes> {
+    roadstead_backup::has_keys(&record.service).then(roadstead_kv::restore::skip_lost_revisions)
 }
 
 /// Whoever invites to an older generation has missed its removal, and the group here is the good one.

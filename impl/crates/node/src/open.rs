@@ -247,6 +247,7 @@ pub async fn open_probed(
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
     handle.reservations.load(&node.options.data, &node.readers.state, generations).await;
+    node.hold_new_replicas(handle.cluster.founded_group().as_ref(), &store.groups);
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);
@@ -260,6 +261,9 @@ pub async fn open_probed(
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
     roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
+    if !node.waiting.founding.claims.is_empty() {
+        roadstead_rt::spawn_local(crate::founding::run(handle.clone()));
+    }
     roadstead_rt::spawn_local(handle.clone().expire_reservations());
     roadstead_rt::spawn_local(crate::cluster::keep_saved(Arc::clone(&handle.cluster)));
     Ok((node, handle))

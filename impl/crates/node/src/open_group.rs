@@ -5,7 +5,7 @@ use super::{
     event_loop::EventLoop,
     handle::Command,
     open,
-    options::{Factory, GroupError, GroupOptions},
+    options::{Factory, GroupError, GroupOptions, NodeOptions},
     plan,
     router::Retry,
     status::StatusView,
@@ -18,7 +18,7 @@ use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
     opening::{Decision, Facts, Holding, Identity, Peer, View},
 };
-use roadstead_store::Protocol;
+use roadstead_store::{GroupRecord, Protocol};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Weak},
@@ -155,6 +155,11 @@ fn warn_about(group: GroupId, silent: &[NodeId], warned: &mut Instant) {
     }
 }
 
+pub(super) fn identity(options: &NodeOptions, record: &GroupRecord) -> Identity {
+    let first = open::first_incarnation(options, record);
+    Identity::new(first, record.service.clone(), record.protocol == Protocol::Pbft)
+}
+
 impl StatusView<'_> {
     /// What this node has under a group id.
     pub(super) fn holding(&self, group: GroupId) -> Holding {
@@ -162,9 +167,11 @@ impl StatusView<'_> {
             let claim = self.waiting.claims.get(&group).and_then(Weak::upgrade);
             return claim.map_or(Holding::Nothing, |it| Holding::Claim(Identity::clone(&it)));
         };
-        let first = open::first_incarnation(self.options, record);
-        let identity =
-            Identity::new(first, record.service.clone(), record.protocol == Protocol::Pbft);
+        let identity = identity(self.options, record);
+        if self.shard.is_held(group) {
+            let claims = self.waiting.founding.claims.contains(&group);
+            return if claims { Holding::Claim(identity) } else { Holding::Nothing };
+        }
         let view = self.shard.summary(group).map(|it| {
             let members = it.voters.into_iter().chain(it.learners).map(NodeId).collect();
             View::new(record.incarnation, Index(it.commit), members)

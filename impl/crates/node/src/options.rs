@@ -134,7 +134,8 @@ pub struct GroupOptions {
     pub genesis: String,
     /// Declares that no member has the group, under any generation. Otherwise, a node that has lost
     /// data assumes that it held the group, and first recovers it from the other members.
-    /// `Launcher::open_group` ignores this field.
+    /// In [`NodeOptions::groups`], it also skips the peers' confirmation. `Launcher::open_group`
+    /// ignores this field.
     pub is_new: bool,
 }
 
@@ -237,8 +238,14 @@ pub struct NodeOptions {
     pub admin_token: Option<roadstead_base::settings::Token>,
     /// This node's signing key and all nodes' public keys, for PBFT groups.
     pub keys: Option<Arc<Keyring>>,
-    /// Groups to create at startup, in addition to those in the data directory.
+    /// Groups to create at startup, in addition to those in the data directory. A new one serves
+    /// once the peers have confirmed that no other group has its id, and that this node has lost no
+    /// data.
     pub groups: Vec<GroupOptions>,
+    /// Declares that an empty data directory is a first start, and never a lost disk. Any majority
+    /// of a Raft group's initial members can then start it. If that is untrue, acknowledged writes
+    /// can be lost.
+    pub empty_means_new: bool,
     /// Which group serves clients of etcd's API.
     pub etcd: EtcdConfig,
     /// Services that groups may name.
@@ -309,6 +316,7 @@ impl NodeOptions {
             admin_token: None,
             keys: None,
             groups: Vec::new(),
+            empty_means_new: false,
             etcd: EtcdConfig::default(),
             services: Services::default(),
             engines: Engines::default(),
@@ -373,6 +381,7 @@ impl From<NodeConfig> for NodeOptions {
             admin_token: config.admin_token,
             keys: config.keys,
             groups: config.groups.into_iter().map(GroupOptions::from).collect(),
+            empty_means_new: config.empty_means_new,
             etcd: config.etcd,
             browsers: config.browsers,
             advertised: config.advertised,

@@ -20,6 +20,8 @@ pub(super) struct Waiting {
     pub(super) opening: BTreeSet<GroupId>,
     /// The ids that calls of `open_group` have claimed.
     pub(super) claims: BTreeMap<GroupId, Weak<Identity>>,
+    /// The configured groups that peers have yet to confirm.
+    pub(super) founding: super::founding::Founding,
     /// Registry changes on their way to the disk.
     pub(super) changes: BTreeMap<u64, Change>,
     /// Groups that are added: told when they are open.

@@ -64,6 +64,7 @@ impl Shard {
             MessageType::Forward => self.forward(peer, &header, &frame, local),
             MessageType::ForwardResponse => self.forward_response(&header, &frame, local),
             MessageType::Comparison => self.comparison_frame(peer, &header, &frame.body, local),
+            _ if self.is_held(header.group) => Ok(()),
             _ => self.group_frame(peer, &header, &frame, local),
         };
         if let Err(error) = decoded {

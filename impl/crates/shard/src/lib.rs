@@ -80,7 +80,7 @@ pub use io::{
 pub use member::Extent;
 pub use meter::Load;
 pub use pbft::epochs::{Joining, NotApproved};
-pub use raft::{leadership::NotPassedOn, membership::NotChanged};
+pub use raft::{forced::forced_recovery, leadership::NotPassedOn, membership::NotChanged};
 pub use relay::{Hop, PeerCall};
 pub use roadstead_base::response::{NoAnswer, Rejection, Response};
 pub use slot::OpenGroup;
@@ -206,6 +206,7 @@ impl Shard {
         self.ctx.now = now;
         let Ok((incarnation, local)) = self.registry.deregister(group) else { return };
         self.registry.bury(group, incarnation);
+        self.ctx.peers.held.remove(&group);
         self.ctx.records.dispatched(|| Dispatched::Remove { group, incarnation });
         self.ctx.peers.legacy.follow(group, None);
         if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {

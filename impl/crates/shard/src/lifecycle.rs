@@ -40,14 +40,21 @@ impl Shard {
     }
 
     /// A group that has lost its quorum, as it would go on with this member alone: what to write to
-    /// its log, and what to open it with afterwards. Nothing changes yet.
+    /// its log, and what to open it with afterwards. It applies `command` before any new one.
+    /// Nothing changes yet.
     ///
     /// # Errors
     /// When it has a quorum, or writes are under way.
-    pub fn alone(&self, group: GroupId) -> Result<(Write, OpenedGroup), NotChanged> {
+    pub fn alone(
+        &self,
+        group: GroupId,
+        command: Option<bytes::Bytes>,
+    ) -> Result<(Write, OpenedGroup), NotChanged> {
         let slot = self.slot(group).ok_or(NotChanged::NotHere)?;
         match &slot.phase {
-            Phase::Running(Running::Raft(replica)) => replica.alone(&self.ctx, &slot.record),
+            Phase::Running(Running::Raft(replica)) => {
+                replica.alone(&self.ctx, &slot.record, command)
+            }
             Phase::Running(Running::Pbft(_)) => Err(NotChanged::Fixed),
             _ => Err(NotChanged::NotHere),
         }
@@ -61,6 +68,25 @@ impl Shard {
         self.ctx.records.dispatched(|| Dispatched::Leave { group, incarnation });
         if let Some(Some(slot)) = self.slots.get_mut(local.0 as usize) {
             slot.remove(&mut self.ctx);
+        }
+    }
+
+    /// Keeps a replica from campaigning and from receiving its protocol's messages. Its status
+    /// shows `reason`. This must come before the group is opened.
+    pub fn hold_replica(&mut self, group: GroupId, reason: String) {
+        self.ctx.peers.held.insert(group, reason);
+    }
+
+    /// Whether a replica is [held](Self::hold_replica).
+    pub fn is_held(&self, group: GroupId) -> bool {
+        self.ctx.peers.held.contains_key(&group)
+    }
+
+    /// Lets a held replica take part.
+    pub fn release_replica(&mut self, now: Millis, group: GroupId) {
+        self.ctx.peers.held.remove(&group);
+        if self.slot(group).is_some_and(|it| it.record.members.len() == 1) {
+            self.start_first_election(now, group);
         }
     }
 

@@ -130,6 +130,9 @@ impl Shard {
             }
             Phase::Running(running) => running.member().fill(&mut status, &self.ctx),
         }
+        if status.unavailable.is_none() {
+            status.unavailable = self.ctx.peers.held.get(&slot.record.group).cloned();
+        }
         if let Some(closure) = slot.closure
             && status.state == GroupState::Running
         {

@@ -66,6 +66,8 @@ fn a_survivor_is_forced_into_a_new_cluster_that_can_grow() {
         let _forced = b.start(ours(), &[&a, &b], "--force-new-cluster");
         does(&b.client, "put key2 value2");
         assert_eq!(does(&b.client, "member list").lines().count(), 1);
+        // Only the first start, which loses a member, skips revisions.
+        assert!(does(&b.client, "get key -w json").contains("\"revision\":100000000"));
     }
     drop(former);
     fs::remove_dir_all(&a.data).unwrap();

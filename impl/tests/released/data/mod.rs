@@ -93,7 +93,7 @@ fn every_format_has_a_fixture() {
 #[test]
 fn a_backup_of_format_1_is_restored_whole() {
     let (cluster, file) = (Cluster::start(&[1], ""), "tests/released/data/format-1.backup");
-    cluster.does(&format!("backup restore {file}"));
+    cluster.does(&format!("backup restore {file} --keep-revisions"));
     assert_eq!(cluster.does("kv get hello --value-only --rev 2"), "world\n");
     assert_eq!(cluster.does("kv get hello --value-only"), "again\n");
     assert!(cluster.does("ledger list --group 2").contains("ship"));
@@ -108,7 +108,7 @@ fn a_backup_of_format_2_is_restored_whole() {
     let intent = source.catalog.unwrap().intent;
     let listed = intent.groups().values().filter(|it| it.is_listed());
     assert_eq!(Vec::from_iter(listed.map(|it| it.replicas)), [3, 2, 3]);
-    cluster.does(&format!("backup restore {file}"));
+    cluster.does(&format!("backup restore {file} --keep-revisions"));
     assert_eq!(cluster.does("kv get hello --value-only --rev 3"), "world\n");
     assert_eq!(cluster.does("kv get order --value-only --group 2"), "paid\n");
 }
@@ -159,8 +159,10 @@ fn restores_keys(mut fixture: Fixture) {
             fixture
                 .succeeds(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
         }
-        fixture
-            .succeeds(&format!("kv restore --timeout 30 {}", words(&backup["restore"]).join(" ")));
+        fixture.succeeds(&format!(
+            "kv restore --keep-revisions --timeout 30 {}",
+            words(&backup["restore"]).join(" ")
+        ));
         list(&backup["questions"]).iter().for_each(|question| fixture.answers(question));
     }
 }

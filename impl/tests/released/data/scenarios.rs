@@ -84,7 +84,7 @@ fn restores_all_services(archive: &str) {
     let mut fixture = Fixture::unpack(archive, 4);
     fixture.start();
     fixture.cluster.wait_until_connected();
-    fixture.succeeds("backup restore all.backup --timeout 30");
+    fixture.succeeds("backup restore all.backup --keep-revisions --timeout 30");
     fixture.answers_all();
 }
 

@@ -47,7 +47,10 @@ fn restores_cluster(file: &str) {
     let mut fixture = Fixture::unpack(ARCHIVE, 4);
     for node in &fixture.cluster.nodes {
         fs::remove_dir_all(node.data()).unwrap();
-        fixture.succeeds(&format!("backup restore {file} --config n{}/node.toml", node.id));
+        fixture.succeeds(&format!(
+            "backup restore {file} --keep-revisions --config n{}/node.toml",
+            node.id
+        ));
     }
     // A restore cancels purges, since their dates may have passed.
     for tenant in fixture.recorded["tenants"].as_array_mut().unwrap() {

@@ -11,10 +11,12 @@ use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, out
 use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source};
 use roadstead_base::{
     api_types::{DefaultGroup, GroupSpec, GroupState, GroupStatus},
+    env::clock::unix_time,
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient};
 use roadstead_config::{GroupDraft, Protocol};
+use roadstead_kv::restore::RESTORE_BUMP;
 use roadstead_spec::GroupId;
 use serde::Serialize;
 use std::{path::Path, sync::Arc, time::Duration};
@@ -25,16 +27,20 @@ const TIMEOUTS_PER_STEP: u32 = 6;
 /// Time between two questions while no node answers.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Options that say how a file is read. They are those of `etcdutl snapshot restore`.
+/// Options that say how a file is read. Most are those of `etcdutl snapshot restore`.
 #[derive(clap::Args, Debug, Default)]
 pub(crate) struct Reading {
     /// Add N to the revision of each kv group, so that it exceeds any revision that clients have
-    /// seen; requires --mark-compacted
+    /// seen; requires --mark-compacted [default: 10^12 if a Roadstead backup is restored under its
+    /// own group ids, otherwise 0]
     #[arg(long, value_name = "N", requires = "mark_compacted", value_parser = clap::value_parser!(i64).range(1..1 << 60))]
     pub(crate) bump_revision: Option<i64>,
     /// Mark the bumped revision as compacted, so that existing watchers must re-read their keys
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
+    /// Keep the backup's revision and history; safe only if no client has seen a later revision
+    #[arg(long, conflicts_with = "bump_revision")]
+    keep_revisions: bool,
     /// Accept an etcd database without an integrity hash, such as a copy of member/snap/db
     #[arg(long)]
     pub(super) skip_hash_check: bool,
@@ -46,8 +52,12 @@ impl Reading {
     }
 
     pub(crate) fn plan(&self, file: &Path, source: Source) -> Result<Plan, Failure> {
-        Plan::new(source, self.bump_revision.unwrap_or(0))
-            .map_err(|error| Failure::of_file(file, &error))
+        // The clients of the saved group return to it, with revisions from after the backup. A copy
+        // under another id has no clients yet, and a move from etcd loses no revisions.
+        let returns = |it: &Part| it.saved.as_ref().is_some_and(|saved| saved.0.group == it.group);
+        let bumps = !self.keep_revisions && source.parts.iter().any(returns);
+        let bump = self.bump_revision.unwrap_or(if bumps { RESTORE_BUMP } else { 0 });
+        Plan::new(source, bump).map_err(|error| Failure::of_file(file, &error))
     }
 }
 
@@ -306,10 +316,8 @@ impl<'a> Loader<'a> {
         let (saved, new) = (new.and(part.saved.as_ref()), new.unwrap_or(&unchanged));
         let spec = saved.map(|(header, _)| GroupSpec {
             id: id.into(),
-            generation: Some(new.generation.unwrap_or(if header.group == id {
-                header.generation
-            } else {
-                1
+            generation: Some(new.generation.unwrap_or_else(|| {
+                self.generation(part, if header.group == id { header.generation } else { 1 })
             })),
             service: Some(header.service.clone()),
             members: new.members.clone().unwrap_or_else(|| header.members.clone()),
@@ -347,6 +355,21 @@ impl<'a> Loader<'a> {
             to_add: Some(spec),
             current: 0.into(),
         })
+    }
+
+    /// The generation of a group that is created. Its terms start again, and only the generation can
+    /// give a tenant another cluster id. The time differs even between two restores of one file.
+    fn generation(&self, part: &Part, saved: u64) -> u64 {
+        let Inventory { catalog, groups, .. } = &self.inventory;
+        let recorded = catalog.as_ref().zip(GroupId::new(part.group));
+        let recorded = recorded.and_then(|(catalog, id)| catalog.intent.groups().get(&id));
+        match (groups.get(&part.group), recorded) {
+            _ if part.tenant.is_none() => saved,
+            (Some(found), _) => found.status.generation,
+            // A purged tenant comes back only with --generation.
+            (None, Some(recorded)) => recorded.generation,
+            (None, None) => unix_time().as_secs().max(saved.saturating_add(1)),
+        }
     }
 
     /// Whether a command before has broken off while it added this group.

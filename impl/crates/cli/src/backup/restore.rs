@@ -23,7 +23,6 @@ its data is restored. If the command is interrupted, run it again.
 
 Examples:
   roadstead backup restore all.backup
-  roadstead backup restore all.backup --bump-revision 1000000000 --mark-compacted
   roadstead backup restore all.backup --config node.toml
   roadstead backup restore all.backup --group 3 --to 9
   roadstead backup restore all.backup --group 3 --in-place --yes

@@ -153,6 +153,8 @@ impl Member {
             genesis: String::new(),
         });
         config.groups.extend(group);
+        // As in etcd, any majority of the initial members starts the cluster.
+        config.empty_means_new = true;
         config.advertised = config.peers.remove(&config.node);
         // The flags name the host only if they still have the settings of the first start.
         let further = config.listeners.further.iter_mut().filter_map(|it| it.tls.as_mut());

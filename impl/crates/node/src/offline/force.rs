@@ -1,16 +1,14 @@
 //! etcd's `--force-new-cluster`: a forced recovery of all groups, before the node starts.
 
 use super::{Error, group_write, registry_write, stopped::is_catching_up};
-use crate::{Data, GroupError, NodeOptions};
+use crate::{Data, GroupError, NodeOptions, members::after_lost_writes};
 use roadstead_base::env::random;
 use roadstead_spec::{
     Incarnation, Index, NodeId,
     raft::{self, Limits, LogShape, Params},
     wire::body::Address,
 };
-use roadstead_store::{
-    Append, Entry, EntryKind, Expected, GroupRecord, OpenedGroup, Protocol, Store, Write,
-};
+use roadstead_store::{Expected, GroupRecord, OpenedGroup, Protocol, Store, Write};
 use std::collections::BTreeSet;
 
 /// Makes the node the only member of its groups, and has it forget its peers, in one atomic write.
@@ -49,7 +47,7 @@ pub fn force_new_cluster(options: &NodeOptions) -> Result<bool, Error> {
 const NO_DATA: &str =
     "this member has not received the cluster's data; use another member, or restore a snapshot";
 
-/// The configuration entry to append, unless the node is alone already.
+/// The entries to append, unless the node is alone already.
 fn alone(
     node: NodeId,
     OpenedGroup { record, log, .. }: &OpenedGroup,
@@ -71,9 +69,6 @@ fn alone(
     }
     let state =
         raft::recover(node, log.hard, shape, log.base.index).map_err(|it| it.to_string())?;
-    let (hard, shape) = state.alone();
-    let payload = params.config(&shape).to_payload().into();
-    let entries = vec![Entry { term: hard.term, kind: EntryKind::Config, payload }];
-    let append = Some(Append { first: shape.last(), entries });
-    Ok(Some(Write::Persist { hard: Some(hard), truncate_from: None, append }))
+    let (write, ..) = roadstead_shard::forced_recovery(&params, &state, after_lost_writes(record));
+    Ok(Some(write))
 }

@@ -90,12 +90,13 @@ pub(crate) fn keys(own: u32) -> Arc<Keyring> {
     Arc::new(Keyring::new(0, key(own), (1..=5).map(|it| (NodeId(it), key(it).public())).collect()))
 }
 
-/// Node 1, in memory. The other members of its groups are unreachable peers.
+/// Node 1, in memory. The other members of its groups are unreachable peers, so the groups do not
+/// wait for them to confirm that they are new.
 pub(crate) fn options(groups: &[GroupOptions]) -> NodeOptions {
     let mut options = NodeOptions::in_memory(NodeId(1), ANY_PORT.parse().unwrap());
     let others = groups.iter().flat_map(|it| &it.members).filter(|it| it.0 != 1);
     options.peers = others.map(|it| (*it, UNREACHABLE.1.clone())).collect();
-    options.groups = groups.to_vec();
+    options.groups = groups.iter().map(|it| GroupOptions { is_new: true, ..it.clone() }).collect();
     options.keys = groups.iter().any(|it| it.protocol == Protocol::Pbft).then(|| keys(1));
     options.services = Services::default()
         .with("text", || Box::new(Text))

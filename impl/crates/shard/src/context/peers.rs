@@ -15,6 +15,8 @@ pub(crate) struct PeerNodes {
     pub(crate) stores: BTreeMap<NodeId, StoreId>,
     /// Peers that have answered an append of this node.
     pub(crate) counted: BTreeSet<NodeId>,
+    /// Groups that take part in nothing until peers have confirmed their founding, and why.
+    pub(crate) held: BTreeMap<GroupId, String>,
     /// Connections that speak version 0.
     pub(crate) legacy: Links,
     pub(crate) nodes: Nodes,
@@ -29,6 +31,7 @@ impl PeerNodes {
             may_lie: BTreeSet::new(),
             stores: BTreeMap::new(),
             counted: BTreeSet::new(),
+            held: BTreeMap::new(),
             legacy: Links::default(),
             nodes: Nodes::new(node, boot),
             clocks: Clocks::default(),

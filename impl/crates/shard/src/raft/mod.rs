@@ -12,6 +12,7 @@ mod commit_notice;
 pub(crate) mod copies;
 pub(crate) mod core;
 pub(crate) mod election;
+pub(crate) mod forced;
 mod histories;
 pub(crate) mod leadership;
 mod log;
@@ -58,9 +59,7 @@ use roadstead_spec::{
     outbox::Outbox,
     raft::{self, Event, LogShape, Params, Unchanged},
 };
-use roadstead_store::{
-    Append, Entry, EntryKind, GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write,
-};
+use roadstead_store::{GroupRecord, Kept, OpenedGroup, RESET, Recovered, Write};
 use slow_leader::SlowLeader;
 use snapshot_receiver::SnapshotReceiver;
 use snapshot_sender::SnapshotSender;
@@ -157,6 +156,7 @@ impl Replica {
         &self,
         ctx: &Context,
         record: &GroupRecord,
+        command: Option<bytes::Bytes>,
     ) -> Result<(Write, OpenedGroup), NotChanged> {
         let core = &self.core;
         let has_quorum =
@@ -167,10 +167,7 @@ impl Replica {
         if self.outbox.pending() > 0 {
             return Err(Unchanged::NotNow.into());
         }
-        let (hard, log) = core.state.alone();
-        let payload = core.params.config(&log).to_payload().into();
-        let entries = vec![Entry { term: hard.term, kind: EntryKind::Config, payload }];
-        let append = Some(Append { first: log.last(), entries });
+        let (write, hard, log) = forced::forced_recovery(&core.params, &core.state, command);
         let (base, runs, last) = (log.base(), log.runs().to_vec(), log.last());
         let (configs, kept) = (log.configs().clone(), Kept::default());
         let history = self.histories.trust.own.clone();
@@ -180,7 +177,7 @@ impl Replica {
             log: Ok(Recovered { hard, base, runs, last, configs, history, kept }),
             size: self.log.size.clone(),
         };
-        Ok((Write::Persist { hard: Some(hard), truncate_from: None, append }, opened))
+        Ok((write, opened))
     }
 
     /// This member has passed the leader's answer to the entry at `index` on to a client.

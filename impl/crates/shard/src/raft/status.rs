@@ -90,7 +90,9 @@ fn unavailable(replica: &Replica, ctx: &Context) -> Option<String> {
     }
     let (config, runs) = (core.config(), |id| membership.runs_at(&ctx.peers, core, id));
     if config.is_quorum(runs) {
-        return Some("no leader: an election is in progress, or the leader is unreachable".into());
+        let elects =
+            || "no leader: an election is in progress, or the leader is unreachable".into();
+        return Some(ctx.peers.held.get(&core.group).cloned().unwrap_or_else(elects));
     }
     let lost = config.voters().filter(|id| !runs(*id)).map(|id| membership.describe(id));
     let (voters, lost) = (config.voters().count(), Vec::from_iter(lost).join(", "));

@@ -41,6 +41,10 @@ impl Replica {
 
     /// Steps an event, and then lets a change of members go on.
     pub(super) fn step_with(&mut self, ctx: &mut Context, event: Event, payloads: Payloads<'_>) {
+        if matches!(event, Event::ElectionTimeout) && ctx.peers.held.contains_key(&self.core.group)
+        {
+            return;
+        }
         let commit = self.core.state.commit;
         self.step_once(ctx, event, payloads);
         if self.core.leads() {
