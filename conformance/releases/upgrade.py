@@ -4,7 +4,7 @@
 
 tenants     three nodes with a catalog and tenants, upgraded one by one while etcdctl writes
 pbft        the same with four nodes, which a tenant on PBFT needs
-no-catalog  the same with three nodes and two groups, but no catalog
+no-catalog  the same with three nodes and no catalog, which they adopt once the version has risen
 too-old     nodes of release 0.3 are refused, and keep their data if all are upgraded at once
 
 No write may fail or be lost, and in the end all members hold the same bytes. etcdctl must be in the PATH.
@@ -179,6 +179,13 @@ def tenants(cluster: Cluster, new: Path) -> None:
 def no_catalog(cluster: Cluster, new: Path) -> None:
     start(cluster, lambda config: re.sub(r"\[catalog\]\n(.+\n)+", "", config) + GROUP)
     Upgrade(cluster, new, [Client(cluster, "tls")]).run(is_held=True)
+
+    def shown() -> str:
+        return cluster.run("group", "show", 1, program=new)
+
+    until("the catalog", lambda: "pinned to 1, 2, 3" in shown())
+    if len({it["id"] for node in cluster.addresses for it in cluster.http(node, "/v1/diagnostics")["catalogs"]}) != 1:
+        sys.exit("the nodes have adopted several catalogs")
 
 
 def too_old(cluster: Cluster, new: Path) -> None:

@@ -1,5 +1,5 @@
 //! A service of your own, by name. The node opens its groups at each start, and
-//! `roadstead group add` can add more.
+//! `roadstead group add` can add more once the cluster has a catalog.
 //!
 //! `cargo run --example service`
 

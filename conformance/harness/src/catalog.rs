@@ -13,6 +13,9 @@ pub const CATALOG: i32 = i32::MAX - 1;
 /// The host name `NAME.db.test` selects a tenant. No test resolves it.
 pub const DOMAIN: &str = "db.test";
 
+/// The line by which [`Cluster::without_catalog`] has node 1 hold the cluster version back.
+pub const HOLD: &str = "max_cluster_version = \"0.4\"\n";
+
 const TENANT: &str = "bystander";
 /// The tenant's key and value, in base64: `kept` and `yes`.
 const KEY: &str = "a2VwdA==";
@@ -24,8 +27,16 @@ pub(crate) fn tables(nodes: usize) -> String {
 }
 
 impl Cluster {
-    /// For a test whose subject is a cluster without a catalog. It has no tenant either.
-    pub fn without_catalog(mut self) -> Self {
+    /// For a test whose subject is a cluster without a catalog. Servers have none only for as long as
+    /// one of them holds the cluster version back.
+    pub fn without_catalog(self) -> Self {
+        let file = self.nodes[0].config();
+        fs::write(&file, format!("{HOLD}{}", fs::read_to_string(&file).unwrap())).unwrap();
+        self.without_founders()
+    }
+
+    /// The nodes adopt a catalog by themselves. The cluster gets no tenant.
+    pub fn without_founders(mut self) -> Self {
         self.nodes.iter().for_each(|node| self.remove_catalog(node.id));
         self.catalog.clear();
         self

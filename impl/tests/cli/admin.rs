@@ -14,21 +14,19 @@ use std::{
 
 use crate::leaders::Leadership;
 use roadstead::api::types::{
-    Configuration, ErrorBody, ErrorCode, GroupChanged, GroupCounts, GroupList, GroupSpec,
-    GroupState, GroupStatus, NodeStatus, PeerState, PeerStatus, Queues, Role, StorageStatus,
+    Configuration, ErrorBody, ErrorCode, GroupCounts, GroupList, GroupSpec, GroupState,
+    GroupStatus, NodeStatus, PeerState, PeerStatus, Queues, Role, StorageStatus,
 };
 use serde_json::{Value, json};
 
 type Groups = BTreeMap<i32, GroupSpec>;
 
-/// A played node: its groups, and the requests it got (method, path, token).
+/// A played node: its groups, and the requests it got (method and path).
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) id: u32,
     pub(crate) addresses: Arc<Vec<String>>,
     pub(crate) groups: Arc<Mutex<Groups>>,
-    /// Of all its groups.
-    pub(crate) state: Arc<Mutex<GroupState>>,
     /// It closes connections without an answer.
     pub(crate) is_silent: Arc<AtomicBool>,
     /// Of all groups, and the same on all nodes.
@@ -52,7 +50,6 @@ pub(crate) fn cluster() -> Vec<Node> {
             id: place as u32 + 1,
             addresses: Arc::clone(&addresses),
             groups: Arc::default(),
-            state: Arc::new(Mutex::new(GroupState::Running)),
             is_silent: Arc::default(),
             leadership: Arc::clone(&leadership),
             seen: Arc::default(),
@@ -71,7 +68,7 @@ impl Node {
             return;
         }
         let mut reader = BufReader::new(stream);
-        let (mut line, mut length, mut token) = (String::new(), 0, String::new());
+        let (mut line, mut length) = (String::new(), 0);
         reader.read_line(&mut line).unwrap();
         let request: Vec<&str> = line.split_whitespace().collect();
         loop {
@@ -80,13 +77,12 @@ impl Node {
             match header.trim().split_once(": ") {
                 None => break,
                 Some(("content-length", value)) => length = value.parse().unwrap(),
-                Some(("authorization", value)) => token = format!(" {value}"),
                 Some(_) => {}
             }
         }
         let mut body = vec![0; length];
         reader.read_exact(&mut body).unwrap();
-        self.seen.lock().unwrap().push(format!("{} {}{token}", request[0], request[1]));
+        self.seen.lock().unwrap().push(format!("{} {}", request[0], request[1]));
         let (status, answer) = self.answer(request[0], request[1], &body);
         let answer = answer.to_string();
         let head = format!(
@@ -97,7 +93,7 @@ impl Node {
     }
 
     fn answer(&self, method: &str, path: &str, body: &[u8]) -> (u16, Value) {
-        let mut groups = self.groups.lock().unwrap();
+        let groups = self.groups.lock().unwrap();
         let id = path
             .strip_prefix("/v1/groups/")
             .and_then(|rest| rest.split('/').next()?.parse::<i32>().ok());
@@ -121,15 +117,6 @@ impl Node {
                 }),
             ),
             ("POST", "/v1/nodes", _) => (200, serde_json::from_slice(body).unwrap()),
-            ("POST", "/v1/groups", _) => {
-                let spec: GroupSpec = serde_json::from_slice(body).unwrap();
-                let id = spec.id as i32;
-                if groups.contains_key(&id) {
-                    return refuse(ErrorCode::AlreadyRegistered, "group 9 is there already");
-                }
-                groups.insert(id, spec);
-                (200, json!(GroupChanged { id, incarnation: "00000000000000aa".to_owned() }))
-            }
             (_, _, Some(id)) if !groups.contains_key(&id) => {
                 refuse(ErrorCode::NoSuchGroup, &format!("node {} has no group {id}", self.id))
             }
@@ -144,10 +131,6 @@ impl Node {
                     Ok(leader) => (200, json!({"id": id, "leader": leader})),
                     Err((code, error)) => refuse(code, error),
                 }
-            }
-            ("DELETE", _, Some(id)) => {
-                groups.remove(&id);
-                (200, json!(GroupChanged { id, incarnation: "00000000000000aa".to_owned() }))
             }
             _ => refuse(ErrorCode::NotFound, "no such path"),
         }
@@ -193,7 +176,7 @@ impl Node {
             service: "kv".to_owned(),
             consensus_protocol: spec.consensus_protocol.as_deref().unwrap_or("pbft").to_owned(),
             members: BTreeSet::from_iter(spec.members.iter().copied()).into_iter().collect(),
-            state: self.state.lock().unwrap().clone(),
+            state: GroupState::Running,
             role: if leader == Some(self.id) { Role::Leader } else { Role::Follower },
             leader,
             epoch,
@@ -230,53 +213,13 @@ pub(crate) fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-pub(crate) const ADD: &[&str] =
-    &["group", "add", "9", "--members", "3,1,2", "--consensus-protocol", "raft"];
-
-#[test]
-fn a_group_is_added_on_all_members_through_one_endpoint() {
-    let nodes = cluster();
-    let output = roadstead(&nodes[0], &[ADD, &["--token", "0123456789abcdef"]].concat());
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(
-        stdout(&output),
-        "group 9, node 3: added\ngroup 9, node 1: added\ngroup 9, node 2: added\n\
-         consensus protocol: raft\n"
-    );
-    for node in &nodes {
-        assert!(node.groups.lock().unwrap().contains_key(&9));
-        assert!(
-            node.seen
-                .lock()
-                .unwrap()
-                .contains(&"POST /v1/groups Bearer 0123456789abcdef".to_owned())
-        );
+/// Gives these nodes group 9.
+pub(crate) fn add(nodes: &[Node]) {
+    let members = Vec::from_iter(nodes.iter().map(|it| it.id));
+    let spec = json!({"id": 9, "generation": 1, "members": members, "consensus_protocol": "raft"});
+    for node in nodes {
+        node.groups.lock().unwrap().insert(9, serde_json::from_value(spec.clone()).unwrap());
     }
-}
-
-/// A command that was done in part may be repeated; a different group under the id is not mistaken
-/// for it.
-#[test]
-fn adding_again_leaves_the_same_group_and_refuses_another() {
-    let nodes = cluster();
-    roadstead(&nodes[0], ADD);
-    nodes[1].groups.lock().unwrap().remove(&9);
-    let again = roadstead(&nodes[0], ADD);
-    assert!(again.status.success(), "{again:?}");
-    assert_eq!(
-        stdout(&again),
-        "group 9, node 3: was there already\ngroup 9, node 1: was there already\ngroup 9, node 2: \
-         added\nconsensus protocol: raft\n"
-    );
-
-    let other = roadstead(&nodes[0], &[ADD, &["--generation", "2", "--json"]].concat());
-    assert_eq!(other.status.code(), Some(1));
-    let outcomes: Value = serde_json::from_slice(&other.stdout).unwrap();
-    assert_eq!(outcomes[0]["done"], false);
-    assert!(
-        outcomes[0]["message"].as_str().unwrap().ends_with("group 9 is there already (the hint)"),
-        "{outcomes}"
-    );
 }
 
 #[test]
@@ -296,43 +239,9 @@ fn an_unknown_member_costs_no_request() {
 }
 
 #[test]
-fn a_group_is_removed_only_with_yes() {
-    let nodes = cluster();
-    roadstead(&nodes[0], ADD);
-    let asked = roadstead(&nodes[0], &["group", "remove", "9"]);
-    assert_eq!(asked.status.code(), Some(2));
-    let stderr = String::from_utf8_lossy(&asked.stderr).into_owned();
-    assert!(
-        stderr.contains(
-            "deletes group 9 with 3 log entries and all its data on nodes 1, 2, 3; add --yes"
-        ),
-        "{stderr}"
-    );
-    assert!(nodes.iter().all(|node| node.groups.lock().unwrap().contains_key(&9)));
-
-    nodes[2].groups.lock().unwrap().clear();
-    let removed = roadstead(&nodes[0], &["group", "remove", "9", "--yes"]);
-    assert!(removed.status.success(), "{removed:?}");
-    assert_eq!(
-        stdout(&removed),
-        "group 9, node 1: removed\ngroup 9, node 2: removed\ngroup 9, node 3: was not there\n"
-    );
-    assert!(nodes.iter().all(|node| node.groups.lock().unwrap().is_empty()));
-
-    let gone = roadstead(&nodes[0], &["group", "remove", "9", "--yes"]);
-    assert_eq!(gone.status.code(), Some(1));
-    assert!(
-        String::from_utf8_lossy(&gone.stderr).contains(
-            "node 1 has no group 9 (no other reachable node has the group either)\nhint: the hint"
-        ),
-        "{gone:?}"
-    );
-}
-
-#[test]
 fn status_and_log_show_what_the_nodes_say() {
     let nodes = cluster();
-    roadstead(&nodes[0], ADD);
+    add(&nodes);
     let all = nodes[0].addresses.join(",");
     let program = || Command::new(env!("CARGO_BIN_EXE_roadstead"));
     let status = program().args(["status", "--endpoints", &all]).output().unwrap();

@@ -1,10 +1,8 @@
 //! A leader may change between a command's look at a group and its request for a transfer.
 
-use crate::admin::{ADD, cluster, roadstead};
+use crate::admin::{add, cluster, roadstead};
 use roadstead::api::types::{ErrorCode, NextLeader};
 use std::process::Output;
-
-const COMMANDS: [&str; 3] = ["group lead 9 --to 1", "node drain 2", "group balance --leaders-only"];
 
 /// Who leads among played nodes.
 #[derive(Default)]
@@ -53,41 +51,36 @@ impl Leadership {
     }
 }
 
-/// The command's output, and the nodes that it has asked for a transfer.
-fn run(command: &str, leadership: Leadership) -> (Output, Vec<u32>) {
-    let node = cluster().remove(0);
-    roadstead(&node, ADD);
-    *node.leadership.lock().unwrap() = leadership;
-    let output = roadstead(&node, &Vec::from_iter(command.split(' ')));
-    (output, node.leadership.lock().unwrap().asked.clone())
+/// The output of `group lead`, and the nodes that it has asked for a transfer.
+fn run(leadership: Leadership) -> (Output, Vec<u32>) {
+    let nodes = cluster();
+    add(&nodes);
+    *nodes[0].leadership.lock().unwrap() = leadership;
+    let output = roadstead(&nodes[0], &["group", "lead", "9", "--to", "1"]);
+    (output, nodes[0].leadership.lock().unwrap().asked.clone())
 }
 
 #[test]
 fn the_next_leader_is_asked_also_if_it_is_the_same_node() {
-    for (command, next) in COMMANDS.into_iter().flat_map(|it| [(it, 3), (it, 2)]) {
-        let (output, asked) = run(command, Leadership { next: Some(next), ..Leadership::of(2) });
-        assert!(output.status.success(), "{command}: {output:?}");
-        assert_eq!(asked, [2, next], "{command}");
+    for next in [3, 2] {
+        let (output, asked) = run(Leadership { next: Some(next), ..Leadership::of(2) });
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(asked, [2, next]);
     }
 }
 
 #[test]
 fn the_successor_of_a_removed_leader_is_asked() {
-    for command in COMMANDS {
-        let leadership = Leadership { next: Some(3), is_removed: true, ..Leadership::of(2) };
-        let (output, asked) = run(command, leadership);
-        assert!(output.status.success(), "{command}: {output:?}");
-        assert_eq!(asked, [2, 3], "{command}");
-    }
+    let (output, asked) = run(Leadership { next: Some(3), is_removed: true, ..Leadership::of(2) });
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(asked, [2, 3]);
 }
 
 #[test]
 fn a_leader_that_refuses_is_not_asked_again() {
-    for command in COMMANDS {
-        let refusal = Some("node 1 is stopping");
-        let (output, asked) = run(command, Leadership { refusal, ..Leadership::of(2) });
-        let explains = String::from_utf8_lossy(&output.stderr).contains("node 1 is stopping");
-        assert!(output.status.code() == Some(1) && explains, "{command}: {output:?}");
-        assert_eq!(asked, [2], "{command}");
-    }
+    let (output, asked) =
+        run(Leadership { refusal: Some("node 1 is stopping"), ..Leadership::of(2) });
+    let explains = String::from_utf8_lossy(&output.stderr).contains("node 1 is stopping");
+    assert!(output.status.code() == Some(1) && explains, "{output:?}");
+    assert_eq!(asked, [2]);
 }

@@ -1,25 +1,17 @@
 //! A node that does not answer may have anything. No command takes it for a node that has nothing.
 
-use crate::admin::{ADD, Node, cluster, roadstead, stdout};
-use roadstead::api::types::GroupState;
+use crate::admin::{Node, add, cluster, roadstead, stdout};
 use serde_json::Value;
 use std::{
     process::{Command, Output},
     sync::atomic::Ordering,
 };
 
-const REMOVE: &[&str] = &["group", "remove", "9", "--yes"];
-
 /// From now on these nodes do not answer, and the others do.
 fn silence(nodes: &[Node], silent: &[u32]) {
     for node in nodes {
         node.is_silent.store(silent.contains(&node.id), Ordering::SeqCst);
     }
-}
-
-fn holders(nodes: &[Node]) -> Vec<u32> {
-    let has = |node: &&Node| node.groups.lock().unwrap().contains_key(&9);
-    nodes.iter().filter(has).map(|node| node.id).collect()
 }
 
 fn ask_all(nodes: &[Node], args: &[&str]) -> Output {
@@ -39,10 +31,7 @@ fn check(output: &Output, code: i32, part: &str) {
 fn a_node_without_groups_does_not_speak_for_the_silent_ones() {
     let nodes = cluster();
     check(&ask_all(&nodes, &["status"]), 0, "");
-    roadstead(
-        &nodes[0],
-        &["group", "add", "9", "--members", "1,2", "--consensus-protocol", "raft"],
-    );
+    add(&nodes[..2]);
     silence(&nodes, &[3]);
     check(&ask_all(&nodes, &["status"]), 0, "");
     silence(&nodes, &[1, 2]);
@@ -54,65 +43,25 @@ fn a_node_without_groups_does_not_speak_for_the_silent_ones() {
 }
 
 #[test]
-fn a_stopped_copy_is_not_removed_while_silent_ones_may_be_healthy() {
-    let nodes = cluster();
-    roadstead(&nodes[0], ADD);
-    *nodes[0].state.lock().unwrap() = GroupState::Failed { reason: "damaged".to_owned() };
-    silence(&nodes, &[2, 3]);
-    check(
-        &roadstead(&nodes[0], REMOVE),
-        2,
-        "node 2, 3 is unreachable and may have a healthy replica",
-    );
-    assert_eq!(holders(&nodes), [1, 2, 3]);
-
-    check(&roadstead(&nodes[0], &[REMOVE, &["--even-healthy"]].concat()), 1, "failed on node 2, 3");
-    assert_eq!(holders(&nodes), [2, 3]);
-}
-
-/// The error of a removal that is done in part says that the command can be repeated.
-#[test]
-fn a_removal_is_repeated_through_a_node_that_has_done_it() {
-    let nodes = cluster();
-    roadstead(&nodes[0], ADD);
-    silence(&nodes, &[3]);
-    check(&roadstead(&nodes[0], REMOVE), 1, "failed on node 3");
-    check(
-        &roadstead(&nodes[0], REMOVE),
-        1,
-        "no reachable node hosts group 9, but unreachable node 3 might",
-    );
-    silence(&nodes, &[]);
-    check(&roadstead(&nodes[0], REMOVE), 0, "");
-    assert_eq!(holders(&nodes), [0; 0]);
-}
-
-#[test]
 fn commands_that_go_on_name_the_silent_nodes() {
     let nodes = cluster();
-    let add = ["group", "add", "9", "--members", "1,2", "--consensus-protocol", "raft"];
-    for (command, code) in [
-        (&add[..], 0),
-        (&["group", "balance"], 0),
-        (&["node", "forget", "4"], 0),
-        (&["node", "replace", "4", "1"], 1),
-    ] {
+    for command in [&["group", "list"][..], &["node", "forget", "4"]] {
         silence(&nodes, &[3]);
-        check(&roadstead(&nodes[0], command), code, "warning: no response from node 3; ");
+        check(&roadstead(&nodes[0], command), 0, "warning: no response from node 3; ");
         silence(&nodes, &[]);
         let output = roadstead(&nodes[0], command);
         assert!(!String::from_utf8_lossy(&output.stderr).contains("warning"), "{output:?}");
     }
     silence(&nodes, &[3]);
     check(&roadstead(&nodes[0], &["node", "forget", "3"]), 0, "");
-    let output = roadstead(&nodes[0], &["group", "balance", "--json"]);
+    let output = roadstead(&nodes[0], &["group", "list", "--json"]);
     assert_eq!(serde_json::from_slice::<Value>(&output.stderr).unwrap()["silent"][0], 3);
 }
 
 #[test]
 fn an_address_that_a_silent_node_will_not_learn_is_not_passed_over() {
     let nodes = cluster();
-    roadstead(&nodes[0], ADD);
+    add(&nodes);
     silence(&nodes, &[2, 3]);
     check(&roadstead(&nodes[0], &["node", "address", "1", "one:1"]), 1, "no node was updated");
     let address = ["node", "address", "4", "four:1"];

@@ -1,4 +1,4 @@
-//! The commands in a cluster with a catalog, and when that catalog is in trouble.
+//! The commands that state requests, and what they do when the catalog is in trouble.
 
 use crate::{
     admin,
@@ -14,12 +14,6 @@ use std::{
 
 fn value(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&cluster.does(&format!("{line} --json"))).unwrap()
-}
-
-fn without_catalog(groups: &[i32]) -> Cluster {
-    let cluster = Cluster::new(groups, "").without_catalog().start_steady();
-    cluster.wait_until_connected();
-    cluster
 }
 
 /// Three nodes, and a key in group 1.
@@ -55,26 +49,6 @@ fn wait_until_paused(cluster: &Cluster) {
         let copy = admin::get(cluster.endpoint(1), "/v1/catalog").ok()?;
         (copy["records"][0]["settings"]["is_paused"] == true).then_some(())
     });
-}
-
-#[test]
-fn adopt_needs_all_nodes_and_moves_nothing() {
-    let mut cluster = without_catalog(&[]);
-    add_with_key(&cluster, 2, "3");
-    assert!(cluster.does("cluster adopt").contains("would create the catalog, and pin 1"));
-    cluster.node(3).kill();
-    cluster.refuses("cluster adopt --yes", "node 3 does not respond");
-    cluster.refuses("cluster pause", "has no catalog");
-    cluster.node(3).start();
-    cluster.wait_until_connected();
-    cluster.does("cluster adopt --yes");
-    assert!(cluster.does("group show 2").contains("1 replicas, pinned to 3; public"));
-    assert_kept(&cluster, &[2]);
-
-    cluster.node(3).kill();
-    assert_eq!(value(&cluster, "group list")["missing"], json!([2]));
-    let file = cluster.nodes[0].folder.join("backup").display().to_string();
-    cluster.refuses(&format!("backup save {file} --without-node 3"), "group 2 of the catalog");
 }
 
 #[test]
@@ -284,17 +258,15 @@ fn a_command_waits_for_a_hung_endpoint_only_once() {
 
 #[test]
 fn the_advice_after_a_replacement_by_a_missing_node_works() {
-    for mut cluster in [without_catalog(&[1]), with_key()] {
-        let new = cluster.add_node("");
-        let address = cluster.endpoint(new).to_owned();
-        cluster
-            .refuses(&format!("node replace 3 66 --addr {address}"), "`roadstead node remove 66`");
-        cluster.does("node remove 66");
-        let replace = format!("node replace 3 {new} --addr {address}");
-        cluster.refuses(&replace, "start it and run this command again");
-        cluster.node(new).start();
-        cluster.node(new).wait_until_up();
-        cluster.does(&replace);
-        assert!(cluster.does("group members 1").starts_with("group 1: 1, 2, 4"));
-    }
+    let mut cluster = with_key();
+    let new = cluster.add_node("");
+    let address = cluster.endpoint(new).to_owned();
+    cluster.refuses(&format!("node replace 3 66 --addr {address}"), "`roadstead node remove 66`");
+    cluster.does("node remove 66");
+    let replace = format!("node replace 3 {new} --addr {address}");
+    cluster.refuses(&replace, "start it and run this command again");
+    cluster.node(new).start();
+    cluster.node(new).wait_until_up();
+    cluster.does(&replace);
+    assert!(cluster.does("group members 1").starts_with("group 1: 1, 2, 4"));
 }

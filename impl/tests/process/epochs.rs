@@ -178,17 +178,7 @@ fn a_group_that_some_founder_would_refuse_is_added_on_none() {
 #[test]
 #[ignore = "step slow-tests"]
 fn the_copy_of_a_former_member_does_not_keep_a_removed_groups_id() {
-    deletes_the_copy_of_a_former_member(Cluster::pbft(&[1], ""));
-}
-
-#[test]
-#[ignore = "step slow-tests"]
-fn the_copy_of_a_former_member_is_deleted_without_a_catalog_too() {
-    deletes_the_copy_of_a_former_member(Cluster::pbft(&[1], "").without_catalog());
-}
-
-fn deletes_the_copy_of_a_former_member(cluster: Cluster) {
-    let mut cluster = cluster.start_steady();
+    let mut cluster = Cluster::pbft(&[1], "").start_steady();
     grow(&mut cluster);
     cluster.wait_until_connected();
     for (id, protocol) in [(2, "pbft"), (3, "raft")] {

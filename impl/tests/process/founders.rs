@@ -78,22 +78,24 @@ impl Founding for Cluster {
     }
 }
 
-/// A catalog would know the group, so only a cluster without one adds it a second time.
+/// With its disk, node 1 has lost the catalog too. It must not adopt a second one while it is alone.
 #[test]
 fn a_replaced_founder_is_found_by_its_peers_and_founds_nothing_meanwhile() {
-    let mut cluster = Cluster::new(&[], "").without_catalog().start_with_founder("");
+    let mut cluster = Cluster::new(&[], "").without_founders().start_with_founder("");
     cluster.at(1, ADD).unwrap();
     cluster.grow_to(&[2, 3]);
     cluster.kill_all();
     replace_disk(cluster.node(1));
-    let added = cluster.at(1, ADD).unwrap();
-    assert!(added.contains("may have hosted the group"), "{added}");
+    cluster.refuses(ADD, "node 1 is recovering from a loss of data");
+    let spec = json!({ "id": 9, "members": [1], "consensus_protocol": "raft" });
+    admin::send(cluster.endpoint(1), "POST", "/v1/groups", &spec).unwrap();
     cluster.wait_until_fenced();
 
     cluster.node(2).start();
     cluster.node(3).start();
     cluster.wait_until_the_founder_agrees();
     assert!(!cluster.node(1).data().join("set-aside").exists());
+    until("the catalog", || cluster.at(1, "group set 9 --pin"));
 }
 
 #[test]

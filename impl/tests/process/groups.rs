@@ -187,18 +187,10 @@ fn a_removed_group_of_the_configuration_keeps_no_node_from_starting() {
     assert_eq!(cluster.nodes[0].group(9).unwrap()["generation"], 2);
 }
 
+/// Whoever wants to repair one member must not delete the others' copies.
 #[test]
 fn a_group_that_has_stopped_on_one_member_is_not_removed_by_the_way() {
-    spares_healthy_replicas(Cluster::new(&[1, 9], ""));
-}
-
-#[test]
-fn a_group_that_has_stopped_on_one_member_is_not_removed_without_a_catalog_either() {
-    spares_healthy_replicas(Cluster::new(&[1, 9], "").without_catalog());
-}
-
-/// Whoever wants to repair one member must not delete the others' copies.
-fn spares_healthy_replicas(mut cluster: Cluster) {
+    let mut cluster = Cluster::new(&[1, 9], "");
     cluster.start_all();
     cluster.wait_until_connected();
     let nine = kv(&cluster.client(Duration::from_secs(20)), 9);
@@ -237,6 +229,9 @@ fn spares_healthy_replicas(mut cluster: Cluster) {
         "remove the voters that are down first",
     );
     load.block_on(nine.put(PutRequest::new("key", "value"))).unwrap();
+
+    [leader, healthy].into_iter().for_each(|node| cluster.node(node).kill());
+    cluster.refuses("group remove 9 --yes", "is unreachable and may have a healthy replica");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn all_speak(cluster: &Cluster, version: u64) {
 #[test]
 #[ignore = "step slow-tests"]
 fn headers_are_switched_node_by_node_under_load() {
-    let mut cluster = Cluster::new(&[0, 7], "").without_catalog();
+    let mut cluster = Cluster::new(&[0, 7], "").without_founders();
     for node in &mut cluster.nodes {
         node.set_header("legacy");
         node.start();
@@ -102,7 +102,7 @@ fn headers_are_switched_node_by_node_under_load() {
 /// its peers with it.
 #[test]
 fn a_node_goes_back_to_the_legacy_header() {
-    let mut cluster = Cluster::new(&[0], "").without_catalog();
+    let mut cluster = Cluster::new(&[0], "").without_founders();
     cluster.start_all();
     let mut load = Load::new(&cluster, &[0], 4, Duration::from_secs(5));
     load.start();

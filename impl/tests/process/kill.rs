@@ -127,7 +127,7 @@ fn of_one_cluster(setting: &Setting, rounds: Range<u64>, rng: &mut StdRng) -> (u
     let new = if setting.pbft { Cluster::pbft } else { Cluster::new };
     let mut cluster = new(setting.groups, SMALL_LOGS);
     if setting.header == "legacy" {
-        cluster = cluster.without_catalog();
+        cluster = cluster.without_founders();
     }
     cluster.nodes.iter().for_each(|node| node.set_header(setting.header));
     cluster.start_all();

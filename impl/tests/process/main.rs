@@ -1,6 +1,7 @@
 //! Nodes as processes, on real sockets and real disks, and what goes wrong with those: killed,
 //! stopped, full of rubbish, started wrongly.
 
+mod adoption;
 mod backup;
 mod bulk;
 mod catalog;

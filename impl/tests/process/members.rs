@@ -179,7 +179,7 @@ fn a_member_that_was_removed_while_it_was_away_leaves_and_stays_out() {
     }
 }
 
-/// The procedure for a cluster without a catalog.
+/// These commands also work while a cluster cannot adopt a catalog.
 #[test]
 fn a_node_that_has_missed_its_removal_does_not_block_the_next() {
     let mut cluster = Cluster::new(&[1], "").without_catalog();

@@ -202,20 +202,6 @@ fn a_client_of_one_endpoint_leaves_a_member_that_has_stopped() {
     assert!(does(&cluster, "kv get key --group 1").contains("value"));
 }
 
-#[test]
-fn a_group_that_may_be_on_a_silent_node_is_not_placed_again() {
-    let mut cluster = Cluster::new(&[], "").without_catalog().start_steady();
-    cluster.wait_until_connected();
-    does(&cluster, "group add 1..3 --replicas 1");
-    cluster.node(3).kill();
-    refuses(
-        &cluster,
-        "group add 1..3 --replicas 1",
-        "no response from node 3, which may already host group",
-    );
-    does(&cluster, "group add 4 --replicas 2");
-}
-
 fn members_of(cluster: &Cluster, group: i32) -> Vec<Value> {
     cluster.nodes[2].group(group).unwrap()["members"].as_array().unwrap().clone()
 }

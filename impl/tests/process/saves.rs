@@ -71,8 +71,11 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
     let mut cluster = Cluster::new(&[], SCHEDULE).without_catalog();
     cluster.start_all();
     cluster.wait_until_connected();
-    add(&cluster, 1, "1");
-    add(&cluster, 2, "2");
+    for id in [1, 2] {
+        let spec = serde_json::json!({ "id": id, "members": [id], "consensus_protocol": "raft" });
+        crate::admin::send(cluster.endpoint(id), "POST", "/v1/groups", &spec).unwrap();
+        cluster.does(&format!("kv put key kept --group {id}"));
+    }
     let lacks_2 = |it: &Source| it.gaps == ["the backup lacks groups that other nodes host: 2"];
     let first = wait_for_backup(&cluster, 1, ".backup", lacks_2);
     assert!(verify(&[&first]).unwrap_err().contains("incomplete"));

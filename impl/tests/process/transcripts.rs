@@ -70,7 +70,7 @@ fn happen(cluster: &mut Cluster, comment: &str) {
 
 #[test]
 fn replace_a_node() {
-    run(cluster().without_catalog(), MEMBERS, "Replace a node");
+    run(cluster(), MEMBERS, "Replace a node");
 }
 
 #[test]

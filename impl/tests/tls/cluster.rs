@@ -121,6 +121,9 @@ async fn commands_speak_tls() {
     assert_eq!(done(&["kv", "get", "hello", "--value-only", "--group", "1"], &own), "world\n");
     done(&["status"], &trust);
     let add = ["group", "add", "9", "--members", "1,2,3", "--consensus-protocol", "raft"];
+    let without_catalog = String::from_utf8(roadstead(&[&add[..], &own].concat()).stderr).unwrap();
+    assert!(without_catalog.contains("`roadstead cluster adopt --yes`"), "{without_catalog}");
+    done(&["cluster", "adopt", "--yes"], &own);
     let refused = roadstead(&[&add[..], &trust].concat());
     let words = String::from_utf8_lossy(&refused.stdout).into_owned()
         + &String::from_utf8_lossy(&refused.stderr);

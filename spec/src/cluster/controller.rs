@@ -58,8 +58,8 @@ pub struct Task {
 /// See the [module](super). Times are milliseconds of a monotonic clock.
 #[derive(Clone, Debug, Default)]
 pub struct Controller {
-    /// `None` for a command, which neither repairs nor balances unasked.
-    replace_after_ms: Option<u64>,
+    /// Unless the settings override it.
+    replace_after_ms: u64,
     observed: Observed,
     tasks: BTreeMap<GroupId, Task>,
     /// Groups to look at in the next step.
@@ -82,15 +82,9 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// The catalog's controller. It reports actions that need [approval](Wait::Approval) in its
-    /// tasks, and never emits them.
+    /// It reports actions that need [approval](Wait::Approval) in its tasks, and never emits them.
     pub fn of_catalog(replace_after_ms: u64) -> Self {
-        Self { replace_after_ms: Some(replace_after_ms), ..Self::default() }
-    }
-
-    /// The controller of one command, which has its operator's credentials.
-    pub fn of_command() -> Self {
-        Self::default()
+        Self { replace_after_ms, ..Self::default() }
     }
 
     /// What it has been told.
@@ -134,6 +128,7 @@ impl Controller {
             match record {
                 Record::Group(id, group) => {
                     self.due.insert(*id);
+                    self.are_all_due |= self.observed.followed() == Some(*id);
                     self.transfers.remove(id);
                     let before = intent.groups().get(id).filter(|it| it.is_listed());
                     if before
@@ -198,10 +193,7 @@ impl Controller {
     fn first_campaign(&self, group: GroupId, intent: &Intent) -> Option<Action> {
         let record = intent.groups().get(&group).filter(|it| it.state == GroupState::Creating)?;
         let is_ready = |node| self.observed.replica(group, node).is_some_and(|it| it.term.0 == 0);
-        if self.replace_after_ms.is_none()
-            || record.is_pbft
-            || !record.members.voters.iter().all(is_ready)
-        {
+        if record.is_pbft || !record.members.voters.iter().all(is_ready) {
             return None;
         }
         let preferred =
@@ -216,8 +208,7 @@ impl Controller {
     }
 
     fn watch_nodes(&mut self, now: u64, intent: &Intent) {
-        let Some(default) = self.replace_after_ms else { return };
-        let replace_after = intent.settings().replace_after_ms.unwrap_or(default);
+        let replace_after = intent.settings().replace_after_ms.unwrap_or(self.replace_after_ms);
         for &node in intent.nodes().keys() {
             if self.observed.presence(node) == Presence::Down {
                 self.down_since.entry(node).or_insert(now);
@@ -254,14 +245,6 @@ impl Controller {
     fn give_up(&mut self, now: u64, intent: &Intent) -> Vec<Record> {
         let mut records = Vec::new();
         for (&id, task) in &self.tasks {
-            // A command awaits its own requests, so it has none to make outdated by an equal goal.
-            if self.replace_after_ms.is_none()
-                && let Some(group) = intent.groups().get(&id)
-                && group.target.as_ref() == Some(&group.members)
-                && self.observed.newest(id, Some(group)).is_some_and(|it| !it.1.is_changing)
-            {
-                records.push(Record::Group(id, Group { target: None, ..group.clone() }));
-            }
             let is_exhausted = task.wait == Wait::Transferring
                 && task.retry_ms <= now
                 && self.transfers.get(&id) == Some(&TRANSFER_ATTEMPTS);
@@ -309,7 +292,7 @@ impl Controller {
     fn start_actions(&mut self, now: u64, intent: &Intent) -> Vec<Action> {
         let moves = usize::from(intent.settings().moves.unwrap_or(MOVES));
         let limit = |wait| match wait {
-            Wait::Moving | Wait::Approval => moves,
+            Wait::Moving => moves,
             Wait::Transferring => TRANSFERS,
             _ => CREATIONS,
         };
@@ -319,12 +302,12 @@ impl Controller {
             let holds_slot = task.started_ms.is_some_and(|it| now - it < time);
             *running.entry(task.wait).or_default() += usize::from(holds_slot);
         }
-        let (observed, may_approve) = (&self.observed, self.replace_after_ms.is_none());
+        let observed = &self.observed;
         let mut ready = Vec::from_iter(self.tasks.iter_mut().filter(|(_, it)| {
             let has_room = running.get(&it.wait).is_none_or(|count| *count < limit(it.wait));
             !it.actions.is_empty()
                 && it.retry_ms <= now
-                && (it.wait != Wait::Approval || may_approve)
+                && it.wait != Wait::Approval
                 && (it.started_ms.is_some() || has_room)
         }));
         // The catalog comes first, and then the groups that lack a voter.
@@ -337,7 +320,7 @@ impl Controller {
         for (_, task) in ready {
             let running = running.entry(task.wait).or_default();
             if task.started_ms.is_none() && *running < limit(task.wait) {
-                if task.wait == Wait::Moving && self.replace_after_ms.is_some() {
+                if task.wait == Wait::Moving {
                     let until = self.paced_until_ms.max(now) + PACE_MS / moves as u64;
                     if until > now + PACE_MS {
                         continue;
@@ -368,11 +351,7 @@ impl Controller {
         if *due == 0 || self.tasks.values().any(is_busy) {
             *due = now + CALM_MS;
         }
-        if now < *due
-            || self.replace_after_ms.is_none()
-            || intent.settings().is_paused
-            || has_too_many_down(intent, &self.observed)
-        {
+        if now < *due || intent.settings().is_paused || has_too_many_down(intent, &self.observed) {
             return Vec::new();
         }
         let (has_moved, observed) = (take(&mut self.has_moved), &self.observed);

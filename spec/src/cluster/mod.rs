@@ -12,6 +12,7 @@
 //! [checks](Rules::accepts) each action against its own replica and its own copy of the intent.
 
 mod action;
+mod adoption;
 mod controller;
 pub mod health;
 mod intent;
@@ -28,6 +29,7 @@ mod tenant;
 mod tests;
 
 pub use action::{Action, Operation, Plan, Wait};
+pub use adoption::{CatalogState, Hold, adopter, former_members, is_catalog_lost, may_adopt};
 pub use controller::{Controller, Task};
 pub use intent::{
     AUDIT_MAX, AuditEntry, Authentication, CATALOG, Group, GroupState, Intent, Node, NodeState,

@@ -1,6 +1,6 @@
 //! What the nodes have reported. Any of it may be stale.
 
-use super::{CATALOG, Group, GroupState, placement::Counts};
+use super::{CATALOG, CatalogState, Group, GroupState, placement::Counts};
 use crate::{
     GroupId, Incarnation, Index, NodeId, Term,
     pbft::{self, Rules},
@@ -46,6 +46,10 @@ pub struct NodeReport {
     pub has_replaced_catalog: bool,
     /// The highest [cluster version](crate::version) that it allows. Release 0.4 reports none.
     pub max_version: Option<Release>,
+    /// Whether it knows of a catalog, or wants one.
+    pub catalog: CatalogState,
+    /// The catalog should have this group's voters, so that it has a quorum whenever the group has.
+    pub catalog_follows: Option<GroupId>,
 }
 
 /// What a node reports about one of its replicas.
@@ -155,6 +159,11 @@ impl Observed {
     pub fn known_nodes(&self) -> BTreeSet<NodeId> {
         let peers = self.nodes.values().flat_map(|it| it.peers.keys());
         peers.chain(self.nodes.keys()).copied().collect()
+    }
+
+    /// See [`NodeReport::catalog_follows`].
+    pub(super) fn followed(&self) -> Option<GroupId> {
+        self.nodes.values().find_map(|it| it.catalog_follows)
     }
 
     /// Whether a node is alive.

@@ -5,7 +5,12 @@ use super::{
     Presence, Record, Replica, Rules, Settings, Wait,
     placement::{Planner, catalog_replicas},
 };
-use crate::{GroupId, Incarnation, Index, NodeId, raft::Goal, tenant::TENANT, version};
+use crate::{
+    GroupId, Incarnation, Index, NodeId,
+    raft::{Goal, NodeSet},
+    tenant::TENANT,
+    version,
+};
 use alloc::vec::Vec;
 use core::marker::PhantomData;
 
@@ -219,9 +224,35 @@ impl<R: Rules> Pass<'_, R> {
                 .take_if(|&mut it| it == node || !leader.voters.contains(it) || !is_up(it));
         }
         if next.service == CATALOG {
-            next.replicas = catalog_replicas(self.intent);
+            next.replicas =
+                self.followed_voters().map_or_else(|| catalog_replicas(self.intent), NodeSet::len);
+        } else if next.is_pinned && self.observed.followed() == Some(id) {
+            // As in etcd, it has no size besides that of its member list, also after a recovery.
+            next.replicas = next.members.voters.len();
         }
         next
+    }
+
+    /// The voters of the group that the catalog follows, if it follows one.
+    fn followed_voters(&self) -> Option<&NodeSet> {
+        let group = self.intent.groups().get(&self.observed.followed()?)?;
+        group.is_listed().then_some(&group.members.voters)
+    }
+
+    /// The same without those that cannot join the catalog now, and would hold up the others.
+    fn mirror(&self, id: GroupId, leader: &Replica) -> Option<Goal> {
+        let can_join = |node| {
+            self.observed.nodes().get(&node).is_some_and(|it| !it.has_bad_disk && !it.is_full)
+                && !self.observed.refused.contains(&(id, node))
+        };
+        let voters = self.followed_voters()?.iter();
+        let voters: NodeSet =
+            voters.filter(|it| leader.voters.contains(*it) || can_join(*it)).collect();
+        Some(if voters.is_empty() {
+            leader.goal.clone()
+        } else {
+            Goal { voters, ..Goal::default() }
+        })
     }
 
     /// Records a target, then moves the members there, and then the leader.
@@ -272,6 +303,11 @@ impl<R: Rules> Pass<'_, R> {
         leader: &Replica,
         planned: &Goal,
     ) -> (Goal, Option<Wait>) {
+        if record.service == CATALOG
+            && let Some(goal) = self.mirror(id, leader)
+        {
+            return (goal, None);
+        }
         let (intent, observed) = (self.intent, self.observed);
         let has_died = |node| {
             let is_recorded = intent.nodes().get(&node).is_some_and(|it| it.is_dead);

@@ -1,5 +1,6 @@
 //! The planner, the requests and the pacing. `roadstead-model` searches their interleavings.
 
+mod adoption;
 mod controller;
 mod fake;
 mod placement;

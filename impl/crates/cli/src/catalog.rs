@@ -1,4 +1,4 @@
-//! `roadstead cluster`: creates the catalog, and changes its settings.
+//! `roadstead cluster`: adopts groups into the catalog, rebuilds it, and changes its settings.
 
 use crate::{block_on, endpoints::Writer, failure::Failure, init, members::Nodes, output::Output};
 use roadstead_base::{catalog::Applied, input};
@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(crate) enum Command {
     #[command(flatten)]
     Init(init::Command),
-    /// Create the catalog (cluster metadata), or add unlisted groups to it, pinned to their nodes
+    /// Add unlisted groups to the catalog (cluster metadata), pinned to their nodes, or create it
     #[command(after_help = "Example:\n  roadstead cluster adopt --yes")]
     Adopt {
         /// Write the catalog (default: dry run)
@@ -67,7 +67,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     };
     block_on(async {
         let nodes = Nodes::reach(writer, &[]).await?;
-        let find = async || nodes.catalog(Ids::ALL).await.ok_or_else(Catalog::absent);
+        let find = async || nodes.require_catalog(Ids::ALL).await;
         find().await?.submit(&Request::Set { is_paused, replace_after_ms, moves }).await?;
         output.value(find().await?.intent.settings(), |it| {
             let mut text =

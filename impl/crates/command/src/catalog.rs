@@ -44,11 +44,11 @@ impl Catalog {
         Some(Self { admin: admin.patient(), nodes, group, intent })
     }
 
-    /// The error of a command that needs a catalog.
+    /// The error of a command that needs a catalog, and finds none.
     pub fn absent() -> Failure {
-        Failure::refused(
-            "the cluster has no catalog (the group that stores cluster metadata); `roadstead \
-             cluster adopt --yes` creates one",
+        Failure::unavailable(
+            "no reachable node has a catalog (cluster metadata)",
+            "`roadstead status` shows the nodes that are down, and `roadstead cluster adopt --yes` creates a missing catalog",
         )
     }
 

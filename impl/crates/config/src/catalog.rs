@@ -2,7 +2,7 @@
 
 use super::{ConfigError, HeaderPolicy, NODE_MAX, NodeConfig, Problem, keys_of, node_id};
 use roadstead_base::{input, settings::section::Section};
-use roadstead_spec::NodeId;
+use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 
 const VOTERS: [usize; 3] = [1, 3, 5];
@@ -15,7 +15,7 @@ const REPLACE_AFTER_SECONDS_MAX: u64 = 10 * 366 * 86_400;
 #[non_exhaustive]
 pub struct CatalogOptions {
     /// The nodes that create the catalog at their first start; the same on all nodes. Empty if the
-    /// cluster gets its catalog later, or has none.
+    /// cluster adopts one.
     pub founders: Vec<NodeId>,
     /// If set, the cluster is closed. The certificates with these common names are its first
     /// administrators. Once the catalog has recorded them, only its own list counts.
@@ -24,6 +24,13 @@ pub struct CatalogOptions {
     pub replace_after: Duration,
     /// The cluster had a catalog when this node joined it.
     pub exists: bool,
+    /// Set by the server, whose cluster adopts a catalog by itself if it has none.
+    #[doc(hidden)]
+    pub adopts: bool,
+    /// Set by `roadstead etcd`, whose users manage only this group's members. The catalog gets the
+    /// same voters, and needs no operator.
+    #[doc(hidden)]
+    pub follows: Option<GroupId>,
 }
 
 impl Default for CatalogOptions {
@@ -33,6 +40,8 @@ impl Default for CatalogOptions {
             operators: None,
             replace_after: Duration::from_secs(600),
             exists: false,
+            adopts: false,
+            follows: None,
         }
     }
 }

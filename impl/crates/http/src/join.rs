@@ -66,15 +66,14 @@ pub(super) async fn join(
     let nodes = Nodes::of(&handle, &template).await.ok_or_else(ApiError::ending)?;
     let node = nodes.id_for(&request)?;
     admission.is_known = nodes.addresses.contains_key(&node);
-    admission.has_catalog = handle.has_catalog();
     if request.step != Step::Describe {
         nodes.check_unused(node, &request.address)?;
-        if !admission.is_known && !admission.has_catalog {
-            return Err(bad("the cluster has no catalog".to_owned())
-                .with_hint("run `roadstead cluster adopt --yes` first"));
+        if !admission.is_known {
+            handle.internal().require_catalog().await?;
         }
         nodes.check_reachable(&request).await?;
     }
+    admission.has_catalog = handle.has_catalog();
     let records = request.step == Step::Commit && !admission.is_known;
     if records {
         let address = request.address.clone();

@@ -157,7 +157,7 @@ impl Internal<'_> {
     /// It serves through its peers.
     pub fn is_spare(self) -> bool {
         let is_empty = self.0.conditions.lock().has_no_member();
-        is_empty && self.0.has_catalog() && !self.0.is_leaving()
+        is_empty && self.has_spares() && !self.0.is_leaving()
     }
 
     /// Whether the node has no replica, because it was taken out of its groups or of the cluster.
@@ -166,7 +166,12 @@ impl Internal<'_> {
             let conditions = self.0.conditions.lock();
             (conditions.has_no_member(), !conditions.groups.is_empty())
         };
-        is_empty && if self.0.has_catalog() { self.0.is_leaving() } else { had_member }
+        is_empty && if self.has_spares() { self.0.is_leaving() } else { had_member }
+    }
+
+    /// Whether a node belongs to the cluster without being a member of any group.
+    fn has_spares(self) -> bool {
+        self.0.has_catalog() && !self.0.cluster.follows_group()
     }
 
     /// The group that serves etcd's clients.

@@ -7,7 +7,7 @@
 
 use crate::launcher::Launcher;
 use roadstead_command::{block_on, failure::Failure, signals::Stop};
-use roadstead_config::NodeConfig;
+use roadstead_config::{HeaderPolicy, NodeConfig};
 use roadstead_node::{Data, NodeOptions};
 use sd_notify::NotifyState;
 use std::{io::Read, path::PathBuf, thread, time::Duration};
@@ -29,6 +29,7 @@ pub fn serve(
         let _probes = block_on(serve_probes(config.clone()))?;
         prepare(&mut config)?;
     }
+    config.catalog.adopts = config.header != HeaderPolicy::Legacy;
     let options = NodeOptions { trace, ..NodeOptions::from(config) };
     block_on(run(options, exit_with_stdin))
 }
@@ -53,6 +54,7 @@ async fn run(options: NodeOptions, exit_with_stdin: bool) -> Result<(), Failure>
     let mut launcher = started.map_err(|error| Failure::logged(error.exit_code(), &error))?;
     info!(%node, version = env!("CARGO_PKG_VERSION"), "listening on {}", launcher.local_addr());
     notify(NotifyState::Ready);
+    launcher.handle().internal().keep_catalog();
     let mut stdin_end = end_of_stdin(exit_with_stdin);
     #[cfg(feature = "etcd")]
     let importing = import.run(launcher.handle().clone());

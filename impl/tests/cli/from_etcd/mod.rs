@@ -2,6 +2,7 @@
 #![cfg(feature = "etcd")]
 
 mod limits;
+mod members;
 mod recovery;
 mod security;
 mod sockets;

@@ -43,15 +43,10 @@ impl Cluster<'_> {
         record.filter(is_current).cloned().or_else(|| Some(Group::adopted(replica?, record)))
     }
 
-    /// Groups from before the catalog stay as open as they were.
     pub(super) fn adopt_groups(self) -> Vec<Record> {
-        let is_public = self.intent.nodes().is_empty();
         let unlisted = self.observed.groups().into_iter().filter_map(|id| {
-            let group = self
-                .existing(id)
-                .filter(|it| it.is_listed() && Some(it) != self.intent.groups().get(&id))?;
-            let is_public = is_public && group.service != TENANT;
-            Some(Record::Group(id, Group { is_public, ..group }))
+            let is_new = |it: &Group| it.is_listed() && Some(it) != self.intent.groups().get(&id);
+            Some(Record::Group(id, self.existing(id).filter(is_new)?))
         });
         unlisted.collect()
     }

@@ -94,6 +94,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let connector = node::peer_connector(&config).map_err(usage)?;
     let is_forced = flags.is_set("force-new-cluster").map_err(usage)?;
     config.etcd.default_group = Some(member::GROUP);
+    config.catalog.follows = Some(member::GROUP);
     let prepare = |config: &mut NodeConfig| {
         if let Some(bootstrap) = &bootstrap {
             import::convert(&folder, bootstrap)?;

@@ -45,7 +45,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
 
 /// Only a leader can transfer, and leaders also move by themselves, as to a node that has come back.
 /// So if a leader fails and its term is over, the next one is asked, which may be the same node.
-pub(crate) async fn transfer(nodes: &Nodes, seen: &Seen, to: u32) -> Result<Led, Failure> {
+async fn transfer(nodes: &Nodes, seen: &Seen, to: u32) -> Result<Led, Failure> {
     let (id, mut term, mut first_failure) = (seen.status.id, seen.status.epoch, None);
     let mut from = seen.status.leader.ok_or_else(|| {
         let hint = "`roadstead status` shows why; try again when the group has a leader";

@@ -9,9 +9,8 @@ mod place;
 mod remove;
 mod set;
 
-pub(crate) use add::{add, refuse, same};
+pub(crate) use add::{refuse, same};
 pub(crate) use founders::check_keys;
-pub(crate) use lead::transfer;
 
 use super::{block_on, endpoints::Writer, failure::Failure, members, output::Output};
 use clap::{Args as ClapArgs, Subcommand};

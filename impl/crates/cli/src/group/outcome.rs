@@ -38,10 +38,6 @@ impl Outcome {
         }
     }
 
-    pub(super) fn saying(self, message: String) -> Self {
-        Self { message, ..self }
-    }
-
     /// The first refusal among a group's outcomes, for a command that has many groups.
     pub(super) fn all_done(outcomes: &[Self]) -> Result<(), Failure> {
         let Some(Self { message, code, .. }) = outcomes.iter().find(|it| !it.done) else {

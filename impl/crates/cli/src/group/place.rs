@@ -1,6 +1,9 @@
-//! `roadstead group add` as a request: with a catalog, for a range, or with a replica count.
+//! States the request of `roadstead group add`, and prints what the controller has placed.
 
-use super::{add, check_keys, outcome::Outcome};
+use super::{
+    add,
+    outcome::{Outcome, finish},
+};
 use crate::{
     copies::ask_each,
     failure::Failure,
@@ -9,28 +12,24 @@ use crate::{
     output::{Output, lines, list, table},
 };
 use roadstead_base::api_types::{GroupSpec, NodeStatus};
-use roadstead_command::{catalog::Catalog, nodes::pick};
 use roadstead_config::Protocol;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{NewGroups, Request},
 };
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Groups that are added at a time. Their records share the nodes' syncs.
-const ADDED_MAX: usize = 64;
+use std::collections::BTreeMap;
 
 /// Adds groups like `model`.
 pub(super) async fn run(
     nodes: &Nodes,
-    catalog: Option<&Catalog>,
     args: &add::Args,
     model: &GroupSpec,
     output: Output,
 ) -> Result<(), Failure> {
-    let (ids, new) = (args.id, new_groups(nodes, args, model));
-    let job = Job::state(nodes, catalog, ids, Request::AddGroups(new.clone())).await?;
-    let active = job.intent.nodes().keys().filter(|it| !job.intent.is_leaving(**it));
+    let (ids, new) = (args.id, new_groups(args, model));
+    let job = Job::state(nodes, ids, Request::AddGroups(new.clone())).await?;
+    let intent = &job.catalog.intent;
+    let active = intent.nodes().keys().filter(|it| !intent.is_leaving(**it));
     let unheard =
         Vec::from_iter(active.map(|it| it.0).filter(|it| !nodes.addresses.contains_key(it)));
     output.warn_of_silent(
@@ -38,45 +37,17 @@ pub(super) async fn run(
         "unreachable nodes get no replicas, and their existing groups cannot be detected",
     );
 
-    let (mut plan, mut checked) = (BTreeMap::new(), BTreeSet::new());
-    for (&id, group) in job.intent.groups().range(new.first..=new.last) {
-        let has = |node: &u32| {
-            let list = nodes.groups.get(node).map_or(&[][..], |it| &it.groups);
-            list.binary_search_by_key(&id.get(), |it| it.id).is_ok() || unheard.contains(node)
-        };
-        let (members, is_added) =
-            (numbers(&group.members.voters), job.groups.binary_search(&id).is_ok());
-        let lacking = Vec::from_iter(members.iter().copied().filter(|it| is_added && !has(it)));
-        // An earlier run of this very command may have put all members of the group there.
-        let may_exist = args.replicas.is_some() && unheard.len() >= new.replicas;
-        if catalog.is_none() && may_exist && lacking == members {
-            let error = format!(
-                "no response from node {}, which may already host group {id}",
-                list(&unheard)
-            );
-            let hint = "nothing was added; start the node, or pass --members if you are sure that the group id is unused";
-            return Err(Failure::unavailable(error, hint));
-        }
-        // If a pbft group has moved to silent nodes, enough founders remember that to refuse.
-        let is_new = lacking == members && (unheard.is_empty() || new.is_pbft);
-        let spec = GroupSpec { id: id.get().into(), members, is_new, ..model.clone() };
-        if catalog.is_none() && checked.insert((spec.members.clone(), lacking.clone())) {
-            check_keys(&nodes.admin, &pick(&nodes.known, &lacking)?, &spec).await?;
-        }
-        plan.insert(id, (spec, lacking));
-    }
-    let batch = Batch::new(output, "adding groups", catalog.map_or(ADDED_MAX, |_| COPIES_MAX));
+    let plan = intent.groups().range(new.first..=new.last);
+    let plan = BTreeMap::from_iter(plan.map(|(id, it)| (*id, numbers(&it.members.voters))));
+    let batch = Batch::new(output, "adding groups", COPIES_MAX);
     let work = async |id: &GroupId| {
-        let (spec, lacking) = &plan[id];
-        let outcomes = match catalog {
-            Some(_) => lacking.iter().map(|node| Outcome::done(*node, "added")).collect(),
-            None => add(&nodes.admin, &pick(&nodes.known, lacking)?, spec).await,
-        };
-        Outcome::all_done(&outcomes)?;
-        if !lacking.is_empty() || job.intent.groups()[id].genesis.is_some() {
+        let is_added = job.groups.binary_search(id).is_ok();
+        if is_added || intent.groups()[id].genesis.is_some() {
             job.follow(*id, &batch).await?;
         }
-        Ok(serde_json::json!({ "id": id, "members": spec.members, "outcomes": outcomes }))
+        let added = plan[id].iter().filter(|it| is_added && !unheard.contains(it));
+        let outcomes = Vec::from_iter(added.map(|node| Outcome::done(*node, "added")));
+        Ok(serde_json::json!({ "id": id, "members": plan[id], "outcomes": outcomes }))
     };
     let is_by_member = args.replicas.is_none() && ids.single().is_some();
     let is_json = output.json && !is_by_member;
@@ -85,23 +56,24 @@ pub(super) async fn run(
     all_done(failed, || format!("{failed} of {count} groups are not ready"))?;
 
     let protocol = if new.is_pbft { Protocol::Pbft } else { Protocol::Raft };
-    let exposed = plan.values().filter(|it| needs_one_zone(nodes, protocol, &it.0.members)).count();
+    let exposed = plan.values().filter(|it| needs_one_zone(nodes, protocol, it)).count();
     if exposed > 0 {
         output.warn(&format!(
             "{exposed} of {count} groups lose their quorum if one zone fails; `roadstead group \
              balance` spreads them once nodes of more zones are up"
         ));
     }
-    let added = plan.values().filter(|it| !it.1.is_empty()).count();
+    let added = job.groups.len();
     if is_by_member {
         let how = if added > 0 { "added" } else { "was there already" };
         let outcomes = model.members.iter().map(|node| Outcome::done(*node, how));
-        return add::report(output, model, outcomes.collect());
+        finish(output, &ids.to_string(), outcomes.collect())?;
+        return output.note(&format!("consensus protocol: {protocol}"));
     } else if output.json {
         return Ok(());
     }
     let members = match plan.get(&new.first).filter(|_| count == 1) {
-        Some((spec, _)) => format!("members {}", list(&spec.members)),
+        Some(members) => format!("members {}", list(members)),
         None => format!("{} members each", new.replicas),
     };
     let (mut table, protocol, old) = (table(&[">NODE", ">GROUPS"]), protocol.name(), count - added);
@@ -111,9 +83,7 @@ pub(super) async fn run(
     output.line(lines(&table).trim_end())
 }
 
-fn new_groups(nodes: &Nodes, args: &add::Args, model: &GroupSpec) -> NewGroups {
-    let cluster = nodes.statuses.values().next().map_or("", |it| &it.cluster);
-    let cluster = u128::from_str_radix(cluster.trim_start_matches("0x"), 16).unwrap_or(0);
+fn new_groups(args: &add::Args, model: &GroupSpec) -> NewGroups {
     let mut new = NewGroups::default();
     [new.first, new.last] = args.id.ends();
     new.generation = model.generation.unwrap_or(1);
@@ -121,7 +91,6 @@ fn new_groups(nodes: &Nodes, args: &add::Args, model: &GroupSpec) -> NewGroups {
     new.genesis.clone_from(&model.genesis);
     new.members = model.members.iter().copied().map(NodeId).collect();
     new.replicas = args.replicas.map_or(model.members.len(), usize::from);
-    new.salt = roadstead_store::salt(cluster, &model.genesis);
     (new.is_pbft, new.is_public) = (!add::is_raft(model), args.public);
     new
 }

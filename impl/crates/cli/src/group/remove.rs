@@ -1,11 +1,7 @@
 //! `roadstead group remove`.
 
-use super::{
-    add::lacks,
-    outcome::{Outcome, finish},
-};
+use super::outcome::{Outcome, finish};
 use crate::{
-    admin::Admin,
     copies::{Answers, ask_each, newest},
     endpoints::Writer,
     failure::Failure,
@@ -19,10 +15,10 @@ use roadstead_base::{
 };
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::{
-    GroupId,
-    cluster::{Group, Request, Wait},
+    GroupId, NodeId,
+    cluster::{Request, Wait},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 pub(super) const HELP: &str = "\
 The group's data is deleted on every member, not only at the endpoint, and cannot be recovered. \
@@ -60,53 +56,79 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let nodes = Nodes::find(&args.writer).await?;
-    let catalog = nodes.catalog(args.id).await.filter(|_| args.only_on.is_none());
     let lists = nodes.groups.values().filter(|it| args.only_on.is_none_or(|only| only == it.node));
-    let mut ids = BTreeSet::from_iter(lists.flat_map(|it| &it.groups).map(|it| it.id));
-    ids.extend(catalog.iter().flat_map(Catalog::groups).map(|it| it.0));
-    ids.retain(|id| args.id.contains(*id));
-    let tenant = catalog
-        .iter()
-        .flat_map(Catalog::groups)
-        .find_map(|(id, it)| ids.contains(&id).then_some((id, &it.tenant.as_ref()?.policy.name)));
-    if let Some((id, name)) = tenant {
-        return Err(Failure::refused(format!(
-            "group {id} belongs to a tenant, so nothing was removed; use `roadstead tenant delete \
-             {name}`"
-        )));
+    let replicas = lists.flat_map(|it| &it.groups).filter(|it| args.id.contains(it.id));
+    let mut ids = BTreeSet::from_iter(replicas.clone().map(|it| it.id));
+    if let Some(node) = args.only_on {
+        let (_, address) = pick(&nodes.known, &[node])?.remove(0);
+        confirm(args, ids.len(), &format!(" on node {node}"))?;
+        let one = async |id| delete_leftover(&nodes, args, (node, &address), id).await;
+        return each(args, ids, output, one).await;
     }
-    // No list has the catalog's own group, so that is deleted directly, and never by a range.
-    let (catalog, count) = (catalog.filter(|_| !ids.is_empty() && args.yes), ids.len());
-    let is_missing = count == 1 && nodes.all().all(|it| !ids.contains(&it.status.id));
-    if !args.yes && (args.id.single().is_none() || is_missing) {
-        let groups = if count == 1 { "group and all its" } else { "groups and all their" };
-        return Err(Failure::Usage(format!(
-            "this deletes {count} {groups} data; add --yes if that is what you want"
-        )));
-    }
-    if let Some(catalog) = &catalog {
-        let replicas = nodes.groups.values().flat_map(|it| &it.groups);
-        let stopped = replicas.filter(|it| matches!(it.state, GroupState::Failed { .. }));
-        for id in stopped.map(|it| it.id).filter(|id| ids.contains(id) && !args.even_healthy) {
-            let (id, path) = (id.into(), format!("/v1/groups/{id}"));
-            let members = to_delete(&nodes.admin, args, &nodes.known, id, &path).await?.members;
-            spare_healthy(&nodes.admin, &path, id, &pick(&nodes.known, &members)?).await?;
+    let catalog = nodes.require_catalog(args.id).await?;
+    for (id, group) in catalog.groups() {
+        if let Some(tenant) = &group.tenant {
+            return Err(Failure::refused(format!(
+                "group {id} belongs to a tenant, so nothing was removed; use `roadstead tenant \
+                 delete {}`",
+                tenant.policy.name
+            )));
         }
+        ids.insert(id);
+    }
+    // No list has a catalog's own group, so that is deleted directly, and never by a range.
+    let unlisted = args.id.single().filter(|_| ids.is_empty());
+    if let Some(id) = unlisted.filter(|_| nodes.silent.is_empty()) {
+        nodes.admin.get_any::<GroupStatus>(&args.writer.endpoints, &path(id)).await?;
+    } else if let Some(id) = unlisted {
+        nodes.group(id).await?;
+    }
+    confirm(args, ids.len(), "")?;
+    let stopped = replicas.filter(|it| matches!(it.state, GroupState::Failed { .. }));
+    for id in stopped.map(|it| it.id).chain(unlisted).filter(|_| !args.even_healthy) {
+        spare_healthy(&nodes, id).await?;
+    }
+    if !ids.is_empty() {
         let [first, last] = args.id.ends();
         catalog.submit(&Request::RemoveGroups { first, last }).await?;
     }
-    let one = async |id: i32| match catalog.as_ref().zip(GroupId::new(id)) {
-        Some((catalog, id)) => follow(&nodes, catalog, id).await,
-        None => remove(&nodes.admin, args, &nodes.known, id.into()).await,
+    if args.id.single().is_none() {
+        output.warn_of_silent(
+            &nodes.silent,
+            "members of Raft groups delete their replicas when they return; for PBFT groups, run \
+             this command again then",
+        );
+    }
+    each(args, ids, output, async |id| follow(&nodes, &catalog, id, unlisted.is_none()).await).await
+}
+
+fn path(id: i32) -> String {
+    format!("/v1/groups/{id}")
+}
+
+fn confirm(args: &Args, count: usize, place: &str) -> Result<(), Failure> {
+    let what = match args.id.single() {
+        _ if args.yes => return Ok(()),
+        Some(id) => format!("group {id} and all its"),
+        None if count == 1 => "1 group and all its".to_owned(),
+        None => format!("{count} groups and all their"),
     };
+    Err(Failure::Usage(format!(
+        "this deletes {what} data{place}; add --yes if that is what you want"
+    )))
+}
+
+/// Prints the outcomes for one id, or a summary for a range.
+async fn each(
+    args: &Args,
+    ids: BTreeSet<i32>,
+    output: Output,
+    one: impl AsyncFn(i32) -> Result<Vec<Outcome>, Failure>,
+) -> Result<(), Failure> {
     if let Some(id) = args.id.single() {
         return finish(output, &args.id.to_string(), one(id).await?);
     }
-    output.warn_of_silent(
-        &nodes.silent,
-        "replicas on unreachable nodes are not deleted; run this command again when the nodes \
-         return (with a catalog, members of Raft groups then delete theirs automatically)",
-    );
+    let count = ids.len();
     let work = async |id| {
         let outcomes = one(id).await?;
         Outcome::all_done(&outcomes)?;
@@ -119,27 +141,33 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if output.json { Ok(()) } else { output.line(&format!("{}: {count} removed", args.id)) }
 }
 
-/// Waits for the controller, and deletes what it cannot: PBFT replicas, and those of former members.
-async fn follow(nodes: &Nodes, catalog: &Catalog, id: GroupId) -> Result<Vec<Outcome>, Failure> {
-    let (begun, path) = (tokio::time::Instant::now(), format!("/v1/groups/{id}"));
-    while begun.elapsed() < nodes.timeout
-        && catalog.progress(id).await?.waiting.contains_key(&Wait::Deleting)
+/// Waits for the controller, and deletes what it cannot: PBFT replicas, those of former members,
+/// and those of a group that is not listed.
+async fn follow(
+    nodes: &Nodes,
+    catalog: &Catalog,
+    id: i32,
+    is_listed: bool,
+) -> Result<Vec<Outcome>, Failure> {
+    let (begun, group) = (tokio::time::Instant::now(), GroupId::new(id).unwrap_or_default());
+    while is_listed
+        && begun.elapsed() < nodes.timeout
+        && catalog.progress(group).await?.waiting.contains_key(&Wait::Deleting)
     {
         pause(begun).await;
     }
-    let (record, mut outcomes) = (catalog.intent.groups().get(&id), Vec::new());
+    let (record, mut outcomes) = (catalog.intent.groups().get(&group), Vec::new());
+    let is_automatic = is_listed && record.is_none_or(|it| !it.is_pbft);
     for (&node, address) in &nodes.known {
-        let is_member = record.is_some_and(|it| it.involves(roadstead_spec::NodeId(node)));
-        if nodes.silent.contains(&node)
-            && !(is_member && matches!(record, Some(Group { is_pbft: true, .. })))
-        {
+        let is_member = record.is_some_and(|it| it.involves(NodeId(node)));
+        if nodes.silent.contains(&node) && (is_automatic || !is_member) {
             outcomes.extend(
                 is_member.then(|| Outcome::done(node, "will be removed when the node is back")),
             );
             continue;
         }
-        match nodes.admin.delete::<GroupChanged>(address, &path).await {
-            Err(error) if !lacks(&nodes.admin, address, id.get().into()).await => {
+        match nodes.admin.delete::<GroupChanged>(address, &path(id)).await {
+            Err(error) if !lacks(nodes, address, id).await => {
                 outcomes.push(Outcome::failed(node, &error))
             }
             Err(_) if !is_member => {}
@@ -149,112 +177,39 @@ async fn follow(nodes: &Nodes, catalog: &Catalog, id: GroupId) -> Result<Vec<Out
     Ok(outcomes)
 }
 
-async fn remove(
-    admin: &Admin,
+/// Whether a node says that it does not have a group.
+async fn lacks(nodes: &Nodes, address: &HostPort, id: i32) -> bool {
+    let answer = nodes.admin.get::<GroupStatus>(address, &path(id)).await;
+    answer.err().and_then(|error| error.code()) == Some(ErrorCode::NoSuchGroup)
+}
+
+/// `--only-on`, which changes nothing that the catalog records.
+async fn delete_leftover(
+    nodes: &Nodes,
     args: &Args,
-    nodes: &BTreeMap<u32, HostPort>,
-    id: i64,
+    (node, address): (u32, &HostPort),
+    id: i32,
 ) -> Result<Vec<Outcome>, Failure> {
-    let path = format!("/v1/groups/{id}");
-    // A node does not show the copy that it keeps as a former member.
-    if let Some(node) = args.only_on.filter(|_| args.yes)
-        && let Some(endpoint) = nodes.get(&node)
-        && lacks(admin, endpoint, id).await
-    {
-        admin.delete::<GroupChanged>(endpoint, &path).await?;
-        return Ok(vec![Outcome::done(node, "removed")]);
-    }
-    let Holders { group, members, others } = to_delete(admin, args, nodes, id, &path).await?;
-    if !args.yes {
-        return Err(Failure::Usage(format!(
-            "this deletes group {id} with {} log entries and all its data on nodes {}; add --yes \
-             if that is what you want",
-            group.last.saturating_sub(group.first.saturating_sub(1)),
-            list(&members),
-        )));
-    }
-    let members = pick(nodes, &members)?;
-    if !args.even_healthy {
-        spare_healthy(admin, &path, id, &members).await?;
-    }
-    let mut outcomes = Vec::new();
-    for (node, endpoint) in members {
-        outcomes.push(match admin.delete::<GroupChanged>(&endpoint, &path).await {
-            Ok(_) => Outcome::done(node, "removed"),
-            Err(error) if error.code() == Some(ErrorCode::NoSuchGroup) => {
-                Outcome::done(node, "was not there")
-            }
-            Err(error) => Outcome::failed(node, &error),
-        });
-    }
-    if outcomes.iter().all(|it| it.done) {
-        for (node, endpoint) in pick(nodes, &others)? {
-            if admin.delete::<GroupChanged>(&endpoint, &path).await.is_ok() {
-                outcomes.push(Outcome::done(node, "removed"));
-            }
+    // A node does not show the replica that it keeps as a former member.
+    if !args.even_healthy && !lacks(nodes, address, id).await {
+        let group: GroupStatus = nodes.admin.get(address, &path(id)).await?;
+        if group.leader.is_some() {
+            return Err(Failure::Usage(format!(
+                "node {node} is still a member of the group; `roadstead group members {id} remove \
+                 {node}` removes the member"
+            )));
         }
     }
-    Ok(outcomes)
-}
-
-/// A group, and the nodes that are to delete it.
-struct Holders {
-    group: GroupStatus,
-    members: Vec<u32>,
-    /// They answer, and may be former members that still keep a copy.
-    others: Vec<u32>,
-}
-
-async fn to_delete(
-    admin: &Admin,
-    args: &Args,
-    nodes: &BTreeMap<u32, HostPort>,
-    id: i64,
-    path: &str,
-) -> Result<Holders, Failure> {
-    let Some(node) = args.only_on else {
-        // The endpoint may be behind or have removed the group already, and a removed member may
-        // not know that it is one.
-        let Answers { said: copies, silent } = ask_each(admin, nodes, path).await;
-        let group = match newest(copies.values()) {
-            Some(group) => group.clone(),
-            // A node's own words say best why there is no such group.
-            None if silent.is_empty() => admin.get_any(&args.writer.endpoints, path).await?.1,
-            None => {
-                return Err(Failure::unavailable(
-                    format!(
-                        "no reachable node hosts group {id}, but unreachable node {} might",
-                        list(&silent)
-                    ),
-                    "run the command again when those nodes are up",
-                ));
-            }
-        };
-        let members = BTreeSet::from_iter(copies.into_keys().chain(group.everybody()));
-        let others = nodes.keys().filter(|it| !members.contains(it) && !silent.contains(it));
-        let others = others.copied().collect();
-        return Ok(Holders { group, members: Vec::from_iter(members), others });
-    };
-    let (_, endpoint) = pick(nodes, &[node])?.remove(0);
-    let group: GroupStatus = admin.get(&endpoint, path).await?;
-    if group.leader.is_some() && !args.even_healthy {
-        return Err(Failure::Usage(format!(
-            "node {node} is still a member of the group; `roadstead group members {id} remove \
-             {node}` removes the member"
-        )));
-    }
-    Ok(Holders { group, members: vec![node], others: Vec::new() })
+    nodes.admin.delete::<GroupChanged>(address, &path(id)).await?;
+    Ok(vec![Outcome::done(node, "removed")])
 }
 
 /// Whoever wants to repair one member must not delete the others' copies.
-async fn spare_healthy(
-    admin: &Admin,
-    path: &str,
-    id: i64,
-    members: &[(u32, HostPort)],
-) -> Result<(), Failure> {
-    let members = BTreeMap::from_iter(members.iter().cloned());
-    let Answers { said, silent } = ask_each::<GroupStatus>(admin, &members, path).await;
+async fn spare_healthy(nodes: &Nodes, id: i32) -> Result<(), Failure> {
+    let Answers { said, mut silent } =
+        ask_each::<GroupStatus>(&nodes.admin, &nodes.known, &path(id)).await;
+    let members = newest(said.values()).map(GroupStatus::everybody).unwrap_or_default();
+    silent.retain(|it| members.contains(it));
     let (stopped, healthy): (Vec<u32>, Vec<u32>) =
         said.keys().partition(|node| matches!(said[node].state, GroupState::Failed { .. }));
     let at_risk = if stopped.is_empty() {

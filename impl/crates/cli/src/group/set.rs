@@ -1,7 +1,7 @@
 //! `roadstead group set`.
 
 use crate::{endpoints::Writer, failure::Failure, members, output::Output};
-use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_command::ids::Ids;
 use roadstead_spec::cluster::Request;
 
 /// Change the desired state of groups in the catalog
@@ -30,11 +30,10 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let nodes = members::Nodes::reach(&args.writer, &[]).await?;
-    let catalog = nodes.catalog(args.id).await.ok_or_else(Catalog::absent)?;
     let ([first, last], is_pinned) = (args.id.ends(), args.pin.then_some(true));
     let is_public = (args.public || args.private).then_some(args.public);
     let request = Request::SetGroups { first, last, replicas: args.replicas, is_pinned, is_public };
-    let job = crate::intent::Job::state(&nodes, Some(&catalog), args.id, request).await?;
+    let job = crate::intent::Job::state(&nodes, args.id, request).await?;
     let (ids, count) = (job.groups.iter().copied(), job.groups.len());
     if args.replicas.is_some() {
         let batch = members::batch::Batch::new(output, "moving", members::COPIES_MAX);

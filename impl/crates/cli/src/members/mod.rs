@@ -20,6 +20,7 @@ use roadstead_base::{
         Configuration, ErrorCode, GroupList, GroupState, GroupStatus, MembersChange, NodeStatus,
         Role,
     },
+    catalog::Progress,
     settings::HostPort,
 };
 use roadstead_command::{catalog::Catalog, ids::Ids};
@@ -171,6 +172,18 @@ impl Nodes {
 
     pub(super) async fn catalog(&self, ids: Ids) -> Option<Catalog> {
         Catalog::find(&self.admin, &self.addresses, ids).await
+    }
+
+    /// The catalog, for a command that needs one.
+    pub(super) async fn require_catalog(&self, ids: Ids) -> Result<Catalog, Failure> {
+        if let Some(catalog) = self.catalog(ids).await {
+            return Ok(catalog);
+        }
+        // A node waits for a catalog that is about to be created, or says why there is none.
+        if let Some(node) = self.addresses.values().next() {
+            self.admin.patient().get::<Progress>(node, "/v1/catalog/progress?last=0").await?;
+        }
+        self.catalog(ids).await.ok_or_else(Catalog::absent)
     }
 
     /// Runs a command for one id, or for each group in a range. A failure does not stop the others.

@@ -5,11 +5,11 @@ use super::{COPIES_MAX, ELECTION_MAX, Nodes, Seen, all_done, batch::Batch, late:
 use crate::{
     endpoints::Writer,
     failure::Failure,
-    intent::{Job, numbers},
+    intent::{Job, numbers, preview},
     output::{Output, list},
 };
 use roadstead_base::api_types::Led;
-use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_command::ids::Ids;
 use roadstead_spec::{GroupId, cluster::Request};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +19,7 @@ Moves replicas until each group is spread across zones and all nodes have about 
 of replicas. Then transfers leadership until all nodes lead about the same number of groups. \
 Clients can keep writing. The replicas of a group with a missing member are not moved.
 
-If the cluster has a catalog, the operation continues even if you interrupt the command. \
-Otherwise, run the command again to resume it.
+The operation continues even if you interrupt the command. For pbft groups, run it again.
 
 Examples:
   roadstead group balance --dry-run
@@ -68,16 +67,14 @@ pub(crate) async fn run(
     moving: Moving,
     output: Output,
 ) -> Result<(), Failure> {
-    let catalog = nodes.catalog(Ids::ALL).await;
-    let overridden = catalog.as_ref().filter(|_| moving.moves.is_some() && !moving.dry_run);
-    let set = |moves| Request::Set { is_paused: None, replace_after_ms: None, moves };
-    if let Some(catalog) = overridden {
-        catalog.submit(&set(moving.moves)).await?;
+    if moving.moves.is_none() || moving.dry_run {
+        return follow(nodes, request, moving, output).await;
     }
-    let done = follow(nodes, catalog.as_ref(), request, moving, output).await;
-    if let Some(before) = overridden
-        && let Some(catalog) = nodes.catalog(Ids::ALL).await
-    {
+    let before = nodes.require_catalog(Ids::ALL).await?;
+    let set = |moves| Request::Set { is_paused: None, replace_after_ms: None, moves };
+    before.submit(&set(moving.moves)).await?;
+    let done = follow(nodes, request, moving, output).await;
+    if let Some(catalog) = nodes.catalog(Ids::ALL).await {
         catalog.submit(&set(before.intent.settings().moves.or(Some(COPIES_MAX as u16)))).await?;
     }
     done
@@ -85,16 +82,17 @@ pub(crate) async fn run(
 
 async fn follow(
     nodes: &Nodes,
-    catalog: Option<&Catalog>,
     request: Request,
     Moving { dry_run, moves }: Moving,
     output: Output,
 ) -> Result<(), Failure> {
     let before = BTreeMap::from_iter(nodes.all().map(|it| (it.status.id, it)));
-    let job = if dry_run {
-        Job::plan(nodes, catalog, request.clone()).await?
+    let (job, (intent, changed)) = if dry_run {
+        (None, preview(nodes, nodes.require_catalog(Ids::ALL).await?.intent, &request).await?)
     } else {
-        Job::state(nodes, catalog, Ids::ALL, request.clone()).await?
+        let job = Job::state(nodes, Ids::ALL, request.clone()).await?;
+        let recorded = (job.catalog.intent.clone(), job.groups.clone());
+        (Some(job), recorded)
     };
     let is_pending = |it: &Seen| match request {
         Request::RemoveNode { node, .. } => it.status.everybody().contains(&node.0),
@@ -102,7 +100,7 @@ async fn follow(
         _ => false,
     };
     // The controller or an interrupted command may have recorded or begun some moves.
-    let unfinished = job.intent.groups().iter().filter(|(id, it)| match request {
+    let unfinished = intent.groups().iter().filter(|(id, it)| match request {
         Request::RemoveNode { node, .. } => {
             it.involves(node) || before.get(&id.get()).is_some_and(is_pending)
         }
@@ -115,25 +113,25 @@ async fn follow(
         }
         _ => false,
     });
-    let mut ids = BTreeSet::from_iter(unfinished.map(|it| it.0).chain(&job.groups).copied());
+    let mut ids = BTreeSet::from_iter(unfinished.map(|it| it.0).chain(&changed).copied());
     ids.retain(|id| !dry_run || before.contains_key(&id.get()));
     let batch = Batch::new(output, "moving", moves.map_or(COPIES_MAX, usize::from));
     let shows_leaders = matches!(request, Request::Balance { .. } | Request::DrainLeaders { .. });
     let late = LateTransfers::new(ELECTION_MAX);
     let work = async |id: GroupId| {
-        if dry_run {
-            let (mut seen, record) = (before[&id.get()].clone(), &job.intent.groups()[&id]);
+        let Some(job) = &job else {
+            let (mut seen, record) = (before[&id.get()].clone(), &intent.groups()[&id]);
             seen.status.members = numbers(&record.planned().voters);
             seen.status.leader = record.next_leader.map(|it| it.0);
             return Ok(seen);
-        }
+        };
         // The catalog's controller gives up a transfer that keeps failing.
-        let planned = catalog.and_then(|_| Some(job.intent.groups().get(&id)?.next_leader?.0));
+        let planned = intent.groups().get(&id).and_then(|it| Some(it.next_leader?.0));
         let old =
             planned.and_then(|to| before.get(&id.get())?.status.leader.filter(|it| *it != to));
         let has_moved = |it: &Seen| !is_pending(it) && (old.is_none() || it.status.leader != old);
         let mut seen = job.follow(id, &batch).await?;
-        if catalog.is_some() && shows_leaders {
+        if shows_leaders {
             let is_done = |it: &Seen| has_moved(it) && it.status.leader.is_some();
             seen = late.wait(seen, is_done, async || nodes.group(id.get()).await).await?;
         }

@@ -35,22 +35,18 @@ destination must be a running node that is not yet one of its voters. NODE is th
 the cluster, and you must stop it. This also works if NODE is already down. Clients can keep \
 writing through the other nodes.
 
-If the cluster has a catalog, the operation continues even if you interrupt the command. \
-Otherwise, run the command again to resume it.
+The operation continues even if you interrupt the command. For pbft groups, run it again.
 
 Examples:
   roadstead node remove 5 --dry-run
   roadstead node remove 5";
 
 const REPLACE_HELP: &str = "\
-Start the new node first, with `roadstead node --join`. If the cluster has no catalog, start the \
-new node without --join: give it a new id, an empty data directory, a [[peer]] entry for each \
-other node, and no [[group]] entries. The old node may be down; otherwise, stop it afterwards. \
-Clients can keep writing while the data is copied, at a rate limited by each leader's \
+Start the new node first, with `roadstead node --join`. The old node may be down; otherwise, stop \
+it afterwards. Clients can keep writing while the data is copied, at a rate limited by each leader's \
 copy_bytes_per_second.
 
-If the cluster has a catalog, the operation continues even if you interrupt the command. \
-Otherwise, run the command again to resume it.
+The operation continues even if you interrupt the command. For pbft groups, run it again.
 
 Example:
   roadstead node replace 3 5 --addr 10.0.0.5:7400";
@@ -211,7 +207,10 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             Command::ClearAlarm { node, writer } => clear_alarm(writer, *node, output).await,
             Command::Replace { old, new, addr, writer } => {
                 if addr.is_some() {
-                    set_address(Nodes::find(writer).await?, *new, addr.as_ref(), output).await?;
+                    let nodes = Nodes::find(writer).await?;
+                    // A new peer that is down would keep the cluster from adopting one.
+                    nodes.require_catalog(Ids::ALL).await?;
+                    set_address(nodes, *new, addr.as_ref(), output).await?;
                 }
                 replace(&Nodes::find(writer).await?, [*old, *new], addr.as_ref(), output).await
             }

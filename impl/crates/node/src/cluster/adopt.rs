@@ -1,4 +1,4 @@
-//! Creates a catalog for a running cluster, or rebuilds a lost one from the newest copy.
+//! Creates a catalog on request, or rebuilds a lost one from the newest copy.
 
 use super::{
     FIRST_ID,
@@ -15,7 +15,9 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
-    cluster::{CATALOG, Observed, Presence, Record, Request, catalog_founders, decide},
+    cluster::{
+        CATALOG, Hold, Intent, Observed, Record, Request, adopter, catalog_founders, decide,
+    },
 };
 use std::{collections::BTreeSet, time::Duration};
 
@@ -30,41 +32,43 @@ pub(super) fn next_lineage(known: Head, group: GroupId, incarnation: Incarnation
 }
 
 /// Polls every node once. Also returns the newest copy of a catalog, and who has it.
-async fn observe(handle: &Handle, needs_all: bool) -> Result<(Observed, Head, NodeId), ErrorBody> {
+pub(super) async fn observe(handle: &Handle) -> (Observed, Head, NodeId) {
     let (mut observed, mut asked) = (Observed::default(), BTreeSet::new());
     let (mut next, mut newest) =
         (Some(handle.cluster.node), (Head::default(), handle.cluster.node));
     while let Some(node) = next {
-        match fetch(handle, node, None, Cursor::default()).await {
-            Ok(it) => {
-                if it.head > newest.0 {
-                    newest = (it.head, node);
-                }
-                observed.set_node(node, Some(it.node));
-                it.replicas
-                    .into_iter()
-                    .for_each(|(group, it)| observed.set_replica(group, node, it));
+        if let Ok(it) = fetch(handle, node, None, Cursor::default()).await {
+            if it.head > newest.0 {
+                newest = (it.head, node);
             }
-            Err(_) if needs_all => {
-                let error = format!("node {node} does not respond, so its groups are unknown");
-                let hint = if observed.presence(node) == Presence::Down {
-                    format!(
-                        "start the node, or run `roadstead node remove {node}` if it is \
-                         permanently lost (library: remove it from its groups, and call \
-                         `Handle::set_address` with `None`)"
-                    )
-                } else {
-                    "check that the node is not configured with `header = \"legacy\"`".to_owned()
-                };
-                let hint = format!("nothing was changed; {hint}");
-                return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
-            }
-            Err(_) => {}
+            observed.set_node(node, Some(it.node));
+            it.replicas.into_iter().for_each(|(group, it)| observed.set_replica(group, node, it));
         }
         asked.insert(node);
         next = observed.known_nodes().difference(&asked).next().copied();
     }
-    Ok((observed, newest.0, newest.1))
+    (observed, newest.0, newest.1)
+}
+
+/// The highest id up to `highest` that neither a group nor an earlier catalog has.
+pub(super) fn free_id(highest: i32, intent: &Intent, observed: &Observed, known: Head) -> GroupId {
+    let is_free = |id: &GroupId| {
+        !intent.groups().contains_key(id)
+            && observed.replicas(*id).next().is_none()
+            && *id != known.lineage.group
+    };
+    (0..=highest).rev().filter_map(GroupId::new).find(is_free).unwrap_or_default()
+}
+
+/// What a restored or rebuilt catalog records first. It waits for its operator, if it has one.
+pub(super) fn restored(handle: &Handle, intent: &Intent) -> Vec<Record> {
+    let mut records = intent.restored();
+    for record in records.iter_mut().filter(|_| handle.cluster.follows_group()) {
+        if let Record::Settings(it) = record {
+            (it.is_paused, it.is_restored) = (intent.settings().is_paused, false);
+        }
+    }
+    records
 }
 
 pub(super) async fn found(
@@ -72,7 +76,15 @@ pub(super) async fn found(
     caller: String,
     rebuilds: bool,
 ) -> Result<Applied, ErrorBody> {
-    let (observed, known, holder) = observe(handle, !rebuilds).await?;
+    let (observed, known, holder) = observe(handle).await;
+    if !rebuilds && let Some(hold) = Hold::of_missing(handle.cluster.node, &observed) {
+        let error = "nothing was changed, because the groups of a node are unknown";
+        let hint = format!("{hold} (library: `Handle::set_address` with `None`)");
+        return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
+    }
+    if !rebuilds && let Ok(node) = adopter(handle.cluster.node, &observed) {
+        return Err(unavailable(format!("node {node} is creating the catalog; try again")));
+    }
     if !rebuilds && known != Head::default() {
         let hint = "try again; if a majority of the catalog's voters is permanently lost, add --rebuild \
              (library: `rebuilds`)";
@@ -94,19 +106,13 @@ pub(super) async fn found(
     let mut intent = handle.internal().with_catalog(|it| it.intent.clone()).unwrap_or_default();
     intent.extend(decide(&intent, &observed, &Request::Adopt).map_err(unavailable)?);
     if rebuilds {
-        intent.extend(intent.restored());
+        intent.extend(restored(handle, &intent));
     }
     let change = if rebuilds { "rebuild the catalog" } else { "create the catalog" };
     intent.extend([intent.next_audit(unix_time().as_secs(), caller, change.to_owned())]);
 
-    let is_free = |id: &GroupId| {
-        !intent.groups().contains_key(id)
-            && observed.replicas(*id).next().is_none()
-            && *id != known.lineage.group
-    };
     // The first id belongs to a configured catalog, whose founders may be down.
-    let mut ids = (0..FIRST_ID.get()).rev().filter_map(GroupId::new);
-    let group = ids.find(is_free).unwrap_or_default();
+    let group = free_id(FIRST_ID.get() - 1, &intent, &observed, known);
     let founders = Vec::from_iter(catalog_founders(&intent, &observed, group).iter());
     if founders.is_empty() {
         return Err(unavailable(
@@ -132,7 +138,11 @@ pub(super) async fn found(
 }
 
 /// Writes a new catalog's records. An election can leave the outcome of any attempt unknown.
-async fn fill(handle: &Handle, lineage: Lineage, records: &[Record]) -> Result<Head, ErrorBody> {
+pub(super) async fn fill(
+    handle: &Handle,
+    lineage: Lineage,
+    records: &[Record],
+) -> Result<Head, ErrorBody> {
     let mut retry = Retry::within(TIMEOUT / 2);
     loop {
         let written = match store::read(handle, lineage.group, Head::default()).await {

@@ -115,7 +115,7 @@ impl Handle {
                 Some(hint),
             ));
         }
-        if self.has_catalog() && !rebuilds {
+        if !rebuilds && self.internal().require_catalog().await.is_ok() {
             return self.change_cluster(caller, Request::Adopt).await;
         }
         // A task, so that it finishes even if the caller goes away.
@@ -189,11 +189,7 @@ impl Handle {
         call: Call,
         timeout: Duration,
     ) -> Result<Reply, ErrorBody> {
-        if !self.has_catalog() {
-            let hint = "create the catalog with `roadstead cluster adopt --yes` (library: \
-                 `Handle::adopt_cluster`)";
-            return Err(failure(ErrorCode::NotFound, "the cluster has no catalog", Some(hint)));
-        }
+        self.internal().require_catalog().await?;
         let is_change = matches!(call, Call::Change { .. } | Call::Tenant(_));
         let limit = if is_change && timeout >= FAILOVER { CALL_TIMEOUT } else { timeout };
         let (mut retry, mut code) = (Retry::within(timeout), ErrorCode::Unavailable);

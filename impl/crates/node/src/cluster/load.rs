@@ -30,14 +30,16 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
         lineage.epoch = 1;
         vec![Record::Settings(intent.settings().clone())]
     } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
-        tracing::warn!(
-            "the catalog was restored, so replica moves are paused; check `roadstead status`, \
-             then run `roadstead cluster resume` (library: `Handle::change_cluster`)"
-        );
+        if !shared.follows_group() {
+            tracing::warn!(
+                "the catalog was restored, so replica moves are paused; check `roadstead status`, \
+                 then run `roadstead cluster resume` (library: `Handle::change_cluster`)"
+            );
+        }
         lineage.epoch = lineage.epoch.max(head.lineage.epoch + 1);
         let later = later_records(handle, &intent);
         intent.extend(later.clone());
-        [later, intent.restored()].concat()
+        [later, adopt::restored(handle, &intent)].concat()
     } else {
         return check_current(head, known).map(|()| (head, intent));
     };

@@ -14,12 +14,13 @@ use roadstead_shard::ReplyTo;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
-        Action, Group, NodeReport, NodeState, Operation, Production, Replica, ReplicaState, Rules,
+        Action, CATALOG, CatalogState, Group, NodeReport, NodeState, Operation, Production,
+        Replica, ReplicaState, Rules, may_adopt,
     },
     priority,
     wire::body::Address,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
 pub(crate) enum ClusterCommand {
@@ -27,6 +28,8 @@ pub(crate) enum ClusterCommand {
     /// The reply is dropped if the action is outdated.
     Act(Action, Added),
     Found(GroupOptions, Added),
+    /// The same for the adopter, which has heard these nodes. The reply is dropped if it may not.
+    Adopt(GroupOptions, BTreeSet<NodeId>, Added),
     /// Whether the service exists, and accepts the genesis.
     Check(GroupOptions, oneshot::Sender<Result<(), GroupError>>),
     /// Dial the catalog's active nodes. Of those that were forgotten, only the `returned` ones.
@@ -73,6 +76,11 @@ impl EventLoop {
                 self.act(action, record.flatten(), reply);
             }
             ClusterCommand::Found(options, reply) => self.found(options, reply),
+            ClusterCommand::Adopt(options, heard, reply) => {
+                if may_adopt(&heard, &self.status_view().node_report(&handle)) {
+                    self.found(options, reply);
+                }
+            }
             ClusterCommand::Check(options, reply) => _ = reply.send(self.check(&options)),
             ClusterCommand::AddPeers { returned } => self.add_peers(&handle, &returned),
             ClusterCommand::Forget(node) => {
@@ -184,7 +192,7 @@ impl StatusView<'_> {
         Some(replica)
     }
 
-    fn inventory(&self, handle: &Handle, since: Cursor) -> Inventory {
+    fn node_report(&self, handle: &Handle) -> NodeReport {
         let (shared, options, priorities) =
             (&handle.cluster, self.options, self.shard.priorities());
         let mut configured = lock(&shared.configured);
@@ -207,7 +215,21 @@ impl StatusView<'_> {
         node.group_priorities.clone_from(&priorities.groups);
         node.configured.clone_from(&configured);
         node.reserved.clone_from(&lock(&shared.reserved));
+        node.catalog_follows = shared.options.follows;
+        node.catalog = if handle.has_catalog() {
+            CatalogState::Exists
+        } else if !shared.options.adopts {
+            CatalogState::Unwanted
+        } else if self.registry.groups().any(|it| it.service == CATALOG) {
+            CatalogState::Begun
+        } else {
+            CatalogState::Wanted
+        };
+        node
+    }
 
+    fn inventory(&self, handle: &Handle, since: Cursor) -> Inventory {
+        let (shared, node) = (&handle.cluster, self.node_report(handle));
         let (groups, cursor, has_more) = shared.journal.page(since);
         let replicas = groups.into_iter().map(|it| (it, self.replica(it))).collect();
         let time = unix_time().as_secs();

@@ -10,10 +10,12 @@
 
 mod adopt;
 mod agent;
+mod automatic;
 mod client;
 mod controller;
 mod copy;
 mod current;
+mod etcd;
 mod journal;
 mod load;
 mod local;
@@ -82,6 +84,11 @@ impl Shared {
             options,
             ..Self::default()
         }
+    }
+
+    /// Whether the cluster's nodes are just the members of one group, as in etcd.
+    pub(crate) const fn follows_group(&self) -> bool {
+        self.options.follows.is_some()
     }
 
     /// The group of the catalog that this node is configured to found.

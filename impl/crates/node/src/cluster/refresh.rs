@@ -61,7 +61,7 @@ async fn run(handle: Handle) {
 }
 
 /// Only a controller can tell a node without a copy where the catalog is.
-async fn first_copy(handle: &Handle) {
+pub(super) async fn first_copy(handle: &Handle) {
     let mut copy = handle.internal().watch_catalog();
     let _ = copy.wait_for(|it| it.as_ref().is_some_and(|it| it.head != Head::default())).await;
 }

@@ -5,6 +5,7 @@ use crate::{Data, GroupError, NodeOptions, members::after_lost_writes};
 use roadstead_base::env::random;
 use roadstead_spec::{
     Incarnation, Index, NodeId,
+    cluster::CATALOG,
     raft::{self, Limits, LogShape, Params},
     wire::body::Address,
 };
@@ -23,7 +24,12 @@ pub fn force_new_cluster(options: &NodeOptions) -> Result<bool, Error> {
     let mut writes = Vec::new();
     for replica in &store.groups {
         let (group, incarnation) = (replica.record.group, Incarnation(random::seed()));
-        let Some(write) = alone(options.node, replica).map_err(Error::Refused)? else { continue };
+        let write = match alone(options.node, replica) {
+            // The node rebuilds it from its copy.
+            Err(_) if replica.record.service == CATALOG => None,
+            write => write.map_err(Error::Refused)?,
+        };
+        let Some(write) = write else { continue };
         let change = store.registry.plan_incarnation(group, incarnation);
         writes
             .push(registry_write(change.map_err(|reason| GroupError::Registry { group, reason })?));

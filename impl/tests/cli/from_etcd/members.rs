@@ -1,0 +1,88 @@
+//! etcd's membership calls keep the catalog alive, although their callers know nothing of it.
+
+use super::*;
+use serde_json::json;
+
+fn call(member: &Member, path: &str, request: &Value) -> Value {
+    until(path, || admin::send(&member.client, "POST", &format!("/v3/{path}"), request).ok())
+}
+
+/// Returns its id.
+fn add(at: &Member, new: &Member, is_learner: bool) -> Value {
+    let request = json!({ "peerURLs": [format!("http://{}", new.peer)], "isLearner": is_learner });
+    call(at, "cluster/member/add", &request)["member"]["ID"].take()
+}
+
+/// Waits until the catalog has these voters, and `status` has nothing to say.
+#[track_caller]
+fn assert_settles(at: &Member, voters: &Value) {
+    until("the catalog to follow", || {
+        let diagnostics = admin::get(&at.client, "/v1/diagnostics").ok()?;
+        let id = &diagnostics["head"]["lineage"]["group"];
+        let catalog = diagnostics["catalogs"].as_array()?.iter().find(|it| it["id"] == *id)?;
+        let status = roadstead(&["status", "--json", "--endpoints", &at.client]).stdout;
+        let status: Value = serde_json::from_slice(&status).ok()?;
+        let mentions_it = status["notices"].to_string().contains("roadstead cluster");
+        (catalog["members"] == *voters && status["health"] == "ok" && !mentions_it).then_some(())
+    });
+    call(at, "kv/put", &json!({ "key": "YQ==" }));
+    let log = fs::read_to_string(at.data.with_extension("log")).unwrap();
+    let mut warnings = log.lines().filter(|it| it.contains("WARN") || it.contains("ERROR"));
+    assert_eq!(warnings.find(|it| it.contains("catalog")), None);
+}
+
+const EXISTING: &str = "--initial-cluster-state existing";
+
+#[test]
+fn one_member_grows_to_three_and_shrinks_to_another_one() {
+    let dir = TempDir::new().unwrap();
+    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let first = a.start(ours(), &[&a], "");
+    assert_settles(&a, &json!([1]));
+    let id = add(&a, &b, true);
+    let second = b.start(ours(), &[&a, &b], EXISTING);
+    call(&a, "cluster/member/promote", &json!({ "ID": id }));
+    add(&a, &c, false);
+    let _third = c.start(ours(), &[&a, &b, &c], EXISTING);
+    assert_settles(&c, &json!([1, 2, 3]));
+
+    // Each is stopped at once, so the catalog may not have left it.
+    for (id, running) in [(1, first), (2, second)] {
+        call(&c, "cluster/member/remove", &json!({ "ID": id }));
+        drop(running);
+    }
+    assert_settles(&c, &json!([3]));
+}
+
+#[test]
+fn a_founder_that_never_starts_can_be_removed() {
+    let dir = TempDir::new().unwrap();
+    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let _running = [&a, &b].map(|it| it.start(ours(), &[&a, &b, &c], ""));
+    let listed = call(&a, "cluster/member/list", &json!({}));
+    let mut voters = Vec::new();
+    for member in listed["members"].as_array().unwrap() {
+        if member["peerURLs"][0] == format!("http://{}", c.peer) {
+            call(&a, "cluster/member/remove", &json!({ "ID": member["ID"] }));
+        } else {
+            voters.push(member["ID"].as_str().unwrap().parse::<u32>().unwrap());
+        }
+    }
+    assert_settles(&a, &json!(voters));
+}
+
+#[test]
+fn a_survivor_of_force_new_cluster_takes_the_catalog_along() {
+    let dir = TempDir::new().unwrap();
+    let [a, b, c] = ["a", "b", "c"].map(|name| Member::new(dir.path(), name));
+    let first = a.start(ours(), &[&a], "");
+    add(&a, &b, false);
+    let second = b.start(ours(), &[&a, &b], EXISTING);
+    assert_settles(&b, &json!([1, 2]));
+    drop((first, second));
+
+    let _survivor = b.start(ours(), &[&a, &b], "--force-new-cluster");
+    add(&b, &c, false);
+    let _third = c.start(ours(), &[&b, &c], EXISTING);
+    assert_settles(&b, &json!([2, 3]));
+}
