@@ -147,8 +147,9 @@ def configure() -> None:
         's3_ca = "../../s3/tls/ca.pem"\ns3_credentials_file = "../../s3/keys"\n'
     )
     for node in NODES:
-        with open(f"cluster/n{node}/node.toml", "a") as config:
-            config.write(schedule)
+        config = Path(f"cluster/n{node}/node.toml")
+        # The drill's applications log in with passwords.
+        config.write_text(config.read_text().replace('clients = "certificate"\n', "") + schedule)
 
 
 def fill(groups: range) -> None:

@@ -13,8 +13,10 @@ founders: 3
 previousNodes: 0
 
 # An existing secret with ca.pem, node-1.pem, node-1-key.pem and so on, as `roadstead certs init` makes them.
-# Empty: plain text.
+# Required. Clients need a certificate too, unless `config` sets [tls] clients.
 tlsSecret: ""
+# Use plain text in place of tlsSecret. Whoever reaches a pod can then read and write group 1.
+insecure: false
 # An existing secret whose key `token` is the admin token. Empty: the chart makes one, NAME-admin.
 adminSecret: ""
 # With db.example, the server name acme.db.example selects the tenant acme. Point *.db.example at the Service, and add

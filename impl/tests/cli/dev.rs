@@ -224,7 +224,8 @@ fn with_tls_nodes_serve_their_own_authority_only() {
     cluster.line("ready");
     let file = |name: &str| cluster.dir.path().join(name).display().to_string();
     let (ca, endpoint) = (file("cluster/tls/ca.pem"), format!("127.0.0.1:{}", cluster.port));
-    cluster.run(&["kv", "put", "hello", "world", "--cacert", &ca]);
+    let (cert, key) = (file("cluster/tls/client.pem"), file("cluster/tls/client-key.pem"));
+    cluster.run(&["kv", "put", "hello", "world", "--cacert", &ca, "--cert", &cert, "--key", &key]);
 
     let run = |args: &[&str]| Command::new(PROGRAM).args(args).output().unwrap();
     assert!(run(&["certs", "init", &file("other")]).status.success());
@@ -241,12 +242,13 @@ fn with_tls_members_are_listed_with_https_urls() {
     require(Tool::TlsClients);
     let mut cluster = start_with(&["--groups", "1", "--tls"]);
     cluster.line("ready");
-    let ca = cluster.dir.path().join("cluster/tls/ca.pem").display().to_string();
+    let [ca, cert, key] = ["ca", "client", "client-key"]
+        .map(|it| cluster.dir.path().join(format!("cluster/tls/{it}.pem")).display().to_string());
     let endpoint = format!("127.0.0.1:{}", cluster.port);
     let url = format!("https://{endpoint}/v3/cluster/member/list");
     let curl = ["--silent", "--noproxy", "*", "--cacert", &ca, "--data", "{}", &url];
-    let listed = Command::new("curl").args(curl).output().unwrap().stdout;
-    let listed: Value = serde_json::from_slice(&listed).unwrap();
+    let listed = Command::new("curl").args(curl).args(["--cert", &cert, "--key", &key]).output();
+    let listed: Value = serde_json::from_slice(&listed.unwrap().stdout).unwrap();
     for urls in ["peerURLs", "clientURLs"] {
         assert_eq!(listed["members"][0][urls][0], format!("https://{endpoint}"));
     }

@@ -123,7 +123,7 @@ fn a_node_of_cluster_init_takes_an_empty_directory_for_a_lost_disk() {
     let path = |id: usize, name| dir.path().join(format!("cluster/n{id}/{name}"));
     let start =
         |id| Process::spawn(&path(id, "node.toml"), &path(id, "log"), &Around::default(), &[]);
-    assert_eq!(at(1, &format!("cluster init --nodes {}", nodes.join(","))).0, 0);
+    assert_eq!(at(1, &format!("cluster init --insecure --nodes {}", nodes.join(","))).0, 0);
     let founders = [1, 2].map(start);
     until("a write", || (at(1, "kv put order paid").0 == 0).then_some(()));
     drop(founders);

@@ -17,7 +17,7 @@ impl Site {
     fn new(nodes: usize, has_tls: bool) -> Self {
         let tls =
             "--cacert cluster/n1/ca.pem --cert cluster/n1/node.pem --key cluster/n1/node-key.pem";
-        let (flag, credentials) = if has_tls { ("--tls", tls) } else { ("", "") };
+        let (flag, credentials) = if has_tls { ("--tls", tls) } else { ("--insecure", "") };
         let addresses = [(); 5].map(|()| free_endpoint());
         let site = Self { dir: TempDir::new().unwrap(), addresses, credentials };
         site.run(&format!("cluster init --nodes {} {flag}", site.addresses[..nodes].join(",")))
@@ -80,9 +80,6 @@ impl Site {
 #[test]
 fn a_node_joins_with_its_certificate_and_recovers_a_lost_disk_without_the_catalog() {
     let site = Site::new(3, true);
-    for id in 1..=3 {
-        site.edit(id, |it| it.replace("[tls]", "[tls]\nclients = \"certificate\""));
-    }
     let [first, second, third] = [1, 2, 3].map(|id| site.founder(id));
     site.expect(1, "kv put order paid", "OK");
     let [seed, .., own, _] = &site.addresses;

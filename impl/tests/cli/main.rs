@@ -2,6 +2,7 @@
 
 mod admin;
 mod bench;
+mod deploy;
 mod dev;
 mod etcd_server;
 mod from_etcd;

@@ -226,3 +226,13 @@ fn cluster_init_configures_the_domain_and_certifies_it() {
     let tls = config.tls.unwrap();
     assert!(authority::is_usable(&tls.cert, &tls.key, &["acme.db.test".to_owned()], 1));
 }
+
+#[test]
+fn a_public_tenant_needs_no_certificate_where_other_clients_do() {
+    let fixture = Fixture::with(1, "clients = \"certificate\"");
+    fixture.does("tenant create open --public");
+    fixture.does("tenant create private");
+    let anonymous = fixture.anonymous();
+    let clients = [anonymous.named("open"), anonymous.named("private"), anonymous];
+    assert_eq!(clients.each_ref().map(can_write), [true, false, false]);
+}

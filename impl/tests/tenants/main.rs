@@ -9,4 +9,5 @@ mod lifecycle;
 mod limits;
 mod monitoring;
 mod quota;
+mod settings;
 mod support;

@@ -5,23 +5,28 @@
 {{- $text := printf "%s\n%s" $own (.Values.config | default "") | replace "\r\n" "\n" | replace "\ufeff" "" }}
 
 {{- $top := dict "cluster" (printf `"%s-%s"` .Release.Namespace .Release.Name) "data" `"/var/lib/roadstead/data"` }}
-{{- $tables := dict
-  "listen" (list "addr" `addr = "[::]:7400"`)
-  "admin" (list "token(_file)?" `token_file = "/etc/roadstead/admin/token"`)
-  "etcd" (list "default_group" "default_group = 1") }}
 {{- $voters := min 5 (sub (len $founders) (mod (add1 (len $founders)) 2)) }}
-{{- $_ := set $tables "catalog" (list "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson))) }}
+{{- /* Each default has a table, a pattern for the keys that replace it, and its line. */}}
+{{- $defaults := list
+  (list "admin" "token(_file)?" `token_file = "/etc/roadstead/admin/token"`)
+  (list "catalog" "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson)))
+  (list "etcd" "default_group" "default_group = 1")
+  (list "listen" "addr" `addr = "[::]:7400"`) }}
 {{- with .Values.tenantDomain }}
-{{- $_ := set $tables "tenants" (list "domain" (printf "domain = %q" .)) }}
+{{- $defaults = append $defaults (list "tenants" "domain" (printf "domain = %q" .)) }}
+{{- end }}
+{{- if .Values.tlsSecret }}
+{{- $defaults = append $defaults (list "tls" "clients" `clients = "certificate"`) }}
 {{- end }}
 {{- /* A node with an empty volume also asks all its peers. */}}
 {{- $_ := set $top "join" (include "roadstead.address" (list .Release 1) | quote) }}
 
 {{- /* TOML allows a table only once, so a default goes wherever `config` has that table. */}}
-{{- range $table, $default := $tables }}
+{{- range $default := $defaults }}
+{{- $table := first $default }}
 {{- $header := printf `(?m)^[ \t]*\[[ \t]*%s[ \t]*\].*$` $table }}
 {{- $dotted := printf `(?m)^[ \t]*%s\.` $table }}
-{{- $isSet := regexMatch (printf `(%s(\n[ \t]*([^\[\s].*)?)*\n[ \t]*|%s)%s[ \t]*=` $header $dotted (first $default)) $text }}
+{{- $isSet := regexMatch (printf `(%s(\n[ \t]*([^\[\s].*)?)*\n[ \t]*|%s)%s[ \t]*=` $header $dotted (index $default 1)) $text }}
 {{- if $isSet }}
 {{- else if regexMatch $header $text }}
 {{- $text = regexReplaceAll $header $text (printf "${0}\n%s" (last $default)) }}

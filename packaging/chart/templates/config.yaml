@@ -1,4 +1,8 @@
 {{- if gt (int .Values.founders) (int .Values.nodes) }}{{ fail "founders must not exceed nodes" }}{{ end }}
+{{- if not (or .Values.tlsSecret .Values.insecure) }}
+{{- fail "set tlsSecret to a secret with the nodes' certificates (docs/operate/deploy.md#kubernetes), or set insecure=true to let anybody who reaches a pod read and write in plain text" }}
+{{- end }}
+{{- if and .Values.tlsSecret .Values.insecure }}{{ fail "set either tlsSecret or insecure, not both" }}{{ end }}
 ---
 apiVersion: v1
 kind: ConfigMap

@@ -45,8 +45,10 @@ spec:
             - { name: ROADSTEAD_CONFIG_TLS_CA, value: /etc/roadstead/tls/ca.pem }
             - { name: ROADSTEAD_CONFIG_TLS_CERT, value: /etc/roadstead/tls/node-$(ROADSTEAD_CONFIG_NODE).pem }
             - { name: ROADSTEAD_CONFIG_TLS_KEY, value: /etc/roadstead/tls/node-$(ROADSTEAD_CONFIG_NODE)-key.pem }
-            # For `kubectl exec`, as the next two.
+            # For `kubectl exec`, as are the following ones.
             - { name: ROADSTEAD_CACERT, value: /etc/roadstead/tls/ca.pem }
+            - { name: ROADSTEAD_CERT, value: /etc/roadstead/tls/node-$(ROADSTEAD_CONFIG_NODE).pem }
+            - { name: ROADSTEAD_KEY, value: /etc/roadstead/tls/node-$(ROADSTEAD_CONFIG_NODE)-key.pem }
             {{- end }}
             - { name: ROADSTEAD_ENDPOINTS, value: "localhost:7400" }
             - { name: ROADSTEAD_TOKEN_FILE, value: /etc/roadstead/admin/token }

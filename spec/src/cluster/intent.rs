@@ -1,6 +1,6 @@
 //! What a cluster should be: the content of its catalog.
 
-use super::{Replica, Tenant, placement::Counts, tenant::TenantIndex};
+use super::{Replica, SharedSettings, Tenant, placement::Counts, tenant::TenantIndex};
 use crate::{
     GroupId, Incarnation, Index, NodeId,
     raft::{Goal, NodeSet},
@@ -78,6 +78,9 @@ pub struct Settings {
     pub replace_after_ms: Option<u64>,
     /// How many groups change their members at a time, if not the default.
     pub moves: Option<u16>,
+    /// What all nodes apply in place of their configuration.
+    #[serde(skip_serializing_if = "SharedSettings::is_empty")]
+    pub shared: SharedSettings,
     /// The [cluster version](crate::version), once it has risen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Release>,

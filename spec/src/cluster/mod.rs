@@ -24,6 +24,7 @@ mod reconcile;
 mod refusal;
 mod request;
 mod rules;
+mod shared;
 mod tenant;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,7 @@ pub use reconcile::{has_too_many_down, raise_version, reconcile};
 pub use refusal::{Refusal, TenantRefusal};
 pub use request::{GROUPS_MAX, NewGroups, Request, decide, decide_tenant};
 pub use rules::{Production, Rules};
+pub use shared::{SharedSettings, seed_settings};
 pub use tenant::{
     CERTIFICATES_MAX, Certificate, FIRST_TENANT_GROUP, Limit, Tenant, TenantChange, TenantInputs,
     TenantRequest, TenantSettings, confirm_policy, expire_tenants, is_ambiguous,

@@ -1,6 +1,6 @@
 //! What the nodes have reported. Any of it may be stale.
 
-use super::{CATALOG, CatalogState, Group, GroupState, placement::Counts};
+use super::{CATALOG, CatalogState, Group, GroupState, SharedSettings, placement::Counts};
 use crate::{
     GroupId, Incarnation, Index, NodeId, Term,
     pbft::{self, Rules},
@@ -50,6 +50,8 @@ pub struct NodeReport {
     pub catalog: CatalogState,
     /// The catalog should have this group's voters, so that it has a quorum whenever the group has.
     pub catalog_follows: Option<GroupId>,
+    /// What its configuration says.
+    pub settings: SharedSettings,
 }
 
 /// What a node reports about one of its replicas.

@@ -67,6 +67,14 @@ pub enum Refusal {
     NoSuchOperator(String),
     #[error("`replace_after` must be at least one second, and `moves` must be 1 to 256")]
     Settings,
+    #[error("the history must be kept for at least one second")]
+    History,
+    #[error(
+        "this setting needs cluster version {}; upgrade and start all nodes, and remove \
+         `max_cluster_version` from their configuration",
+        crate::version::Release::CURRENT
+    )]
+    ClusterVersion,
     #[error(
         "the catalog was restored, and may not know all groups; start all nodes, check `roadstead \
          status`, and run `roadstead cluster resume` (in the library, set `is_paused` to false with \

@@ -9,7 +9,8 @@ const DOMAIN_BYTES_MAX: usize = 253 - 64;
 
 /// The parent domain of tenant host names. With `db.example`, the server name `acme.db.example`
 /// selects the tenant `acme`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "String")]
 pub struct Domain(String);
 
 /// The error for a string that is not a valid [`Domain`].
@@ -48,6 +49,14 @@ impl FromStr for Domain {
             && name.split('.').all(|label| label.parse::<TenantName>().is_ok())
             && !name.rsplit('.').next().is_some_and(is_numeric);
         is_valid.then_some(Self(name)).ok_or(InvalidDomain)
+    }
+}
+
+impl TryFrom<String> for Domain {
+    type Error = InvalidDomain;
+
+    fn try_from(text: String) -> Result<Self, InvalidDomain> {
+        text.parse()
     }
 }
 

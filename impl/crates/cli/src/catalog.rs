@@ -1,11 +1,12 @@
 //! `roadstead cluster`: adopts groups into the catalog, rebuilds it, and changes its settings.
 
-use crate::{block_on, endpoints::Writer, failure::Failure, init, members::Nodes, output::Output};
-use roadstead_base::{catalog::Applied, input};
+use crate::{
+    block_on, endpoints::Writer, failure::Failure, init, members::Nodes, output::Output, settings,
+};
+use roadstead_base::catalog::Applied;
 use roadstead_command::{catalog::Catalog, ids::Ids};
 use roadstead_spec::cluster::Request;
 use serde_json::json;
-use std::time::Duration;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -31,54 +32,21 @@ pub(crate) enum Command {
     /// Let the controller move replicas and leaders again
     #[command(after_help = "Example:\n  roadstead cluster resume")]
     Resume(Writer),
-    /// Set when a dead node's replicas are rebuilt, and how many groups move at once
-    #[command(after_help = "Example:\n  roadstead cluster set --replace-after 10m --moves 16")]
-    Set {
-        /// How long a node must be down before its replicas are rebuilt on other nodes
-        #[arg(long, value_name = "TIME", value_parser = millis, required_unless_present = "moves")]
-        replace_after: Option<u64>,
-        /// Maximum number of groups that change members concurrently
-        #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=256))]
-        moves: Option<u16>,
-        #[command(flatten)]
-        writer: Writer,
-    },
+    Set(settings::Set),
     Close(crate::operator::Close),
     Audit(crate::operator::Audit),
 }
 
-fn millis(text: &str) -> Result<u64, &'static str> {
-    let time = input::duration(text, Duration::from_secs(1)).filter(|it| it.as_secs() >= 1);
-    time.and_then(|it| it.as_millis().try_into().ok())
-        .ok_or("expected a duration of at least 1s, such as 10m")
-}
-
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
-    let (writer, is_paused, replace_after_ms, moves) = match command {
-        Command::Init(command) => return init::run(command, output),
-        Command::Close(args) => return crate::operator::close(args, output),
-        Command::Audit(args) => return crate::operator::audit(args, output),
-        Command::Adopt { yes, rebuild, writer } => {
-            return block_on(adopt(writer, *yes, *rebuild, output));
-        }
-        Command::Pause(writer) => (writer, Some(true), None, None),
-        Command::Resume(writer) => (writer, Some(false), None, None),
-        Command::Set { replace_after, moves, writer } => (writer, None, *replace_after, *moves),
-    };
-    block_on(async {
-        let nodes = Nodes::reach(writer, &[]).await?;
-        let find = async || nodes.require_catalog(Ids::ALL).await;
-        find().await?.submit(&Request::Set { is_paused, replace_after_ms, moves }).await?;
-        output.value(find().await?.intent.settings(), |it| {
-            let mut text =
-                format!("replica moves are {}", if it.is_paused { "paused" } else { "enabled" });
-            let time =
-                it.replace_after_ms.map(Duration::from_millis).map(humantime::format_duration);
-            text.extend(it.moves.map(|count| format!(", {count} at a time")));
-            text.extend(time.map(|time| format!("; a dead node is replaced after {time}")));
-            text
-        })
-    })
+    match command {
+        Command::Init(command) => init::run(command, output),
+        Command::Close(args) => crate::operator::close(args, output),
+        Command::Audit(args) => crate::operator::audit(args, output),
+        Command::Adopt { yes, rebuild, writer } => block_on(adopt(writer, *yes, *rebuild, output)),
+        Command::Pause(writer) => settings::pause(writer, true, output),
+        Command::Resume(writer) => settings::pause(writer, false, output),
+        Command::Set(args) => settings::set(args, output),
+    }
 }
 
 async fn adopt(writer: &Writer, yes: bool, rebuild: bool, output: Output) -> Result<(), Failure> {

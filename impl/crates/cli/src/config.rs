@@ -3,7 +3,7 @@
 use crate::{failure::Failure, node, output::Output};
 use roadstead_base::state_machine::Genesis;
 use roadstead_config::{GroupConfig, NodeConfig, Sources};
-use roadstead_net::tls::NodeTls;
+use roadstead_net::tls::check_usable;
 use roadstead_services::{SERVICES, check_new_genesis};
 use roadstead_spec::Incarnation;
 use serde_json::json;
@@ -12,7 +12,8 @@ use std::path::PathBuf;
 const AFTER_HELP: &str = "\
 Reads the file, the ROADSTEAD_CONFIG_* environment variables, and the keys, certificates and \
 genesis files that they refer to. It opens neither the port nor the data directory, so the node \
-can be running. Exits with 0 if the configuration is valid, and with 2 otherwise.
+can be running. A certificate that is expired, not yet valid or revoked is an error. Exits \
+with 0 if the configuration is valid, and with 2 otherwise.
 
 Example:
   roadstead config check /etc/roadstead/node.toml";
@@ -32,7 +33,7 @@ pub(crate) fn run(Command::Check { file }: &Command, output: Output) -> Result<(
     let id = config.join.as_ref().map_or(Some(config.node), |it| it.node);
     if let Some(tls) = &config.tls {
         let node = id.or_else(|| tls.certified_node().ok()?).unwrap_or(config.node);
-        NodeTls::open_as(tls, node, &config.listeners.policy)
+        check_usable(tls, node, &config.listeners.policy)
             .map_err(|error| Failure::Usage(error.to_string()))?;
     }
     for group in &config.groups {

@@ -5,6 +5,7 @@ use crate::{
     endpoints::{List, items},
     failure::Failure,
     output::Output,
+    shell::quoted,
 };
 use rand::{TryRng, rngs::SysRng};
 use roadstead_base::{
@@ -12,6 +13,7 @@ use roadstead_base::{
     keys::SecretKey,
     settings::{HostPort, NotHostPort, PBFT_MEMBERS_MIN},
 };
+use roadstead_command::tenant::LEAVE;
 use roadstead_config::{CatalogOptions, NodeConfig, Protocol, join::listen_address};
 use roadstead_net::tls::authority::{self, Authority};
 use roadstead_spec::{NodeId, tenant::Domain};
@@ -32,12 +34,13 @@ node.toml, its signing key, \
 its data directory, and its certificate or the admin token. Group 1 has all nodes as members, \
 and serves etcd's clients. Never install a generated data directory a second time: after a lost \
 disk, start the node with an empty one, and it recovers from its peers.
-With --tls, DIR/tls contains the CA and a client certificate; do not copy it to the nodes. \
+The nodes use TLS, and require client certificates. DIR/tls contains the CA and the operator's \
+certificate; do not copy it to the nodes. Source DIR/env to run commands as that operator. \
 Nothing is overwritten.
 
 Examples:
-  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls
-  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tls --tenant-domain db.example
+  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  roadstead cluster init --nodes 10.0.0.1,10.0.0.2,10.0.0.3 --tenant-domain db.example
   roadstead cluster init --nodes a.example,b.example,c.example,d.example --protocol pbft";
 
 const PORT: u16 = 7400;
@@ -48,6 +51,7 @@ const STORE_COMMENT: &str = "\
 # `cluster init` created the data directory. If the node finds it empty or missing, the node
 # assumes a lost disk, and recovers from its peers.";
 const TOKEN: &str = "admin.token";
+const ENV: &str = "env";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -64,9 +68,12 @@ pub(crate) struct Init {
     /// Consensus protocol of group 1: raft or pbft
     #[arg(long, default_value = "raft", value_parser = crate::dev::protocol)]
     protocol: Protocol,
-    /// Generate a CA and certificates, and reject plaintext connections
+    /// Use TLS, and require client certificates (the default)
     #[arg(long)]
     tls: bool,
+    /// Use plain text and an admin token; whoever reaches a node can read and write group 1
+    #[arg(long, conflicts_with = "tls")]
+    insecure: bool,
     /// Let clients reach tenant NAME at the host name NAME.DOMAIN; node certificates also cover
     /// *.DOMAIN
     #[arg(long, value_name = "DOMAIN")]
@@ -169,7 +176,7 @@ fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
         let loaded = NodeConfig::load(&init.dir.join(format!("n{id}")).join(CONFIG));
         loaded.is_ok_and(|config| {
             (config.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
-                == (Some(address), nodes.len(), init.tls)
+                == (Some(address), nodes.len(), !init.insecure)
                 && config.tenant_domain == init.tenant_domain
                 && (config.store.is_some() || !init.create_data)
                 && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
@@ -191,7 +198,7 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
         folders.push(own);
     }
     let authority =
-        init.tls.then(Authority::new).transpose().map_err(authority::InitError::from)?;
+        (!init.insecure).then(Authority::new).transpose().map_err(authority::InitError::from)?;
     if let Some(authority) = &authority {
         let (tls, client) = (
             folder("tls")?,
@@ -202,6 +209,7 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
     } else {
         secret(&dir.join(TOKEN), &token)?;
     }
+    secret(&dir.join(ENV), &env(init, nodes)?)?;
     for ((id, address), own) in (1..).zip(nodes).zip(&folders) {
         if let Some(authority) = &authority {
             let hosts = Vec::from_iter(
@@ -243,10 +251,12 @@ fn config(
 ) -> String {
     let (listen, data) = (listen_address(address), json!(init.data));
     let (members, protocol) = (Vec::from_iter(1..=nodes), init.protocol);
-    let guard = if init.tls {
-        "[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n".to_owned()
-    } else {
+    let guard = if init.insecure {
         format!("[admin]\ntoken_file = \"{TOKEN}\"\n")
+    } else {
+        "[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n\
+         clients = \"certificate\"\n"
+            .to_owned()
     };
     format!(
         "node = {id}\ncluster = \"cluster-{cluster}\"\ndata = {data}\nkey = \"node.key\"\n\n\
@@ -254,6 +264,27 @@ fn config(
          [[group]]\nid = 1\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n\n\
          [etcd]\ndefault_group = 1\n"
     )
+}
+
+/// The shell commands that make `roadstead` an operator of this cluster, whatever was sourced before.
+fn env(init: &Init, nodes: &[HostPort]) -> Result<String, Failure> {
+    let dir = std::path::absolute(&init.dir).map_err(|it| Failure::of_file(&init.dir, &it))?;
+    let endpoints = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
+    let mut text = format!(
+        "# Source this file, and run roadstead as the cluster's operator.\n{LEAVE}\n\
+         unset ROADSTEAD_CACERT ROADSTEAD_CERT ROADSTEAD_KEY ROADSTEAD_TOKEN ROADSTEAD_TOKEN_FILE\n\
+         export ROADSTEAD_ENDPOINTS={}\n",
+        quoted(&endpoints)
+    );
+    let files: &[_] = if init.insecure {
+        &[("TOKEN_FILE", TOKEN)]
+    } else {
+        &[("CACERT", "tls/ca.pem"), ("CERT", "tls/client.pem"), ("KEY", "tls/client-key.pem")]
+    };
+    for (variable, file) in files {
+        let _ = writeln!(text, "export ROADSTEAD_{variable}={}", quoted(&dir.join(file)));
+    }
+    Ok(text)
 }
 
 fn random(bytes: usize) -> Result<String, Failure> {
@@ -277,7 +308,7 @@ fn secret(file: &Path, text: &str) -> Result<(), Failure> {
 }
 
 fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
-    let (dir, mut text) = (dir.display(), String::new());
+    let (env, dir, mut text) = (quoted(&dir.join(ENV)), dir.display(), String::new());
     for (id, address) in (1..).zip(nodes) {
         let _ = writeln!(
             text,
@@ -293,13 +324,5 @@ fn advice(init: &Init, dir: &Path, nodes: &[HostPort]) -> String {
     } else if !init.is_data_inside() {
         let _ = writeln!(text, "Before a node's first start, move its nID/data to {}", init.data);
     }
-    let endpoints = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
-    let proof = if init.tls {
-        format!(
-            "--cacert {dir}/tls/ca.pem --cert {dir}/tls/client.pem --key {dir}/tls/client-key.pem"
-        )
-    } else {
-        format!("--token-file {dir}/{TOKEN}")
-    };
-    text + &format!("Then, for example: roadstead group digest 1 --endpoints {endpoints} {proof}\n")
+    text + &format!("Then, on this machine: . {env} && roadstead status\n")
 }

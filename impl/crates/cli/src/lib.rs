@@ -33,6 +33,7 @@ mod nuraft;
 mod operator;
 mod progress;
 mod repair;
+mod settings;
 mod shell;
 mod status;
 mod tenant;

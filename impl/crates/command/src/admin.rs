@@ -293,7 +293,7 @@ impl Admin {
         answer
     }
 
-    async fn answer(
+    pub(crate) async fn answer(
         &self,
         method: Method,
         endpoint: &HostPort,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use base64::{Engine, prelude::BASE64_STANDARD};
-use clap::Args;
+use clap::{Args, FromArgMatches};
 
 use roadstead_base::{
     input,
@@ -208,6 +208,29 @@ impl Endpoints {
         let https = items(&self.endpoints).iter().find_map(|it| it.https);
         let nodes = nodes.iter().map(|node| Endpoint { node: node.clone(), https });
         Self { endpoints: vec![List(nodes.collect())], ..self.clone() }
+    }
+
+    /// Whether flags choose other nodes or certificates than the variables and defaults do.
+    pub(crate) fn has_flags(&self) -> bool {
+        let matches = Self::augment_args(clap::Command::new("")).try_get_matches_from([""]);
+        let usual = matches.and_then(|it| Self::from_arg_matches(&it));
+        !usual.is_ok_and(|it| {
+            (it.nodes(), &it.cacert, &it.cert, &it.key)
+                == (self.nodes(), &self.cacert, &self.cert, &self.key)
+        })
+    }
+
+    /// The nodes and certificates in etcdctl's variables, with this timeout.
+    pub(crate) fn of_etcdctl(&self) -> Result<Self, String> {
+        let file = |name| std::env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
+        let list = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default().parse();
+        Ok(Self {
+            endpoints: vec![list.map_err(|why| format!("ETCDCTL_ENDPOINTS is invalid: {why}"))?],
+            timeout: self.timeout,
+            cacert: file("ETCDCTL_CACERT"),
+            cert: file("ETCDCTL_CERT"),
+            key: file("ETCDCTL_KEY"),
+        })
     }
 
     /// The file with the CAs that [`Self::tls`] trusts.

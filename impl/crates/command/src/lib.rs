@@ -16,6 +16,7 @@ pub mod output;
 mod password;
 pub mod service;
 pub mod signals;
+pub mod tenant;
 pub mod terminal;
 pub mod tls;
 pub mod wallet;

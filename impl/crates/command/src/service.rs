@@ -104,8 +104,8 @@ impl<E: std::error::Error + 'static> From<CallFailure<E>> for Failure {
                 if *group >= FIRST_TENANT_GROUP =>
             {
                 Some(
-                    "this command cannot reach a tenant; source the `env` file that `roadstead \
-                     tenant create` wrote, and use etcdctl",
+                    "a group id cannot reach a tenant; source the `env` file that `roadstead \
+                     tenant create` wrote, and omit --group",
                 )
             }
             _ => None,

@@ -1,25 +1,24 @@
-//! What only etcd's flags ask for: the names and client URLs of members, the quota, and compaction
-//! by the number of revisions.
+//! What only etcd's flags ask for: the names and client URLs of members, and compaction by the
+//! number of revisions.
 
 use super::{Etcd, asked::Asked};
 use axum::{Json, extract::State};
 use roadstead_base::input;
 use roadstead_config::EtcdConfig;
-use roadstead_kv::{Alarm, AlarmRequest, CompactRequest, NodeRequest, Published, Request};
+use roadstead_kv::{CompactRequest, NodeRequest, Published, Request};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::Status;
 
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
-/// The quota can be exceeded by what is written in this time.
-const QUOTA_INTERVAL: Duration = Duration::from_millis(500);
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// Source: etcd's `v3compactor/revision.go`.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Starts the tasks. They end with the node.
 pub(super) fn start(etcd: &Etcd, config: &EtcdConfig) {
-    let EtcdConfig { member, quota_bytes, history_revisions, .. } = config.clone();
+    let EtcdConfig { member, history_revisions, .. } = config.clone();
     let (Some(member), Ok(group)) = (member, etcd.0.default_group()) else { return };
     let shared = Arc::downgrade(&etcd.0);
     roadstead_rt::spawn(async move {
@@ -27,19 +26,15 @@ pub(super) fn start(etcd: &Etcd, config: &EtcdConfig) {
         while let Some(etcd) = shared.upgrade().map(Etcd) {
             // What fails is repeated.
             is_published = is_published || etcd.publish(group, &member).await.is_ok();
-            if etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status)) {
-                if let Some(quota) = quota_bytes {
-                    let _ = etcd.check_quota(group, quota).await;
-                }
-                if let Some(kept) =
-                    history_revisions.filter(|_| compacted.elapsed() >= COMPACTION_INTERVAL)
-                    && etcd.keep_revisions(group, kept).await.is_ok()
-                {
-                    compacted = Instant::now();
-                }
+            if let Some(kept) = history_revisions
+                && compacted.elapsed() >= COMPACTION_INTERVAL
+                && etcd.0.status(group).await.is_ok_and(|status| etcd.leads(&status))
+                && etcd.keep_revisions(group, kept).await.is_ok()
+            {
+                compacted = Instant::now();
             }
             drop(etcd);
-            sleep(if is_published { QUOTA_INTERVAL } else { PUBLISH_INTERVAL }).await;
+            sleep(if is_published { ROUND_INTERVAL } else { PUBLISH_INTERVAL }).await;
         }
     });
 }
@@ -77,23 +72,6 @@ impl Etcd {
         let node = self.0.member_id as u32;
         let request = NodeRequest::Publish { node, published: published.clone() };
         self.0.node_write(&Asked::by_this_node(), group, &request).await
-    }
-
-    /// As in etcd, the alarm stays until an operator ends it.
-    async fn check_quota(&self, group: GroupId, quota: u64) -> Result<(), Status> {
-        let asked = &Asked::by_this_node();
-        let bytes: u64 = self.0.node_query(asked, group, &NodeRequest::Size, true).await?;
-        if bytes <= quota || !self.alarms(asked).await.is_empty() {
-            return Ok(());
-        }
-        tracing::error!(
-            bytes,
-            quota,
-            "alarm NOSPACE: keys and history exceed --quota-backend-bytes; compact the history \
-             (delete keys first if needed), then run `etcdctl alarm disarm`"
-        );
-        let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(self.0.member_id)));
-        self.0.write(asked, group, &alarm).await.map(drop)
     }
 
     async fn keep_revisions(&self, group: GroupId, kept: i64) -> Result<(), Status> {

@@ -14,7 +14,7 @@ use roadstead_kv::{
     ChangesRequest, ChangesResponse, CompactRequest, KvError, NodeRequest, Request,
 };
 use roadstead_node::Data;
-use roadstead_rt::time::{Instant, Interval};
+use roadstead_rt::time::{Instant, sleep};
 use roadstead_shard::Summary;
 use roadstead_spec::{GroupId, tenant::TenantState};
 use std::{
@@ -28,6 +28,8 @@ use std::{
 const NOTES: u32 = 20;
 /// Longest time between two rounds. A restart loses that much of the notes' age.
 const ROUND_MAX: Duration = Duration::from_secs(60);
+/// How often a node that compacts nothing looks at the setting.
+const OFF_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is noted of a group.
 #[derive(Debug, Default)]
@@ -93,17 +95,20 @@ impl Noted {
     }
 }
 
-/// Compacts what is older, for as long as the node serves.
-pub(super) fn keep(etcd: &Etcd, kept: Duration, data: &Data) {
+/// Compacts what is older than [`Etcd::retention`], for as long as the node serves.
+pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
     let shared = Arc::downgrade(&etcd.0);
     let (mut file, saved) = NotesFile::open(data);
     let load = |(id, saved)| Some((GroupId::new(id)?, Noted::load(saved, Instant::now())));
     let mut noted: BTreeMap<_, _> = saved.into_iter().filter_map(load).collect();
     roadstead_rt::spawn(async move {
-        let mut rounds = Interval::new(Instant::now(), (kept / NOTES / 2).min(ROUND_MAX));
+        let mut next = Instant::now();
         loop {
-            rounds.tick().await;
+            sleep(next.saturating_duration_since(Instant::now())).await;
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };
+            let kept = etcd.retention(flag);
+            next = Instant::now() + kept.map_or(OFF_INTERVAL, |it| (it / NOTES / 2).min(ROUND_MAX));
+            let Some(kept) = kept else { continue };
             let default = etcd.0.default_group;
             let Some(tenants) = etcd.serving_tenants().await else { continue };
             noted.retain(|group, _| default == Some(*group) || tenants.contains_key(group));

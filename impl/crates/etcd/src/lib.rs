@@ -41,8 +41,10 @@ mod passwords;
 mod permission;
 mod protobuf;
 mod queue;
+mod quota;
 mod replicas;
 mod services;
+mod settings;
 mod shared;
 mod snapshot;
 mod startup;
@@ -162,9 +164,8 @@ impl Etcd {
         }));
         upkeep::start(&etcd);
         flags::start(&etcd, &options.etcd);
-        if let Some(kept) = options.etcd.history {
-            history::keep(&etcd, kept, &options.data);
-        }
+        quota::start(&etcd);
+        history::keep(&etcd, options.etcd.history, &options.data);
         etcd
     }
 

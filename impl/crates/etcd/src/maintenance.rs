@@ -161,7 +161,7 @@ impl Etcd {
             .ok_or_else(|| Status::unavailable("the node's disk queue is full; try again"))?;
         // Compression can make the directory smaller than its data, and tools subtract the two.
         let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
-        Ok(Sizes { bytes, in_use, quota: self.0.quota_bytes })
+        Ok(Sizes { bytes, in_use, quota: self.quota_bytes() })
     }
 
     /// The size of the keys, values and history of all groups on this node.

@@ -10,11 +10,13 @@ use roadstead_spec::{
     tenant::{Domain, TenantName},
 };
 
-/// The names below `[tenants] domain`. Handlers find it among the extensions of a request.
+/// The names below the tenants' domain. Handlers find it among the extensions of a request.
 #[derive(Debug)]
 pub struct Hosts {
     handle: Handle,
-    domain: Option<Domain>,
+    /// `[tenants] domain`. Its names select tenants even if the catalog has another domain, so that
+    /// the clients who still use them do not reach the default group.
+    configured: Option<Domain>,
     /// The configured addresses of this node and its peers.
     addresses: Vec<String>,
     /// `[tls] domain`.
@@ -27,15 +29,15 @@ impl Hosts {
         let own = options.advertised.as_ref().map(ToString::to_string);
         Self {
             handle: handle.clone(),
-            domain: options.tenant_domain.clone(),
+            configured: options.tenant_domain.clone(),
             addresses: options.peers.values().cloned().chain(own).collect(),
             node_domain: options.tls.as_ref().map(|it| it.domain.clone()),
         }
     }
 
     /// `None` if only certificates select tenants.
-    pub fn domain(&self) -> Option<&Domain> {
-        self.domain.as_ref()
+    pub fn domain(&self) -> Option<Domain> {
+        self.handle.internal().shared_settings().tenant_domain
     }
 
     /// Whether a tenant of this name would have the host name of a node.
@@ -45,7 +47,8 @@ impl Hosts {
 
     /// The part of `host` that names a tenant, if any does.
     pub fn subdomain<'a>(&self, host: &'a str, has_certificate: bool) -> Option<&'a str> {
-        let name = self.domain()?.subdomain(host)?;
+        let name = self.domain()?.subdomain(host);
+        let name = name.or_else(|| self.configured.as_ref()?.subdomain(host))?;
         // If a node takes a tenant's host name, the tenant's clients must not reach the default
         // group. A certificate says by itself where its holder belongs.
         let is_shared = || {

@@ -89,7 +89,7 @@ impl<Q: Sync> Call<Q> {
         let mut request = TenantRequest::new(self.name.clone(), change);
         request.id = id;
         let mut response = self.admin.handle.change_tenant(caller, request).await?;
-        response.domain = self.hosts.domain().map(ToString::to_string);
+        response.domain = self.hosts.domain().map(|it| it.to_string());
         Ok(Json(response))
     }
 }
@@ -189,7 +189,7 @@ async fn read(
 ) -> Result<TenantList, ApiError> {
     let (handle, mut list) = (&admin.handle, TenantList::default());
     list.is_stale = handle.has_catalog() && !handle.internal().refresh_catalog().await;
-    list.domain = hosts.domain().map(ToString::to_string);
+    list.domain = hosts.domain().map(|it| it.to_string());
     handle.internal().with_catalog(|catalog| {
         let describe =
             |id| roadstead_base::tenants::describe(id, catalog.intent.groups().get(&id)?);

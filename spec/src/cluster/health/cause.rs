@@ -72,6 +72,8 @@ pub enum Cause {
     Restored,
     /// An operator has paused all moves.
     Paused,
+    /// The catalog overrides this key of the node's configuration.
+    Overridden(NodeId, &'static str),
     /// Nodes serve the same keys from different groups.
     DefaultGroupsDiffer,
     /// The default group does not exist.
@@ -140,6 +142,7 @@ impl Cause {
             Self::Unheard => Health::Unknown,
             Self::NodeReplaced(_)
             | Self::Paused
+            | Self::Overridden(..)
             | Self::Evacuating(_)
             | Self::Open
             | Self::OpenToTenants
@@ -184,6 +187,7 @@ impl Cause {
             Self::NoController => "no_controller",
             Self::Restored => "restored",
             Self::Paused => "paused",
+            Self::Overridden(..) => "overridden",
             Self::DefaultGroupsDiffer => "default_groups_differ",
             Self::NoDefaultGroup => "route_without_group",
             Self::Missing => "missing",

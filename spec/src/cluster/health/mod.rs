@@ -143,6 +143,11 @@ impl Verdict {
         } else if intent.settings().is_paused {
             self.add(Cause::Paused, []);
         }
+        for (node, configured) in &survey.configured {
+            for key in intent.settings().shared.overridden(configured) {
+                self.add(Cause::Overridden(*node, key), []);
+            }
+        }
     }
 
     fn check_tenants(&mut self, intent: &Intent, survey: &Survey) {

@@ -3,7 +3,7 @@
 use super::TenantFacts;
 use crate::{
     GroupId, Incarnation, Index, NodeId, Term,
-    cluster::{Presence, Task, Wait},
+    cluster::{Presence, SharedSettings, Task, Wait},
     raft::NodeSet,
 };
 use alloc::{
@@ -43,6 +43,8 @@ pub struct Survey {
     pub recovered: BTreeMap<GroupId, usize>,
     /// For each membership change, its age in milliseconds and the voters that it adds.
     pub changes: BTreeMap<GroupId, (u64, NodeSet)>,
+    /// What each node's configuration says.
+    pub configured: BTreeMap<NodeId, SharedSettings>,
     /// The group that stores the catalog.
     pub catalog: Option<GroupId>,
     /// The controller's clock, if it has responded.

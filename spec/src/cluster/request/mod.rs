@@ -7,10 +7,15 @@ mod tenants;
 pub use tenants::decide_tenant;
 
 use super::{
-    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings, Tenant,
-    rebalance, reconcile::node_records,
+    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings, SharedSettings, Tenant,
+    rebalance, reconcile::node_records, shared,
 };
-use crate::{GroupId, Incarnation, NodeId, raft::NodeSet, tenant::TENANT, version::Release};
+use crate::{
+    GroupId, Incarnation, NodeId,
+    raft::NodeSet,
+    tenant::{Domain, TENANT},
+ version::Release,
+};
 use alloc::{boxed::Box, string::String, vec, vec::Vec};
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +58,9 @@ pub enum Request {
     RemoveNode { node: NodeId, successor: Option<NodeId> },
     /// Changes the [`Settings`].
     Set { is_paused: Option<bool>, replace_after_ms: Option<u64>, moves: Option<u16> },
+    /// Changes what all nodes apply in place of their configuration: the tenants' domain, how long
+    /// old revisions are kept, and the default group's storage quota. 0 means unlimited.
+    SetShared { tenant_domain: Option<Domain>, history_ms: Option<u64>, quota_bytes: Option<u64> },
     /// Adds or updates an operator, or removes it if `operator` is `None`.
     SetOperator { name: String, operator: Option<Operator> },
     /// Closes the cluster, and lists the certificates with these common names as administrators.
@@ -144,6 +152,13 @@ pub fn decide(
         Request::DrainLeaders { node } => cluster.drain_leaders(node),
         Request::AddNode { node, ref address } => cluster.add_node(node, address),
         Request::RemoveNode { node, successor } => cluster.remove_node(node, successor),
+        Request::SetShared { ref tenant_domain, history_ms, quota_bytes } => {
+            let tenant_domain = tenant_domain.clone();
+            Ok(vec![shared::set(
+                intent,
+                &SharedSettings { tenant_domain, history_ms, quota_bytes },
+            )?])
+        }
         Request::Set { replace_after_ms: Some(..1_000), .. }
         | Request::Set { moves: Some(0 | 257..), .. } => Err(Refusal::Settings),
         Request::Set { is_paused, replace_after_ms, moves } => {

@@ -241,6 +241,11 @@ impl<'a> Explainer<'a> {
                  repair of replicas is paused",
                 "check `roadstead node list` and `group list`, then run `roadstead cluster resume`",
             ),
+            Cause::Overridden(node, key) => say!(
+                "`{key}` in the configuration of node {node} differs from the cluster's setting",
+                "the cluster's setting applies; change it with `roadstead cluster set`, or correct \
+                 the configuration and restart the node",
+            ),
             Cause::Paused => say!(
                 "replica moves are paused, so lost replicas are not rebuilt",
                 "`roadstead cluster resume` starts them again",

@@ -15,7 +15,7 @@ use crate::{
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
     cluster::{
-        Presence,
+        Presence, SharedSettings,
         health::{Fault, MemberState, NodeFacts, ReplicaFacts, Resources, Survey, TenantFacts},
     },
     raft::NodeSet,
@@ -51,6 +51,8 @@ pub struct Diagnostics {
     pub anonymous: Vec<GroupId>,
     /// The tenants that have a replica or clients on it.
     pub tenants: BTreeMap<GroupId, TenantFacts>,
+    /// See [`Survey::configured`].
+    pub configured: SharedSettings,
     /// See [`Survey::recovered`].
     pub recovered: BTreeMap<GroupId, usize>,
     /// See [`Survey::changes`]. Only the leader reports a change.
@@ -85,6 +87,7 @@ impl Diagnostics {
         for (id, facts) in &self.tenants {
             survey.tenants.entry(*id).or_default().insert(node, *facts);
         }
+        survey.configured.insert(node, self.configured.clone());
         survey.recovered.extend(&self.recovered);
         survey.changes.extend(self.changes.clone());
     }

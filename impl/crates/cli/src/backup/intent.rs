@@ -12,6 +12,7 @@ use roadstead_spec::{
     GroupId,
     cluster::{Group, GroupState, Intent, Request},
     tenant::TENANT,
+    version::Release,
 };
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -129,6 +130,16 @@ fn requests(
         });
         requests
             .extend(it.authentication.filter(|it| it.is_enabled).map(Request::SetAuthentication));
+        if let Some(live) = live.filter(|live| live.version() == Release::CURRENT) {
+            // The certificates of these nodes name their own domain.
+            let has_domain = live.settings().shared.tenant_domain.is_some();
+            requests.push(Request::SetShared {
+                tenant_domain: it.shared.tenant_domain.clone().filter(|_| !has_domain),
+                history_ms: it.shared.history_ms,
+                // The data of a cluster without a quota may exceed any.
+                quota_bytes: it.shared.quota_bytes.or(Some(0)),
+            });
+        }
         let operators = saved.operators().clone().into_iter();
         requests
             .extend(operators.map(|(name, it)| Request::SetOperator { name, operator: Some(it) }));

@@ -374,7 +374,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
         let _ = write!(
             text,
             "\n[tls]\ncert = \"../{TLS}/node-{id}.pem\"\nkey = \"../{TLS}/node-{id}-key.pem\"\n\
-             ca = \"../{TLS}/ca.pem\"\n"
+             ca = \"../{TLS}/ca.pem\"\nclients = \"certificate\"\n"
         );
     }
     if let Some(first) = groups.keys().next()

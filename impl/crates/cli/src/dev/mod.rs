@@ -62,7 +62,8 @@ pub(crate) struct Args {
     /// cluster, else 7400]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: Option<u16>,
-    /// Enable TLS, with a test CA and certificates in DIR/tls [default: as in the existing cluster]
+    /// Enable TLS and require client certificates, with a test CA and certificates in DIR/tls
+    /// [default: as in the existing cluster]
     #[arg(long)]
     tls: bool,
     /// Record an execution trace of all nodes in this directory, for `roadstead trace check`

@@ -41,6 +41,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let mut request = delete(encoding, &args.key, args.end.as_deref(), args.prefix)?;
     request.prev_kv = args.prev_kv;
-    let response = args.target.ask(|kv| async move { kv.delete(request).await })?;
+    let response = super::tenant::call(&args.target, async |it| it.delete(&request).await)
+        .unwrap_or_else(|| args.target.ask(|kv| async move { kv.delete(request).await }))?;
     output.answer(|| delete_json(&response, encoding), || delete_text(&response, encoding))
 }

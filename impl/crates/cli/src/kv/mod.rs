@@ -11,6 +11,7 @@ mod range;
 mod read;
 mod restore;
 mod save;
+mod tenant;
 mod text;
 mod txn;
 mod txn_json;
@@ -33,7 +34,7 @@ use super::{
     output::Output,
 };
 
-/// Read and write keys of a group
+/// Read and write keys of a group, or of the tenant whose `env` file is loaded
 #[derive(ClapArgs, Debug)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Args {
@@ -78,6 +79,7 @@ struct Target {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+    tenant::check(&args.command)?;
     match &args.command {
         Command::Put(args) => put::run(args, output),
         Command::Get(args) => get::run(args, output),

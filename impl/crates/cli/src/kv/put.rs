@@ -47,7 +47,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         None => read_stdin(encoding)?,
     };
     let request = PutRequest { prev_kv: args.prev_kv, ..PutRequest::new(key, value) };
-    let response = args.target.ask(|kv| async move { kv.put(request).await })?;
+    let response = super::tenant::call(&args.target, async |it| it.put(&request).await)
+        .unwrap_or_else(|| args.target.ask(|kv| async move { kv.put(request).await }))?;
     output.answer(|| put_json(&response, encoding), || put_text(&response, encoding))
 }
 

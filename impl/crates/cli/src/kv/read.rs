@@ -75,7 +75,9 @@ impl Read {
     ) -> Result<(), Failure> {
         let request = self.request(range);
         let consistency = self.consistency.into();
-        let response = target.ask(async |kv| kv.range(request, consistency).await)?;
+        let response =
+            super::tenant::call(target, async |it| it.range(&request, consistency).await)
+                .unwrap_or_else(|| target.ask(async |kv| kv.range(request, consistency).await))?;
         let encoding = target.encoding();
         output.answer(
             || range_json(&response, encoding),

@@ -1,4 +1,4 @@
-//! The `env` file, with which a shell points `etcdctl` at a tenant, and the CA file that it names.
+//! The `env` file, with which a shell points `etcdctl` and `roadstead kv` at a tenant, and its CA file.
 
 use super::{
     api::Tenants,
@@ -14,6 +14,7 @@ use crate::{
     shell::quoted,
 };
 use roadstead_base::{input, settings::HostPort, tenants::TenantList};
+use roadstead_command::tenant::VARIABLE;
 use roadstead_spec::tenant::TenantName;
 use std::{collections::BTreeSet, fmt::Write, path::Path};
 
@@ -69,6 +70,7 @@ impl<'a> Env<'a> {
                 dir.file(ENV).display()
             )));
         }
+        let _ = writeln!(text, "export {VARIABLE}={name}");
         let nodes = addresses(tenants, options).await?;
         let Some(ca) = tenants.endpoints.ca_file() else {
             let host = format!("{name}.{}", domain(tenants).await?);
@@ -126,8 +128,8 @@ async fn domain(tenants: &Tenants) -> Result<String, Failure> {
     tenants.read::<TenantList>("?usage=false").await?.domain.ok_or_else(|| {
         Failure::refused(
             "clients would have no way to reach this tenant, because it is selected by \
-             certificate or host name; use TLS (--cacert, or `roadstead dev --tls`), or set \
-             `[tenants] domain` on all nodes",
+             certificate or host name; use TLS (--cacert, or `roadstead dev --tls`), or run \
+             `roadstead cluster set --tenant-domain DOMAIN`",
         )
     })
 }

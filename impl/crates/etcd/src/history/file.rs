@@ -7,7 +7,11 @@ use roadstead_base::env::{
     fs,
 };
 use roadstead_node::Data;
-use std::{collections::BTreeMap, io, path::Path};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+};
 
 const NAME: &str = "history.json";
 
@@ -18,6 +22,8 @@ pub(super) type SavedGroup = (u64, Vec<(i64, u64)>);
 
 /// The file, which a thread of its own writes. That ends when this is dropped.
 pub(super) struct NotesFile {
+    /// Taken by the first write, which starts the thread.
+    path: Option<PathBuf>,
     writer: Option<Sender<Saved>>,
     last: Saved,
 }
@@ -26,19 +32,21 @@ impl NotesFile {
     /// Reads the file, and so waits for the disk: for the start of a node.
     pub(super) fn open(data: &Data) -> (Self, Saved) {
         let Data::Folder(folder) = data else {
-            return (Self { writer: None, last: Saved::new() }, Saved::new());
+            return (Self { path: None, writer: None, last: Saved::new() }, Saved::new());
         };
         let path = folder.join(NAME);
         let saved = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let saved: Saved = saved.unwrap_or_default();
-        let (writer, contents) = channel::bounded(1);
-        let spawned =
-            Worker::spawn("history", move || write_all(&path, contents)).inspect_err(warn);
-        (Self { writer: spawned.ok().map(|_| writer), last: saved.clone() }, saved)
+        (Self { path: Some(path), writer: None, last: saved.clone() }, saved)
     }
 
     /// Has the file written if something has changed, unless the disk is behind.
     pub(super) fn write(&mut self, saved: Saved) {
+        if let Some(path) = self.path.take() {
+            let (writer, contents) = channel::bounded(1);
+            let spawned = Worker::spawn("history", move || write_all(&path, contents));
+            self.writer = spawned.inspect_err(warn).ok().map(|_| writer);
+        }
         if saved != self.last
             && self.writer.as_ref().is_some_and(|writer| writer.try_send(saved.clone()).is_ok())
         {

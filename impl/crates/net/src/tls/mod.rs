@@ -37,6 +37,8 @@ mod session;
 #[cfg(all(test, feature = "authority"))]
 mod tests;
 #[cfg(feature = "tls")]
+mod usable;
+#[cfg(feature = "tls")]
 mod verifier;
 
 #[cfg(not(feature = "tls"))]
@@ -54,3 +56,5 @@ pub use pinned::InvalidTenantCertificate;
 pub use proof::{ClientName, Proof};
 pub use tenant::TenantCertificate;
 pub use tenant::{Selectors, Tenancy};
+#[cfg(feature = "tls")]
+pub use usable::check_usable;

@@ -20,7 +20,7 @@ use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
         Action, CATALOG, Controller, Group, Intent, NodeState, Production, Record, Request, decide,
-        expire_tenants, raise_version,
+        expire_tenants, raise_version, seed_settings,
     },
 };
 use std::{
@@ -309,6 +309,9 @@ impl<'a> Driver<'a> {
             {
                 // It is refused until the cluster version has risen.
                 plan.records = self.decide(Request::Close { operators }).unwrap_or_default();
+            }
+            if plan.records.is_empty() {
+                plan.records.extend(seed_settings(&self.intent, observed));
             }
             if plan.records.is_empty() {
                 return Ok(());

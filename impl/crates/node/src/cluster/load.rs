@@ -5,7 +5,7 @@ use crate::Handle;
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_spec::{
     GroupId,
-    cluster::{Group, GroupState, Intent, Record, Replica},
+    cluster::{Group, GroupState, Intent, Record, Replica, SharedSettings},
 };
 
 /// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
@@ -28,7 +28,9 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
         }
         // An empty catalog must never replace another.
         lineage.epoch = 1;
-        vec![Record::Settings(intent.settings().clone())]
+        let mut settings = intent.settings().clone();
+        settings.shared = SharedSettings::of_new_cluster();
+        vec![Record::Settings(settings)]
     } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
         if !shared.follows_group() {
             tracing::warn!(

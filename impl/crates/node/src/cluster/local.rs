@@ -206,6 +206,7 @@ impl StatusView<'_> {
         node.zone.clone_from(&self.surveyed.zone);
         node.peers.clone_from(&options.peers);
         node.max_version = Some(options.max_cluster_version);
+        node.settings.clone_from(&shared.settings);
         node.connected = connected.map(|it| it.node).collect();
         node.has_bad_disk = self.data_dir.short_since.is_some() || self.shard.has_slow_disk();
         node.is_full = self.registry.groups().len() >= options.limits.max_groups;

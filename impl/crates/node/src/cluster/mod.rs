@@ -24,6 +24,7 @@ mod policies;
 mod poller;
 mod refresh;
 pub(crate) mod restored;
+mod settings;
 mod store;
 mod tenants;
 #[cfg(test)]
@@ -38,7 +39,7 @@ use crate::{GroupOptions, NodeOptions};
 use roadstead_config::CatalogOptions;
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{CATALOG, FIRST_TENANT_GROUP},
+    cluster::{CATALOG, FIRST_TENANT_GROUP, SharedSettings},
 };
 use std::{
     collections::BTreeSet,
@@ -55,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) node: NodeId,
     cluster: u128,
     options: CatalogOptions,
+    /// As configured.
+    settings: SharedSettings,
     entry_bytes_max: usize,
     copy: copy::LocalCopy,
     pub(crate) journal: journal::Journal,
@@ -77,6 +80,7 @@ impl Shared {
         Self {
             node: node.node,
             cluster: node.cluster,
+            settings: node.shared_settings(),
             entry_bytes_max: node.limits.max_entry_bytes,
             copy: copy::LocalCopy::open(&node.data),
             configured: Mutex::new(configured.map(|it| it.group).collect()),

@@ -106,6 +106,7 @@ impl StatusView<'_> {
         (found.peers, found.named_alarms) = (status.peers, status.named_alarms);
         let tls = self.options.tls.as_ref();
         found.admits_anonymous = tls.is_none_or(|it| it.demands.clients != Protection::Certificate);
+        found.configured = self.options.shared_settings();
         found.resources = self.report().resources();
         found.recovered.clone_from(&self.surveyed.recovered);
         found

@@ -41,7 +41,8 @@ impl Access {
             return Err(Refusal::NotForTenants);
         }
         let given = remote.proof.protection;
-        if given < remote.terms.demands.clients && remote.selectors.certificate.is_none() {
+        // The tenant's own policy says whether its clients need a certificate.
+        if given < remote.terms.demands.clients.min(Protection::Tls) {
             return Err(Refusal::Unprotected { key: "clients", given });
         }
         if GROUP_HEADERS.iter().any(|it| request.headers().contains_key(*it)) {
