@@ -24,7 +24,8 @@ async function serveFrom(folder, page) {
  * `prepare` runs before the page loads; `mayFail` allows requests that fail.
  */
 export async function withConsole({ hash = "", prepare, mayFail = false, ...options }, steps) {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ...options });
+  // Chromium has no option to trust the CA of a test.
+  const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, ignoreHTTPSErrors: true, ...options });
   const faults = [];
   page.setDefaultTimeout(15_000);
   page.on("pageerror", (error) => faults.push(String(error)));
@@ -50,6 +51,16 @@ export async function withConsole({ hash = "", prepare, mayFail = false, ...opti
 
 /** Waits until an element that `selector` names shows `text`. */
 export const sees = (page, selector, text) => page.locator(selector).filter({ hasText: text }).first().waitFor();
+
+/** The cells that are cut off at the side of their card or of the window, or have no visible title. */
+export const hiddenColumns = (page) =>
+  page.locator(".scroll tbody td:visible:not(.remark *)").evaluateAll((cells) => {
+    const right = (element) => element.getBoundingClientRect().right;
+    const isCut = (cell) => right(cell) > Math.min(innerWidth, right(cell.closest(".scroll"))) + 1;
+    const hasTitle = (cell) =>
+      cell.closest("table").tHead.checkVisibility() || getComputedStyle(cell, "::before").content !== "none";
+    return cells.filter((it) => isCut(it) || !hasTitle(it)).map((it) => it.textContent);
+  });
 
 /** The heat map's colour in the corner of its first cell. */
 export const firstCellColour = (page) =>

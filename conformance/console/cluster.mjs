@@ -6,7 +6,8 @@ import { promisify } from "node:util";
 export const GROUPS = 1000;
 export const addresses = process.env.ROADSTEAD_ENDPOINTS.split(",");
 /** Of node 1, which serves the page. */
-export const origin = `http://${addresses[0]}`;
+export const origin = `${process.env.ROADSTEAD_CACERT ? "https" : "http"}://${addresses[0]}`;
+export const authorization = process.env.ROADSTEAD_TOKEN && `Bearer ${process.env.ROADSTEAD_TOKEN}`;
 
 /** Returns what `condition` returns, once that is true. */
 export async function until(what, condition, seconds = 30) {
@@ -19,12 +20,19 @@ export async function until(what, condition, seconds = 30) {
   }
 }
 
-export const overview = async () => (await fetch(`${origin}/v1/cluster`)).json();
+export const overview = async () =>
+  (await fetch(`${origin}/v1/cluster`, { headers: authorization && { authorization } })).json();
 
-export async function addGroups() {
+export const roadstead = (...words) => promisify(execFile)(process.env.ROADSTEAD, [...words, "--timeout", "30"]);
+
+export async function untilNodesAreUp() {
   const nodes = async () => (await overview().catch(() => ({}))).nodes?.filter((it) => it.state === "up");
   await until("three nodes are up", async () => (await nodes())?.length === 3);
-  await promisify(execFile)(process.env.ROADSTEAD, ["group", "add", `1..${GROUPS}`, "--replicas", "3"]);
+}
+
+export async function addGroups() {
+  await untilNodesAreUp();
+  await roadstead("group", "add", `1..${GROUPS}`, "--replicas", "3");
   // Requests show in the rates for a few seconds, and would change the order that the tests expect.
   const isIdle = (group) => !group.writes_per_second && !group.reads_per_second;
   const isWell = ({ health, groups }) => health === "ok" && groups.length === GROUPS && groups.every(isIdle);

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
 import { after, test } from "node:test";
 import { browser, firstCellColour, sees, withConsole } from "./browser.mjs";
-import { GROUPS, addGroups, addresses, load, signal, until } from "./cluster.mjs";
-import { firstViewIsFast, hostileTextStaysText, pollsSparingly, tenantsAreFound } from "./routed.mjs";
+import { GROUPS, addGroups, addresses, load, overview, signal, until } from "./cluster.mjs";
+import { firstViewIsFast, hostileTextStaysText, pollsSparingly, silenceIsNotZero, tenantsAreFound } from "./routed.mjs";
 
 await addGroups();
 after(() => browser.close());
@@ -34,7 +34,7 @@ test("the keyboard searches, moves in the map, opens a group and returns", () =>
     await sees(page, "#map-spoken", "Group 598; ok");
     await press("Enter");
     await sees(page, "#group-facts", /Raft.*Term/);
-    assert.ok(page.url().endsWith("#group=598"));
+    assert.ok(page.url().endsWith("&group=598"));
     await press("Escape");
     await sees(page, "#map-tip", "Group 598");
     await press("Home", "ArrowRight", "Tab", "Tab");
@@ -43,6 +43,49 @@ test("the keyboard searches, moves in the map, opens a group and returns", () =>
     await page.waitForResponse("**/v1/cluster");
     await page.waitForResponse("**/v1/cluster");
     await sees(page, ":focus", "Group 500");
+  }));
+
+test("going back returns to the place in the list", () =>
+  withConsole({}, async (page) => {
+    await page.getByLabel("Search groups").fill("100..");
+    await page.getByLabel("Sort").selectOption("Id");
+    for (let clicks = 0; clicks < 3; clicks++) await page.getByRole("button", { name: "Show more" }).click();
+    const link = page.locator("#groups").getByRole("link", { name: "Group 160" });
+    const allGroups = () => page.getByRole("link", { name: "All groups" }).click();
+    for (const goBack of [() => page.goBack(), allGroups, () => page.keyboard.press("Escape")]) {
+      await link.scrollIntoViewIfNeeded();
+      const { y } = await link.boundingBox();
+      await link.click();
+      await sees(page, "#members", "leader");
+      await goBack();
+      await sees(page, "a:focus", "Group 160");
+      assert.equal((await link.boundingBox()).y, y);
+    }
+  }));
+
+test("links and reloads keep the order and the colour", () =>
+  withConsole({ hash: "#sort=constructor&colour=none&rows=-1" }, async (page) => {
+    async function hasChoices(found) {
+      await sees(page, "#found", found);
+      assert.deepEqual([await page.inputValue("#order"), await page.inputValue("#colour")], ["leader", "size"]);
+    }
+    async function follow(selector) {
+      const href = await page.locator(selector).first().evaluate((it) => it.href);
+      await page.goto("about:blank");
+      await page.goto(href);
+    }
+    await sees(page, "#groups tr:last-child", "Group 5");
+    await page.getByLabel("Sort").selectOption("Leader");
+    await page.getByLabel("Colour").selectOption("Size");
+    await page.reload();
+    await hasChoices(/^1,000 groups/);
+    await follow('#nodes a[href*="leader%3A2"]');
+    await hasChoices(/^\d+ of/);
+    await follow("#groups a");
+    await page.getByRole("link", { name: "All groups" }).click();
+    await hasChoices(/^\d+ of/);
+    await follow(".brand");
+    await hasChoices(/^1,000 groups/);
   }));
 
 test("the theme follows the system, and a choice is remembered", () =>
@@ -63,6 +106,7 @@ test("the address of a group that does not exist says so", () =>
 
 test("names and error texts stay text", hostileTextStaysText);
 test("one of 1,000 tenants is found by its name", tenantsAreFound);
+test("what a silent node has not reported is not shown as zero or as healthy", silenceIsNotZero);
 test("the first view of 10,000 groups takes less than a second of work", firstViewIsFast);
 test("the page asks one request at a time, and none while hidden", pollsSparingly);
 
@@ -95,9 +139,13 @@ test("the README's picture", { skip: !process.env.SCREENSHOT }, (t) =>
     await page.screenshot({ path: process.env.SCREENSHOT });
   }));
 
+/** One of the hundreds of groups that node 3 has led. */
+let orphan;
+
 test("a killed node and its groups change within five seconds", (t) =>
   withConsole({}, async (page) => {
     await sees(page, "#legend", "1,000 ok");
+    orphan = (await overview()).groups.findLast((it) => it.leader === 3).id;
     const healthy = await firstCellColour(page);
     // Right after a poll, when the next one is furthest away.
     await page.waitForResponse("**/v1/cluster");
@@ -114,6 +162,11 @@ test("a killed node and its groups change within five seconds", (t) =>
     await page.locator("#groups a").first().click();
     await sees(page, "#members tr", /Node 3.*down/);
   }));
+
+test("a group's page lists its elections, also one of hundreds that a dead node has won", () =>
+  withConsole({ hash: `#group=${orphan}` }, (page) =>
+    sees(page, "#group-events", /^Node [12] was elected in term \d.*Node 3 was elected in term \d/),
+  ));
 
 test("old data is shown as old while the serving node hangs, and after it dies", () =>
   withConsole({ mayFail: true }, async (page) => {

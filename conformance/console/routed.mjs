@@ -17,6 +17,7 @@ export async function hostileTextStaysText() {
   const node = { ...cluster.nodes[2], state: "down", reason: text, zone: text, version: text };
   cluster.nodes.splice(2, 1, { ...node, addr: text }, { ...node, id: 4, addr: `user@${addresses[2]}/path` });
   const group = await (await fetch(`${origin}/v1/cluster/groups/1`)).json();
+  Object.assign(group, { problems: cluster.problems, notices: cluster.notices });
   Object.assign(group, { service: text, replicas: [{ node: 1, role: text, state: text, reason: text }] });
 
   async function prepare(page) {
@@ -53,6 +54,29 @@ export async function tenantsAreFound() {
     await page.getByLabel("Search tenants").fill("team-7");
     await page.getByRole("table", { name: "Tenants" }).getByRole("link", { name: "team-7", exact: true }).click();
     await sees(page, "#usage", /team-7ok.*1 KiB of 2 KiB.*3 of 4/);
+  });
+}
+
+export async function silenceIsNotZero() {
+  const cluster = await overview();
+  const load = { connections: 3, watches: 0, requests_per_second: 0 };
+  const usage = { data: null, total: load, peak: load };
+  const tenant = { state: "serving", health: "ok", causes: [], limits: {}, usage };
+  const group = { health: "ok", leader: 3, members: [1, 2, 3], partial: true };
+  Object.assign(cluster, { health: "degraded", groups: [{ ...group, id: 1, reads_per_second: 20 }] });
+  cluster.nodes[2].state = "unknown";
+  await withConsole({ prepare: (page) => answer(page, "/v1/cluster", cluster) }, async (page) => {
+    await sees(page, "#verdict p", "some members have not responded");
+    await sees(page, "#totals", "Writes/s?Reads/s≥ 20");
+    await sees(page, "#groups tbody", /1, 2, 3\?≥ 20\?\?\?$/);
+    cluster.groups[0].no_space = true;
+    await sees(page, "#verdict p", "Groups: 1 full.");
+    cluster.groups = [{ ...group, id: 1, tenant: "acme" }];
+    cluster.tenants = [{ ...tenant, name: "acme", group: 1 }];
+    await sees(page, "#tenants tbody", /^acmeunknownserving\?\?\?≥ 3\?$/);
+    await sees(page, "#verdict p", "Groups: 1 unknown.");
+    cluster.groups = [];
+    await sees(page, "#verdict p", "The nodes that have responded have no groups.");
   });
 }
 

@@ -23,8 +23,8 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
     cluster.does("group add 3 --members 3 --consensus-protocol raft");
     let mut load = Load::new(&cluster, &[2], 2, Duration::from_secs(10));
     load.start();
-    let busy =
-        view(&cluster, "load", |it| it["health"] == "ok" && it["groups"][1]["keys"].is_u64());
+    let has_keys = |group: &Value| group["keys"].as_u64() > Some(0);
+    let busy = view(&cluster, "load", |it| it["health"] == "ok" && has_keys(&it["groups"][1]));
     let group = &busy["groups"][1];
     assert!(group["writes_per_second"].is_f64() && group["latency_seconds"].is_f64(), "{group}");
     assert!(busy["groups"][2]["writes_per_second"].is_null(), "{busy}");
@@ -50,7 +50,9 @@ fn one_node_shows_the_load_and_the_faults_of_all() {
     let expected =
         json!([[2, "follower", "running"], [3, "follower", "down"], [1, "learner", "running"]]);
     assert!(replicas == expected || replicas[0][1] == "leader", "{detail}");
+    assert!(detail["elections"][0]["leader"].is_u64(), "{detail}");
     let missing = admin::get(cluster.endpoint(1), "/v1/cluster/groups/3").unwrap();
+    assert!(missing["keys"].is_null() && !missing.to_string().contains("remove"), "{missing}");
     assert_eq!(missing["problem"]["cause"], "missing", "{missing}");
     let unknown = admin::get(cluster.endpoint(1), "/v1/cluster/groups/4").unwrap_err().to_string();
     assert!(unknown.contains("no response from node 3"), "{unknown}");

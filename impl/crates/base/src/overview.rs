@@ -1,5 +1,6 @@
 //! The JSON of `GET /v1/cluster`: the whole cluster as one node finds it. The console and
-//! `roadstead top` show it. Fields are only ever added. Of a group, what is 0 or false is left out.
+//! `roadstead top` show it. Fields are only ever added. A group's rates, latency, lag and flags
+//! are left out if they are 0 or false, and its size if it is unknown.
 
 use crate::tenants::TenantInfo;
 pub use roadstead_spec::cluster::health::{Health, TenantData, TenantLoad, TenantUsage};
@@ -148,9 +149,15 @@ pub struct GroupRow {
     #[serde(skip_serializing_if = "is_default")]
     pub lag: u64,
     #[serde(skip_serializing_if = "is_default")]
-    pub keys: u64,
+    pub keys: Option<u64>,
     #[serde(skip_serializing_if = "is_default")]
-    pub bytes: u64,
+    pub bytes: Option<u64>,
+    /// Its own `NOSPACE` alarm is active.
+    #[serde(skip_serializing_if = "is_default")]
+    pub no_space: bool,
+    /// A voter has not reported, so `lag` is only a lower bound.
+    #[serde(skip_serializing_if = "is_default")]
+    pub partial: bool,
     /// No member has answered, so this is from an earlier answer or from the catalog.
     #[serde(skip_serializing_if = "is_default")]
     pub stale: bool,
@@ -247,8 +254,29 @@ pub struct GroupDetail {
     pub commit: u64,
     /// The worst that is wrong with it.
     pub problem: Option<Problem>,
+    /// All that is wrong with it, in words and commands that name no other group.
+    pub problems: Vec<Problem>,
+    pub notices: Vec<Problem>,
     /// Voters, then learners.
     pub replicas: Vec<ReplicaRow>,
+    /// The newest first.
+    pub elections: Vec<Election>,
+}
+
+/// A leader that a member of a group has seen. Nodes send it to each other in postcard.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Election {
+    /// How long ago the member learned of it.
+    pub age_seconds: f64,
+    /// The leader's node.
+    pub leader: u32,
+    /// Raft's term, PBFT's view.
+    pub epoch: u64,
+}
+
+impl Election {
+    /// How many are kept of each group.
+    pub const KEPT: usize = 8;
 }
 
 /// A member of a group. Without its answer it has no figures.

@@ -211,9 +211,9 @@ fn groups(groups: &[&GroupRow]) -> String {
             rate(it.writes_per_second),
             rate(it.reads_per_second),
             seconds(it.latency_seconds.into()),
-            it.lag.to_string(),
-            it.keys.to_string(),
-            HumanBytes(it.bytes).to_string(),
+            if it.partial && it.lag == 0 { "?".to_owned() } else { it.lag.to_string() },
+            it.keys.map_or("?".to_owned(), |keys| keys.to_string()),
+            it.bytes.map_or("?".to_owned(), |bytes| HumanBytes(bytes).to_string()),
             it.health.name().to_owned(),
         ]
     }));

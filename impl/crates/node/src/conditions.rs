@@ -262,6 +262,7 @@ impl ConditionHandler<'_> {
                 let text = || format!("was elected in group {group}");
                 self.surveyed.events.note_group(now, Kind::Leader, group, text);
             }
+            self.surveyed.events.note_leader(now, group, condition);
             match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
                 Some(trouble) => self.not_applying.groups.insert(group, trouble),
                 None => self.not_applying.groups.remove(&group),

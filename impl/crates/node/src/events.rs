@@ -1,9 +1,9 @@
 //! Keeps the last things that have happened on this node, for the console.
 
-use roadstead_base::overview::EventRow;
-use roadstead_shard::Millis;
-use roadstead_spec::{GroupId, NodeId};
-use std::collections::{BTreeSet, VecDeque};
+use roadstead_base::overview::{Election, EventRow};
+use roadstead_shard::{Condition, Millis};
+use roadstead_spec::{GroupId, NodeId, Term};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Events that are kept; the oldest goes.
 const EVENTS_MAX: usize = 100;
@@ -37,6 +37,9 @@ pub(crate) struct Events {
     recent: VecDeque<Event>,
     /// Those that were raised at the last look.
     alarms: BTreeSet<String>,
+    /// The last leaders of each group, the oldest first. `recent` names only a few groups of a
+    /// failover, and only the elections that this node has won.
+    leaders: BTreeMap<GroupId, Vec<(Millis, NodeId, Term)>>,
 }
 
 impl Events {
@@ -68,6 +71,29 @@ impl Events {
         if event.groups.len() < NAMED_MAX {
             event.groups.push(group.get());
         }
+    }
+
+    /// Takes each new condition of a replica; `None` if the replica is gone.
+    pub(crate) fn note_leader(&mut self, at: Millis, group: GroupId, condition: Option<Condition>) {
+        let Some(Condition { leader, term, .. }) = condition else {
+            self.leaders.remove(&group);
+            return;
+        };
+        let Some(leader) = leader else { return };
+        let seen = self.leaders.entry(group).or_insert_with(|| Vec::with_capacity(1));
+        if seen.last().is_none_or(|it| (it.1, it.2) != (leader, term)) {
+            seen.drain(..seen.len().saturating_sub(Election::KEPT - 1));
+            seen.push((at, leader, term));
+        }
+    }
+
+    pub(crate) fn elections(&self, group: GroupId, now: Millis) -> Vec<Election> {
+        let election = |&(at, leader, term): &(Millis, NodeId, Term)| Election {
+            age_seconds: now.since(at) as f64 / 1e3,
+            leader: leader.0,
+            epoch: term.0,
+        };
+        self.leaders.get(&group).into_iter().flatten().map(election).collect()
     }
 
     /// Notes the alarms that have begun or ended.
@@ -133,6 +159,23 @@ mod tests {
         );
         (0..500).for_each(|_| events.note(Millis(8_000), Kind::Peer, String::new()));
         assert_eq!(events.rows(NodeId(2), Millis(8_000)).len(), EVENTS_MAX);
+    }
+
+    #[test]
+    fn a_group_keeps_its_last_leaders_until_its_replica_is_gone() {
+        let (mut events, group) = (Events::default(), GroupId::DEFAULT);
+        for term in 1..=10 {
+            // The replica loses contact with the leader, and finds it again.
+            for leader in [Some(NodeId(3)), None, Some(NodeId(3))] {
+                let condition = Condition { leader, term: Term(term), ..Condition::default() };
+                events.note_leader(Millis(term * 1_000), group, Some(condition));
+            }
+        }
+        let kept = events.elections(group, Millis(10_000));
+        assert_eq!(Vec::from_iter(kept.iter().map(|it| it.epoch)), Vec::from_iter(3..=10));
+        assert_eq!(kept[0], Election { age_seconds: 7.0, leader: 3, epoch: 3 });
+        events.note_leader(Millis(10_000), group, None);
+        assert_eq!(events.elections(group, Millis(10_000)), []);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use roadstead_base::{
     api_types::{Alarm, TransferStatus},
     histogram::{Counts, quantile},
-    overview::EventRow,
+    overview::{Election, EventRow},
     response::{Rejection, Response},
 };
 use roadstead_net::{
@@ -70,6 +70,7 @@ pub(crate) enum Question {
         from: i32,
     },
     Holding(i32),
+    Elections(i32),
 }
 
 /// What a node says of itself.
@@ -184,6 +185,11 @@ impl Internal<'_> {
         self.0.survey(peer, Question::Group(group.get())).await
     }
 
+    /// The last leaders that its member of a group has seen. Nodes of 0.4 report none.
+    pub async fn elections(self, peer: Option<NodeId>, group: GroupId) -> Vec<Election> {
+        self.0.survey(peer, Question::Elections(group.get())).await.unwrap_or_default()
+    }
+
     /// All its members, ascending. Each page takes a turn of its own.
     pub async fn summaries(self, peer: Option<NodeId>) -> Result<Vec<Summary>, NoReport> {
         let (mut all, mut from) = (Vec::new(), 0);
@@ -282,6 +288,9 @@ impl StatusView<'_> {
                 encode(&serde_json::to_string(&self.tenants_page(GroupId::new(from)?)).ok()?)
             }
             Question::Holding(id) => encode(&self.holding(GroupId::new(id)?)),
+            Question::Elections(id) => {
+                encode(&self.surveyed.events.elections(GroupId::new(id)?, millis(self.started)))
+            }
             Question::Transfers => encode(&shard.transfers()),
             Question::Census { founder, from } => encode(&self.census_page(founder, from)),
             Question::Groups { from } => {

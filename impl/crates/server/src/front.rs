@@ -16,7 +16,7 @@ mod tenant;
 #[cfg(feature = "etcd")]
 mod turns;
 
-use super::access::{Access, Admission, Remote, Users, share_with};
+use super::access::{Access, Admission, Remote, Users, share_with, spare_dialog};
 use axum::{
     Router,
     http::{Method, Request, Response, StatusCode, Version, header},
@@ -417,7 +417,11 @@ impl Visited {
             let name = match visited.front.access.authorize(&claim, request.extensions_mut()).await
             {
                 Ok(name) => name,
-                Err(refusal) => return Ok(interface.refuse(refusal)),
+                Err(refusal) => {
+                    let mut response = interface.refuse(refusal);
+                    spare_dialog(request.headers(), response.headers_mut());
+                    return Ok(response);
+                }
             };
             if !claim.is_administrative() {
                 return visited.handled(interface, request, None).await;

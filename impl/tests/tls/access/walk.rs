@@ -113,8 +113,8 @@ pub(super) async fn answers(
             _ if path.starts_with("/v1/tenants") => "-",
             // No such group, so nothing is removed or recovered.
             "operator" => "9",
-            "probe" => "ping",
             _ if path.starts_with("/ui") => "console.css",
+            "probe" => "ping",
             _ => "1",
         };
         let path = path.replace("{id}", id);

@@ -7,14 +7,14 @@ mod tenants;
 pub use tenants::decide_tenant;
 
 use super::{
-    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings, SharedSettings, Tenant,
-    rebalance, reconcile::node_records, shared,
+    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings,
+    SharedSettings, Tenant, rebalance, reconcile::node_records, shared,
 };
 use crate::{
     GroupId, Incarnation, NodeId,
     raft::NodeSet,
     tenant::{Domain, TENANT},
- version::Release,
+    version::Release,
 };
 use alloc::{boxed::Box, string::String, vec, vec::Vec};
 use serde::{Deserialize, Serialize};

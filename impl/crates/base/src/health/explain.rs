@@ -263,17 +263,20 @@ impl<'a> Explainer<'a> {
                 "the replica is behind; if this persists, check the node's disk and network";
             it.and_then(|it| it.reason.as_deref()).unwrap_or(unknown).to_owned()
         };
+        let have_all_responded =
+            || self.survey.nodes.values().all(|it| it.presence == Presence::Up);
         let restores = if self.tenant(first).is_some() { "tenant" } else { "backup" };
         Some(match cause {
-            Cause::Missing if self.tenant(first).is_some() => say!(
+            // A node that has not responded may have all the data.
+            Cause::Missing if self.tenant(first).is_some() || !have_all_responded() => say!(
                 "no running node has a replica of {groups}",
                 "start the nodes that are down; if the data is lost, see \
                  docs/operate/disaster-recovery.md",
             ),
             Cause::Missing => say!(
                 "no running node has a replica of {groups}",
-                "start the nodes that are down; if the data is lost, restore a backup, or delete \
-                 the group with `roadstead group remove`",
+                "if the data is lost, restore a backup, or delete the group with `roadstead group \
+                 remove`",
             ),
             Cause::NoQuorum => {
                 let replicas = ids.iter().filter_map(|it| self.survey.replicas.get(it)).flatten();

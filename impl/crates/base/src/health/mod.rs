@@ -53,6 +53,8 @@ pub struct Diagnostics {
     pub tenants: BTreeMap<GroupId, TenantFacts>,
     /// See [`Survey::configured`].
     pub configured: SharedSettings,
+    /// Its replicas whose own `NOSPACE` alarm is active, ascending.
+    pub no_space: Vec<GroupId>,
     /// See [`Survey::recovered`].
     pub recovered: BTreeMap<GroupId, usize>,
     /// See [`Survey::changes`]. Only the leader reports a change.

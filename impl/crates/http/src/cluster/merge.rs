@@ -4,18 +4,18 @@ use super::collect::{Heard, Said};
 use roadstead_base::{
     health::Explainer,
     overview::{
-        EvacuationRow, EventRow, GroupDetail, GroupRow, NodeRow, Overview, ReplicaRow, TenantRow,
-        WaitRow,
+        Election, EvacuationRow, EventRow, GroupDetail, GroupRow, NodeRow, Overview, ReplicaRow,
+        TenantRow, WaitRow,
     },
 };
 use roadstead_config::Protocol;
 use roadstead_node::MemberReport;
-use roadstead_shard::Summary;
+use roadstead_shard::{Summary, Trouble};
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
         self, Presence,
-        health::{Cause, GroupVerdict, Survey, TenantVerdict, Verdict},
+        health::{Cause, GroupVerdict, Health, Survey, TenantVerdict, Verdict},
     },
 };
 use std::collections::BTreeMap;
@@ -35,9 +35,12 @@ struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
+    fn said(&self, node: NodeId) -> Option<&'a Said> {
+        self.nodes.get(self.nodes.binary_search_by_key(&node.0, |it| it.id).ok()?)?.said.as_ref()
+    }
+
     fn summary(&self, node: NodeId) -> Option<&'a Summary> {
-        let node = self.nodes.get(self.nodes.binary_search_by_key(&node.0, |it| it.id).ok()?)?;
-        let groups = &node.said.as_ref()?.groups;
+        let groups = &self.said(node)?.groups;
         groups.get(groups.binary_search_by_key(&self.id.get(), |it| it.id).ok()?)
     }
 
@@ -62,7 +65,12 @@ impl<'a> Group<'a> {
         let commit = members.iter().map(|it| it.commit).max().unwrap_or(0);
         let sum = |of: fn(&Summary) -> f32| members.iter().map(|it| of(it)).sum::<f32>();
         let waited = sum(|it| it.per_second() * it.mean_seconds());
-        let size = self.newest().and_then(|it| it.size).unwrap_or_default();
+        // These replicas may be empty, whatever the group holds.
+        let has_data =
+            |it: &&Summary| !matches!(it.trouble, Some(Trouble::Recovering | Trouble::Failed));
+        let size = self.newest().filter(has_data).and_then(|it| it.size);
+        let diagnostics = self.verdict.source.and_then(|it| self.said(it)?.diagnostics.as_ref());
+        let mut voters = self.verdict.members.iter();
         let row = GroupRow {
             id: self.id.get(),
             tenant: self.tenant.map(|it| it.name.clone()),
@@ -73,8 +81,10 @@ impl<'a> Group<'a> {
             reads_per_second: sum(|it| it.reads.per_second),
             latency_seconds: waited / sum(Summary::per_second).max(f32::MIN_POSITIVE),
             lag: members.iter().map(|it| commit.saturating_sub(it.applied)).max().unwrap_or(0),
-            keys: size.keys,
-            bytes: size.bytes,
+            keys: size.map(|it| it.keys),
+            bytes: size.map(|it| it.bytes),
+            no_space: diagnostics.is_some_and(|it| it.no_space.binary_search(&self.id).is_ok()),
+            partial: voters.any(|it| self.member(it.node).filter(has_data).is_none()),
             stale: self.verdict.hosts.is_empty(),
         };
         (row, commit)
@@ -158,6 +168,14 @@ fn events(nodes: &[Heard], verdict: &Verdict) -> Vec<EventRow> {
     all
 }
 
+/// Each election once, from the member that learned of it first. The newest first.
+pub(super) fn elections(mut seen: Vec<Election>) -> Vec<Election> {
+    seen.sort_by(|a, b| b.epoch.cmp(&a.epoch).then(b.age_seconds.total_cmp(&a.age_seconds)));
+    seen.dedup_by_key(|it| it.epoch);
+    seen.truncate(Election::KEPT);
+    seen
+}
+
 /// The survey covers one group.
 pub(super) fn detail(
     nodes: &[Heard],
@@ -167,7 +185,12 @@ pub(super) fn detail(
     verdict: &Verdict,
 ) -> Option<GroupDetail> {
     let (explainer, tenants) = (Explainer::new(survey, verdict), &verdict.tenants);
+    let causes = &verdict.causes;
     let (&id, verdict) = verdict.groups.first_key_value()?;
+    let own = causes.iter().filter(|it| it.1.contains(&id)).map(|it| *it.0);
+    let (notices, mut problems): (Vec<_>, Vec<_>) = own.partition(|it| it.health() == Health::Ok);
+    problems.sort_by_key(|it| !it.is_critical());
+    let explain = |cause: &Cause| explainer.one(*cause, &[id]);
     let group = Group { id, verdict, tenant: tenants.get(&id), nodes };
     let (row, commit) = group.row();
     let replica = |node: NodeId| {
@@ -206,13 +229,16 @@ pub(super) fn detail(
         None => record.map(|it| (it.service, it.is_pbft, it.generation))?,
     };
     Some(GroupDetail {
-        problem: verdict.causes.first().map(|it| explainer.one(*it, &[id])),
+        problem: verdict.causes.first().map(explain),
+        problems: problems.iter().map(explain).collect(),
+        notices: notices.iter().map(explain).collect(),
         service,
         consensus_protocol: if is_pbft { Protocol::Pbft } else { Protocol::Raft }.name(),
         generation,
         epoch: group.newest().map_or(0, |it| it.epoch),
         commit,
         replicas: group.everybody().map(replica).collect(),
+        elections: Vec::new(),
         row,
     })
 }

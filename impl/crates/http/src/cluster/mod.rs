@@ -163,7 +163,11 @@ pub(super) async fn group(
     let reports = reports.map(|(peer, it)| (peer.map_or(own, |peer| peer.0), it)).collect();
     let record =
         handle.internal().with_catalog(|it| it.intent.groups().get(&id).cloned()).flatten();
-    merge::detail(&nodes, &reports, record, &survey, &verdict).map(Json).ok_or_else(|| {
+    let hosts = verdict.groups.get(&id).into_iter().flat_map(|it| it.hosts.iter());
+    let asked = hosts.map(|it| handle.internal().elections((it.0 != own).then_some(it), id));
+    let elections = merge::elections(join_all(asked).await.concat());
+    let detail = merge::detail(&nodes, &reports, record, &survey, &verdict);
+    detail.map(|it| Json(GroupDetail { elections, ..it })).ok_or_else(|| {
         let silent = nodes.iter().filter(|it| it.state != NodeState::Up);
         let (code, why) = match Vec::from_iter(silent.map(|it| it.id.to_string())).join(", ") {
             silent if silent.is_empty() => (ErrorCode::NoSuchGroup, "no node has".to_owned()),

@@ -4,11 +4,11 @@ use super::{
 };
 use roadstead_base::{
     catalog::Head,
-    overview::{Health, NodeState, Overview},
+    overview::{Election, Health, NodeState, Overview},
 };
 use roadstead_node::{MemberReport, NodeReport};
 use roadstead_rt::time::Instant;
-use roadstead_shard::{Summary, Trouble};
+use roadstead_shard::{Size, Summary, Trouble};
 use roadstead_spec::cluster::health::health;
 
 fn overview(node: u32, nodes: &[Heard]) -> Overview {
@@ -154,6 +154,30 @@ fn rates_add_up_and_the_slowest_member_gives_the_lag() {
     let row = overview(1, &nodes).groups.remove(0);
     assert_eq!((row.writes_per_second, row.reads_per_second, row.lag), (100.0, 300.0, 5));
     assert!((row.latency_seconds - 0.2).abs() < 1e-6, "{row:?}");
+}
+
+#[test]
+fn what_no_member_has_reported_is_not_zero() {
+    let figures = |nodes: &[Heard]| {
+        let row = overview(1, nodes).groups.remove(0);
+        (row.keys, row.bytes, row.partial)
+    };
+    let mut nodes = three();
+    assert_eq!(figures(&nodes), (None, None, false), "the service reports no size");
+    (1..=3).for_each(|node| on(&mut nodes, node).size = Some(Size::default()));
+    assert_eq!(figures(&nodes), (Some(0), Some(0), false));
+    nodes[2] = down(3);
+    assert_eq!(figures(&nodes), (Some(0), Some(0), true));
+    (1..=2).for_each(|node| on(&mut nodes, node).trouble = Some(Trouble::Recovering));
+    assert_eq!(figures(&nodes), (None, None, true));
+}
+
+#[test]
+fn an_election_is_as_old_as_its_first_witness_says() {
+    let seen = |(age_seconds, leader, epoch)| Election { age_seconds, leader, epoch };
+    let (early, restarted) = ([(90.0, 1, 1), (30.0, 2, 3)], [(5.0, 2, 3), (1.0, 2, 4)]);
+    let merged = merge::elections([restarted, early].concat().into_iter().map(seen).collect());
+    assert_eq!(merged, [(1.0, 2, 4), (30.0, 2, 3), (90.0, 1, 1)].map(seen));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Serves the console's files at `/ui`. They are part of the program, so the console needs no
-//! network. It reads `GET /v1/cluster`, and changes nothing.
+//! network. It reads `GET /v1/cluster`, and changes nothing. The files say nothing about the
+//! cluster and need no credentials, so that the page can ask for them.
 
 use super::refusal::Refusal;
 use axum::{
@@ -18,7 +19,11 @@ macro_rules! joined {
 const SCRIPTS: &str = joined![
     "format.js",
     "uPlot.iife.min.js",
+    "address.js",
     "dom.js",
+    "login.js",
+    "known.js",
+    "place.js",
     "poll.js",
     "samples.js",
     "search.js",

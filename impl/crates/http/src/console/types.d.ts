@@ -1,6 +1,8 @@
 // The types that the console's scripts name in JSDoc. The JSON is defined in impl/crates/base/src/overview.rs.
 
 type Health = "ok" | "degraded" | "unknown" | "unavailable";
+/** What the console shows as health. A `restricted` group is full, or its tenant is suspended or deleted. */
+type State = Health | "restricted";
 
 interface Overview {
   node: number;
@@ -24,7 +26,7 @@ interface Tenant {
   health: Health;
   causes: string[];
   limits: Record<"quota_bytes" | "leases" | "rate" | "connections" | "watches", number | null>;
-  usage: { data: { bytes: number; leases: number } | null; total: TenantLoad; peak: TenantLoad };
+  usage: { data: { bytes: number; leases: number; no_space: boolean } | null; total: TenantLoad; peak: TenantLoad };
 }
 
 type TenantLoad = Record<"connections" | "watches" | "requests_per_second", number>;
@@ -80,7 +82,13 @@ interface Group {
   lag?: number;
   keys?: number;
   bytes?: number;
+  no_space?: boolean;
+  partial?: boolean;
   stale?: boolean;
+  // Added by known.js.
+  state: State;
+  restriction?: string;
+  isLoadPartial: boolean;
 }
 
 interface EventRow {
@@ -97,8 +105,10 @@ interface GroupDetail extends Group {
   generation: number;
   epoch: number;
   commit: number;
-  problem: Problem | null;
+  problems: Problem[];
+  notices: Problem[];
   replicas: Replica[];
+  elections: { age_seconds: number; leader: number; epoch: number }[];
 }
 
 interface Replica {
@@ -117,6 +127,7 @@ interface Failure {
   status?: number;
   text: string;
   hint?: string;
+  needsLogin?: boolean;
 }
 
 /** What an element may hold. `false`, `null` and `undefined` show nothing. */

@@ -67,9 +67,9 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("GET", "/v1/cluster", Rule::Status),
     ("GET", "/v1/cluster/groups/{id}", Rule::Status),
     ("GET", "/v1/diagnostics", Rule::Status),
-    ("GET", "/ui", Rule::Status),
-    ("GET", "/ui/", Rule::Status),
-    ("GET", "/ui/{id}", Rule::Status),
+    ("GET", "/ui", Rule::Probe),
+    ("GET", "/ui/", Rule::Probe),
+    ("GET", "/ui/{id}", Rule::Probe),
     ("GET", "/v1/groups", Rule::Status),
     ("GET", "/v1/groups/{id}", Rule::Status),
     ("GET", "/v1/groups/{id}/log", Rule::Backup),
@@ -188,7 +188,7 @@ pub fn is_for_tenants(path: &str, rule: Rule) -> bool {
             matches!(method, "Status" | "Alarm" | "HashKV" | "Hash" | "Defragment" | "Snapshot")
         }
         "/etcdserverpb.Cluster" => method == "MemberList",
-        _ => rule == Rule::Probe || path == "/version",
+        _ => (rule == Rule::Probe && !path.starts_with("/ui")) || path == "/version",
     }
 }
 

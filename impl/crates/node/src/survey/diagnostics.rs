@@ -95,6 +95,9 @@ impl StatusView<'_> {
             {
                 found.faults.insert(record.group, closure.into());
             }
+            if self.shard.tenant_data(record.group).is_some_and(|it| it.no_space) {
+                found.no_space.push(record.group);
+            }
         }
         found.changes.extend(self.surveyed.changing.iter().filter_map(|(&group, since)| {
             let status = self.shard.status(group)?;

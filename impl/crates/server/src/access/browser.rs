@@ -62,6 +62,16 @@ pub(super) fn is_browser(headers: &HeaderMap) -> bool {
     headers.get(header::USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
 }
 
+/// The console has a login form, which says when a password is wrong. A Basic challenge would open
+/// the browser's own dialog in its place, which does not.
+pub(crate) fn spare_dialog(request: &HeaderMap, answer: &mut HeaderMap) {
+    if request.contains_key("x-requested-with")
+        && let Some(challenge) = answer.get_mut(header::WWW_AUTHENTICATE)
+    {
+        *challenge = HeaderValue::from_static(r#"Bearer realm="Roadstead""#);
+    }
+}
+
 /// Lets a page of an allowed origin read an answer; also answers its preflight request. Source: the
 /// Fetch standard, "CORS protocol".
 pub(crate) fn share_with(origin: HeaderValue, answer: &mut HeaderMap) {

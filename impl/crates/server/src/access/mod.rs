@@ -6,7 +6,10 @@ mod claim;
 mod tenant;
 mod users;
 
-pub(super) use self::{browser::share_with, users::Users};
+pub(super) use self::{
+    browser::{share_with, spare_dialog},
+    users::Users,
+};
 
 use self::claim::Claim;
 use axum::http::{HeaderValue, Method, Request, Version, header};

@@ -1,5 +1,5 @@
 // Builds and updates elements. Every string becomes a text node here, so no data is ever parsed as HTML.
-/* global format */
+/* global address, format */
 /* exported dom */
 "use strict";
 
@@ -29,17 +29,17 @@ const dom = (() => {
   }
 
   /** @param {number} id @param {Child} [label] */
-  const groupLink = (id, label = id) => link(`#group=${Number(id)}`, label);
+  const groupLink = (id, label = id) => link(address.ofGroup(id), label);
 
   /** @param {string} query @param {Child} label */
-  const searchLink = (query, label) => link(`#${new URLSearchParams({ find: query })}`, label);
+  const searchLink = (query, label) => link(address.ofSearch(query), label);
 
   /** @param {number[]} ids @param {Record<number, string>} [names] */
   const groupLinks = (ids, names) => ids.map((id, at) => [at > 0 && ", ", groupLink(id, names?.[id])]);
 
   /** @param {string} health @param {Child} [label] */
   function badge(health, label = health) {
-    const tone = ["ok", "degraded", "unavailable"].includes(health) ? health : "unknown";
+    const tone = ["ok", "degraded", "restricted", "unavailable"].includes(health) ? health : "unknown";
     return el(`span.badge.${tone}`, label);
   }
 
@@ -60,7 +60,11 @@ const dom = (() => {
     const align = (column) => (column.isNumber ? ".number" : "");
     /** @param {Row} row */
     const cells = (row) =>
-      columns.map((it, at) => el(`${at ? "td" : "th"}${align(it)}${isOld?.(row) ? ".old" : ""}`, it.cell(row)));
+      columns.map((it, at) => {
+        const cell = el(`${at ? "td" : "th"}${align(it)}${isOld?.(row) ? ".old" : ""}`, it.cell(row));
+        cell.dataset.title = it.title;
+        return cell;
+      });
     /** @param {string | null | undefined} text */
     const note = (text) =>
       text && el("tr.remark", el("td"), Object.assign(el("td.prose", prose(text)), { colSpan: columns.length - 1 }));
@@ -90,11 +94,29 @@ const dom = (() => {
     const parent = byId(id);
     const focused = parent.contains(document.activeElement) && document.activeElement?.getAttribute("href");
     patch(parent, nodesOf(children));
+    if (parent instanceof HTMLTableElement) fit(parent);
     if (!focused || parent.contains(document.activeElement)) return;
     // The focused link has moved to another row, or is gone.
     const links = [...parent.querySelectorAll("a")];
     (links.find((it) => it.getAttribute("href") === focused) ?? links[0])?.focus({ preventScroll: true });
   }
+
+  /** The width that each stacked table needed. @type {WeakMap<Element, number>} */
+  const widths = new WeakMap();
+
+  /**
+   * Stacks the cells of a table that is too wide, so that no column is out of sight. Its width depends on the data.
+   * @param {Element} table
+   */
+  function fit(table) {
+    const room = table.parentElement?.clientWidth;
+    if (!room || room < (widths.get(table) ?? 0)) return;
+    table.classList.remove("stacked");
+    widths.set(table, table.scrollWidth > room ? table.scrollWidth : 0);
+    table.classList.toggle("stacked", table.scrollWidth > room);
+  }
+
+  addEventListener("resize", () => document.querySelectorAll(".scroll > table").forEach(fit));
 
   /** @param {string} id */
   function byId(id) {

@@ -26,7 +26,7 @@ const eventsView = (() => {
    * @param {string} id @param {EventRow[]} events @param {number} since Seconds since the node reported them.
    * @param {Tenant[]} [tenants]
    */
-  function show(id, events, since, tenants = []) {
+  function show(id, events, since, tenants = [], none = "None") {
     const names = Object.fromEntries(tenants.map((it) => [it.group, it.name]));
     const items = events.map(({ kind, text, groups, age_seconds: age }) =>
       el(
@@ -36,7 +36,7 @@ const eventsView = (() => {
         el("span.ids", KINDS.get(kind) ?? kind, groups.length > 0 && named(groups, names)),
       ),
     );
-    dom.show(id, items.length ? items : el("li.muted", "None"));
+    dom.show(id, items.length ? items : el("li.muted", none));
   }
 
   return { show };

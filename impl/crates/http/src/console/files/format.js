@@ -4,17 +4,27 @@
 
 const format = (() => {
   const NONE = "–";
+  const UNKNOWN = "?";
   const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
   const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 
   /** @param {number | null | undefined} value */
-  const count = (value) => (value == null ? NONE : whole.format(value));
+  const count = (value) => (value == null ? UNKNOWN : whole.format(value));
 
   /** @param {number} value @param {string} noun */
   const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 
   /** @param {number} [value] */
   const rate = (value = 0) => (value >= 10 ? whole.format(value) : String(Number(value.toFixed(value < 1 ? 2 : 1))));
+
+  /**
+   * A figure that is only a lower bound if some node has not reported.
+   * @param {number | undefined} value @param {boolean | undefined} isPartial @param {(value: number) => string} text
+   */
+  function atLeast(value = 0, isPartial = false, text = rate) {
+    if (!isPartial) return text(value);
+    return value ? `≥ ${text(value)}` : UNKNOWN;
+  }
 
   /** Without requests there is no latency, rather than one of 0. @param {number | null} [seconds] */
   function latency(seconds) {
@@ -23,7 +33,8 @@ const format = (() => {
   }
 
   /** @param {number} [value] */
-  function bytes(value = 0) {
+  function bytes(value) {
+    if (value == null) return UNKNOWN;
     const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
     const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), units.length - 1);
     return `${short.format(value / 1024 ** power)} ${units[power]}`;
@@ -52,5 +63,5 @@ const format = (() => {
   /** @param {{ id: number, tenant?: string }} group */
   const group = ({ id, tenant }) => (tenant ? `${tenant} (group ${id})` : `Group ${id}`);
 
-  return { NONE, count, counted, rate, latency, bytes, duration, printable, capital, group };
+  return { NONE, UNKNOWN, count, counted, rate, atLeast, latency, bytes, duration, printable, capital, group };
 })();

@@ -1,5 +1,5 @@
 // Draws one cell per group on a canvas, and lets the pointer and the keyboard choose one.
-/* global dom, format, scales, search */
+/* global address, dom, format, known, scales, search */
 /* exported heatmap */
 "use strict";
 
@@ -61,14 +61,14 @@ const heatmap = (() => {
       const wanted = shadeOf(group).fill;
       if (wanted !== fill) pen.fillStyle = fill = wanted;
       pen.fillRect(xOf(at), yOf(at), size, size);
-      if (group.health !== "ok") unwell.push(at);
+      if (group.state !== "ok") unwell.push(at);
     });
     if (pitch >= NAMED_PITCH_MIN * scale) drawNames(shadeOf);
     else if (pitch >= MARKED_PITCH_MIN * scale) {
-      for (const at of unwell) scales.mark(pen, groups[at].health, shadeOf(groups[at]).ink, xOf(at), yOf(at), size);
+      for (const at of unwell) scales.mark(pen, groups[at].state, shadeOf(groups[at]).ink, xOf(at), yOf(at), size);
     } else {
       const counts = search.countByHealth(groups);
-      drawEnlarged(unwell.filter((at) => counts[groups[at].health] <= ENLARGED_MAX), shadeOf);
+      drawEnlarged(unwell.filter((at) => counts[groups[at].state] <= ENLARGED_MAX), shadeOf);
     }
     point();
   }
@@ -82,8 +82,9 @@ const heatmap = (() => {
     groups.forEach((group, at) => {
       const { ink } = shadeOf(group);
       pen.fillStyle = ink;
-      pen.fillText(String(group.id), xOf(at) + size / 2, yOf(at) + size / 2, size - 4 * scale);
-      scales.mark(pen, group.health, ink, xOf(at) + 0.6 * size, yOf(at), 0.4 * size);
+      const name = group.tenant?.replace(/^(.{6}).{2,}/, "$1…") ?? String(group.id);
+      pen.fillText(name, xOf(at) + size / 2, yOf(at) + size / 2, size - 4 * scale);
+      scales.mark(pen, group.state, ink, xOf(at) + 0.6 * size, yOf(at), 0.4 * size);
     });
   }
 
@@ -96,20 +97,12 @@ const heatmap = (() => {
       const { fill, ink } = shadeOf(groups[at]);
       pen.fillStyle = fill;
       pen.fillRect(x, y, size, size);
-      scales.mark(pen, groups[at].health, ink, x, y, size);
+      scales.mark(pen, groups[at].state, ink, x, y, size);
     }
   }
 
-  /** @param {Group} group @returns {[string, string][]} */
-  const describe = (group) => [
-    ["Leader", group.leader == null ? "none" : `node ${group.leader}`],
-    ["Members", group.members.join(", ")],
-    ["Writes/s", format.rate(group.writes_per_second)],
-    ["Reads/s", format.rate(group.reads_per_second)],
-    ["Latency", format.latency(group.latency_seconds)],
-    ["Lag", format.count(group.lag ?? 0)],
-    ["Size", format.bytes(group.bytes)],
-  ];
+  /** @param {Group} group */
+  const describe = (group) => known.COLUMNS.map((it) => [it.title, it.cell(group)]);
 
   const chosenCell = () => Math.max(0, groups.findIndex((it) => it.id === chosen));
 
@@ -124,7 +117,7 @@ const heatmap = (() => {
     const { el } = dom;
     dom.show(
       "map-tip",
-      el("div", el("strong", format.group(group)), dom.badge(group.health)),
+      el("div", el("strong", format.group(group)), known.badge(group)),
       group.stale && el("div.muted", "Stale data: no member is responding"),
       describe(group).map(([name, value]) => el("div", el("span.muted", name), value)),
     );
@@ -146,14 +139,15 @@ const heatmap = (() => {
     [chosen, hovered] = [group.id, -1];
     point();
     const figures = describe(group).map((it) => it.join(" "));
-    dom.show("map-spoken", [format.group(group), group.health + (group.stale ? ", old" : ""), ...figures].join("; "));
+    const state = known.label(group) + (group.stale ? ", old" : "");
+    dom.show("map-spoken", [format.group(group), state, ...figures].join("; "));
   }
 
   /** @param {Group | undefined} group */
   function open(group) {
     if (!group) return;
     [chosen, hovered] = [group.id, -1];
-    location.hash = `group=${group.id}`;
+    location.hash = address.ofGroup(group.id);
   }
 
   canvas.addEventListener("keydown", (event) => {

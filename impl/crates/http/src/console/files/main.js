@@ -1,6 +1,6 @@
 // Starts the polls, and shows the view that the address names: `#group=7`, or else the whole cluster.
-/* global Poll, dom, eventsView, format, groupView, groupsView, nodesView, repairsView, samples, summary */
-/* global tenantsView, theme, transfersView */
+/* global Poll, address, dom, eventsView, format, groupView, groupsView, known, nodesView, place */
+/* global repairsView, samples, summary, tenantsView, theme, transfersView */
 "use strict";
 
 (() => {
@@ -9,8 +9,8 @@
 
   /** @type {{ id: number, poll: Poll<GroupDetail> } | undefined} */
   let opened;
-  /** What had the focus before a group was opened, and gets it back. @type {Element | null} */
-  let opener = null;
+  /** The overview as it was when a group was opened. @type {{ address: string, restore: () => void } | undefined} */
+  let left;
   let wasOld = false;
 
   /** @returns {number} */
@@ -18,17 +18,23 @@
 
   /** @type {Poll<Overview>} */
   const cluster = new Poll("../v1/cluster", interval, () => {
-    if (cluster.answer && !cluster.failure) samples.record(cluster.answer, cluster.answeredAt / 1e3, opened?.id);
+    if (cluster.answer && !cluster.failure) {
+      known.annotate(cluster.answer.groups, cluster.answer);
+      samples.record(cluster.answer, cluster.answeredAt / 1e3, opened?.id);
+    }
     render();
   });
 
   function render() {
     const { answer, isOld, failure } = cluster;
     wasOld = isOld;
+    const needsLogin = Boolean(failure?.needsLogin || opened?.poll.failure?.needsLogin);
+    dom.byId("home").setAttribute("href", address.ofSearch(""));
+    dom.byId("back").setAttribute("href", address.ofOverview());
     dom.byId("loading").hidden = Boolean(answer || failure || opened);
     dom.byId("overview").hidden = Boolean(opened) || !answer;
     dom.byId("overview").classList.toggle("is-old", isOld);
-    dom.byId("group").hidden = !opened;
+    dom.byId("group").hidden = !opened || needsLogin;
     dom.show("theme", `${format.capital(theme.other())} theme`);
     summary.showFreshness(cluster);
     const state = isOld ? "stale data" : answer?.health;
@@ -39,38 +45,35 @@
     repairsView.show(answer);
     nodesView.show(answer.nodes);
     transfersView.show(answer.transfers ?? []);
-    tenantsView.show(answer.tenants ?? []);
+    tenantsView.show(answer);
     eventsView.show("events", answer.events, cluster.ageSeconds, answer.tenants);
     groupsView.show(answer.groups);
   }
 
   function route() {
-    const address = new URLSearchParams(location.hash.slice(1));
-    const [group, before] = [address.get("group") ?? "", opened];
+    const [group, before] = [address.get("group"), opened];
     before?.poll.stop();
     opened = undefined;
     if (/^\d{1,10}$/.test(group)) {
-      if (!before) opener = document.activeElement;
+      if (!before) left = { address: address.ofOverview(), restore: place.save() };
       opened = { id: Number(group), poll: new Poll(`../v1/cluster/groups/${Number(group)}`, interval, render) };
-      dom.byId("back").setAttribute("href", groupsView.address());
-    } else {
-      groupsView.setQuery(address.get("find") ?? "");
     }
     render();
     if (opened) {
       dom.byId("group-title").focus();
       scrollTo(0, 0);
-    } else if (before && opener instanceof HTMLElement && opener.isConnected) opener.focus();
-    else if (before || address.has("find")) dom.byId("find").focus();
+    } else if (before && left?.address === address.ofOverview()) left.restore();
+    else if (address.get("find")) dom.byId("find").focus();
   }
 
   addEventListener("hashchange", route);
+  addEventListener("choicechange", render);
   addEventListener("themechange", render);
   dom.byId("theme").addEventListener("click", theme.toggle);
   addEventListener("keydown", (event) => {
-    if (event.altKey || event.ctrlKey || event.metaKey) return;
-    if (event.key === "Escape" && opened) location.hash = groupsView.address();
-    if (event.key === "/" && !opened && event.target !== dom.byId("find")) {
+    if (event.altKey || event.ctrlKey || event.metaKey || event.target instanceof HTMLInputElement) return;
+    if (event.key === "Escape" && opened) location.hash = address.ofOverview();
+    if (event.key === "/" && !opened) {
       event.preventDefault();
       dom.byId("find").focus();
     }

@@ -30,7 +30,7 @@ const nodesView = (() => {
   const figure = (title, cell, isNumber = true) => ({
     title,
     isNumber,
-    cell: (node) => (node.age_seconds == null ? format.NONE : cell(node)),
+    cell: (node) => (node.age_seconds == null ? format.UNKNOWN : cell(node)),
   });
 
   /** The search finds what is so now, which an old count may not match. @param {NodeRow} node @param {number} count */
@@ -50,7 +50,7 @@ const nodesView = (() => {
     figure("Disk", disk, false),
     figure("Fsync p50", (it) => format.latency(it.sync_seconds_p50)),
     figure("Fsync p99", (it) => format.latency(it.sync_seconds_p99)),
-    figure("Uptime", (it) => (it.state === "up" ? format.duration(it.uptime_seconds) : format.NONE)),
+    figure("Uptime", (it) => (it.state === "up" ? format.duration(it.uptime_seconds) : format.UNKNOWN)),
     figure("Version", (it) => el("span.name", it.version), false),
   ];
 

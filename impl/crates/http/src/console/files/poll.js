@@ -1,4 +1,5 @@
 // Asks the node for one path again and again: one request at a time, and none while the tab is hidden.
+/* global login */
 /* exported Poll */
 "use strict";
 
@@ -25,7 +26,9 @@ class Poll {
     this.path = path;
     this.intervalSeconds = intervalSeconds;
     this.onChange = onChange;
-    document.addEventListener("visibilitychange", () => this.#schedule(), { signal: this.#stopped.signal });
+    const { signal } = this.#stopped;
+    document.addEventListener("visibilitychange", () => this.#schedule(), { signal });
+    addEventListener("login", () => this.#schedule(0), { signal });
     this.#schedule();
   }
 
@@ -43,10 +46,11 @@ class Poll {
     return Boolean(this.answer) && (Boolean(this.failure) || this.ageSeconds > 1.5 * this.intervalSeconds() + 3);
   }
 
-  #schedule() {
+  #schedule(dueAt = this.#dueAt) {
     clearTimeout(this.#timer);
-    if (document.hidden || this.#isAsking) return;
-    this.#timer = setTimeout(() => this.#ask(), Math.max(0, this.#dueAt - performance.now()));
+    // Nodes log each failed login, so only the operator retries one.
+    if (document.hidden || this.#isAsking || (this.failure?.needsLogin && !login.hasCredentials())) return;
+    this.#timer = setTimeout(() => this.#ask(), Math.max(0, dueAt - performance.now()));
   }
 
   async #ask() {
@@ -65,7 +69,14 @@ class Poll {
     const seconds = Math.ceil(Math.max(Poll.TIMEOUT_SECONDS_MIN, this.intervalSeconds()));
     const signal = AbortSignal.timeout(seconds * 1e3);
     try {
-      const response = await fetch(this.path, { signal, cache: "no-store" });
+      const headers = login.headers();
+      const response = await fetch(this.path, { signal, headers, cache: "no-store" });
+      const isRefused = response.status === 401 || (response.status === 403 && "authorization" in headers);
+      if (isRefused || response.ok) login.note(headers, isRefused);
+      if (isRefused) {
+        this.answer = undefined;
+        return { text: "a login is required", needsLogin: true };
+      }
       if (!response.ok) {
         // A proxy's error is not JSON.
         const body = await response.json().catch(() => null);

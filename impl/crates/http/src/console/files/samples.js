@@ -16,14 +16,16 @@ const samples = (() => {
 
   /** @param {Overview} overview @param {number} seconds @param {number | undefined} watched Is always kept. */
   function record(overview, seconds, watched) {
-    const kept = overview.groups.filter((it) => search.rate(it) > 0 || it.stale || it.id === watched);
+    const kept = overview.groups.filter((it) => search.rate(it) > 0 || it.isLoadPartial || it.id === watched);
     const isComplete = kept.length <= GROUPS_MAX;
     if (!isComplete) {
       kept.sort((a, b) => Number(b.id === watched) - Number(a.id === watched) || search.rate(b) - search.rate(a));
       kept.length = GROUPS_MAX;
     }
     const values = kept.flatMap((it) =>
-      it.stale ? [NaN, NaN, NaN] : [it.writes_per_second ?? 0, it.reads_per_second ?? 0, it.latency_seconds || NaN],
+      it.isLoadPartial
+        ? [NaN, NaN, NaN]
+        : [it.writes_per_second ?? 0, it.reads_per_second ?? 0, it.latency_seconds || NaN],
     );
     const ids = Int32Array.from(kept, (it) => it.id);
     // Plots need ascending times, and the clock may have been set back.

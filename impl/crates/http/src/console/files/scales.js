@@ -4,23 +4,27 @@
 "use strict";
 
 const scales = (() => {
+  /** @param {boolean | undefined} isPartial */
+  const zeroUnless = (isPartial) => (isPartial ? undefined : 0);
+
   /**
-   * The steps are fixed, so that a colour means the same at each poll and in each cluster.
+   * The steps are fixed, so that a colour means the same at each poll and in each cluster. `of` returns nothing for
+   * a figure that is unknown.
    * @type {Record<string, { title: string, zero: string, steps: number[], of: (group: Group) => number | undefined,
    *   text: (value: number) => string }>}
    */
   const FIGURES = {
     rate: {
       title: "Rate", zero: "idle", steps: [10, 100, 1e3, 1e4],
-      of: search.rate, text: (it) => `${format.count(it)}/s`,
+      of: (it) => search.rate(it) || zeroUnless(it.isLoadPartial), text: (it) => `${format.count(it)}/s`,
     },
     latency: {
       title: "Latency", zero: "idle", steps: [0.003, 0.01, 0.1, 1],
-      of: (it) => it.latency_seconds, text: format.latency,
+      of: (it) => it.latency_seconds || zeroUnless(it.isLoadPartial), text: format.latency,
     },
     lag: {
       title: "Lag", zero: "no lag", steps: [10, 100, 1e3, 1e4],
-      of: (it) => it.lag, text: format.count,
+      of: (it) => it.lag || zeroUnless(it.partial || it.stale), text: format.count,
     },
     size: {
       title: "Size", zero: "empty", steps: [2 ** 15, 2 ** 20, 2 ** 25, 2 ** 30],
@@ -45,11 +49,13 @@ const scales = (() => {
     const figure = FIGURES[colour];
     if (!figure) {
       const shades = Object.fromEntries(search.HEALTHS.map((it) => [it, shade(`cell-${it}`)]));
-      return (group) => shades[group.health] ?? shades.unknown;
+      return (group) => shades[group.state] ?? shades.unknown;
     }
     const shades = [0, 1, 2, 3, 4, 5].map((it) => shade(`heat-${it}`));
+    const unknown = shade("heat-unknown");
     return (group) => {
-      const value = figure.of(group) ?? 0;
+      const value = figure.of(group);
+      if (value == null) return unknown;
       let level = value > 0 ? 1 : 0;
       for (const step of figure.steps) if (value >= step) level++;
       return shades[level];
@@ -57,8 +63,8 @@ const scales = (() => {
   }
 
   /**
-   * Draws health as a shape: a stroke for degraded, a cross for unavailable, a dot for unknown.
-   * @param {CanvasRenderingContext2D} pen @param {Health} health @param {string} ink
+   * Draws health as a shape: a stroke for degraded, a bar for restricted, a cross for unavailable, a dot for unknown.
+   * @param {CanvasRenderingContext2D} pen @param {State} health @param {string} ink
    * @param {number} x @param {number} y @param {number} size
    */
   function mark(pen, health, ink, x, y, size) {
@@ -66,6 +72,7 @@ const scales = (() => {
     const [near, far] = [0.3 * size, 0.7 * size];
     pen.strokeStyle = pen.fillStyle = ink;
     pen.lineWidth = Math.max(1, size / 12);
+    if (health === "restricted") return pen.fillRect(x + 0.25 * size, y + 0.43 * size, 0.5 * size, 0.14 * size);
     if (health !== "degraded" && health !== "unavailable") {
       return pen.fillRect(x + 0.38 * size, y + 0.38 * size, 0.24 * size, 0.24 * size);
     }
@@ -79,7 +86,7 @@ const scales = (() => {
     pen.stroke();
   }
 
-  /** @param {Shade} shade @param {Health} health @param {Child} label */
+  /** @param {Shade} shade @param {State} health @param {Child} label */
   function entry({ fill, ink }, health, label) {
     const canvas = document.createElement("canvas");
     const size = (canvas.width = canvas.height = 24);
@@ -95,7 +102,7 @@ const scales = (() => {
   /** @param {string} colour @param {Group[]} groups */
   function legend(colour, groups) {
     const [figure, counts] = [FIGURES[colour], search.countByHealth(groups)];
-    /** @param {Health} health */
+    /** @param {State} health */
     const label = (health) => {
       const text = `${format.count(counts[health])} ${health}`;
       return counts[health] ? dom.searchLink(health, text) : text;
@@ -106,6 +113,7 @@ const scales = (() => {
     const unwell = search.HEALTHS.filter((it) => it !== "ok" && counts[it]);
     return [
       labels.map((it, level) => entry(shade(`heat-${level}`), "ok", it)),
+      groups.some((it) => figure.of(it) == null) && entry(shade("heat-unknown"), "ok", "no data"),
       unwell.map((it) => entry(shade("heat-0"), it, label(it))),
     ];
   }

@@ -3,8 +3,11 @@
 "use strict";
 
 const search = (() => {
-  /** From best to worst. @type {Health[]} */
-  const HEALTHS = ["ok", "degraded", "unknown", "unavailable"];
+  /** From best to worst. @type {State[]} */
+  const HEALTHS = ["ok", "degraded", "restricted", "unknown", "unavailable"];
+
+  /** A deleted tenant needs no attention, and stays for days. @param {Group} group */
+  const urgency = ({ state, restriction }) => (restriction === "deleted" ? -1 : HEALTHS.indexOf(state));
 
   /** @param {Group} group */
   const rate = (group) => (group.writes_per_second ?? 0) + (group.reads_per_second ?? 0);
@@ -13,7 +16,7 @@ const search = (() => {
   const ORDERS = {
     health: {
       title: "Worst, then busiest",
-      compare: (a, b) => HEALTHS.indexOf(b.health) - HEALTHS.indexOf(a.health) || rate(b) - rate(a),
+      compare: (a, b) => urgency(b) - urgency(a) || rate(b) - rate(a),
     },
     id: { title: "Id", compare: (a, b) => a.id - b.id },
     rate: { title: "Highest rate", compare: (a, b) => rate(b) - rate(a) },
@@ -23,8 +26,11 @@ const search = (() => {
     leader: { title: "Leader", compare: (a, b) => (a.leader ?? -1) - (b.leader ?? -1) },
   };
 
-  /** @param {string} word @returns {{ kind: string, test: (group: Group) => boolean } | undefined} */
-  function parse(word) {
+  /**
+   * @param {string} word @param {Group[]} groups
+   * @returns {{ kind: string, test: (group: Group) => boolean } | undefined}
+   */
+  function parse(word, groups) {
     const range = /^(\d+)(?:(?:\.\.|-)(\d*))?$/.exec(word);
     if (range) {
       const [first, last] = [Number(range[1]), range[2] === "" ? Infinity : Number(range[2] ?? range[1])];
@@ -36,9 +42,14 @@ const search = (() => {
     if (kind === "leader") return { kind, test: (it) => it.leader === node };
     if (word === "leader:none") return { kind: "leader", test: (it) => it.leader == null };
     if (word === "old") return { kind: word, test: (it) => Boolean(it.stale) };
+    /** @param {Group} group */
+    const isNamed = (group) => Boolean(group.tenant?.includes(word));
+    const states = [...HEALTHS, "full", "suspended", "deleted"];
+    if (!states.includes(word) && groups.some(isNamed)) return { kind: "id", test: isNamed };
     // The beginning is enough, so that the map does not go blank while the word is typed.
-    const healths = HEALTHS.filter((it) => it.startsWith(word));
-    return healths.length ? { kind: "health", test: (it) => healths.includes(it.health) } : undefined;
+    const wanted = states.filter((it) => it.startsWith(word));
+    if (!wanted.length) return undefined;
+    return { kind: "health", test: (it) => wanted.includes(it.state) || wanted.includes(it.restriction ?? "") };
   }
 
   /**
@@ -49,20 +60,25 @@ const search = (() => {
   function select(groups, query, order) {
     /** @type {Map<string, ((group: Group) => boolean)[]>} */
     const kinds = new Map();
-    for (const word of query.toLowerCase().split(/[\s,]+/).filter(Boolean)) {
-      const term = parse(word);
+    const words = query.toLowerCase().split(/[\s,]+/).filter(Boolean);
+    for (const word of words) {
+      const term = parse(word, groups);
       if (!term) return { groups: [], malformed: word };
-      kinds.set(term.kind, [...(kinds.get(term.kind) ?? []), term.test]);
+      // A tenant may be called `old` or `7`.
+      kinds.set(term.kind, [...(kinds.get(term.kind) ?? []), (it) => it.tenant === word || term.test(it)]);
     }
     const all = [...kinds.values()];
     const found = groups.filter((group) => all.every((tests) => tests.some((test) => test(group))));
-    return { groups: found.sort(ORDERS[order].compare) };
+    // Enter opens the first, and a name may be part of many others.
+    /** @param {Group} group */
+    const isExact = (group) => Number(words.length === 1 && group.tenant === words[0]);
+    return { groups: found.sort((a, b) => isExact(b) - isExact(a) || ORDERS[order].compare(a, b)) };
   }
 
   /** @param {Group[]} groups */
   function countByHealth(groups) {
-    const counts = { ok: 0, degraded: 0, unknown: 0, unavailable: 0 };
-    for (const { health } of groups) counts[health in counts ? health : "unknown"]++;
+    const counts = { ok: 0, degraded: 0, restricted: 0, unknown: 0, unavailable: 0 };
+    for (const { state } of groups) counts[state in counts ? state : "unknown"]++;
     return counts;
   }
 

@@ -1,5 +1,5 @@
 // Says whether the cluster is well, why not and what to do; and whether the page's data is current.
-/* global dom, format, search */
+/* global dom, format, known, search */
 /* exported summary */
 "use strict";
 
@@ -7,31 +7,50 @@ const summary = (() => {
   const { el } = dom;
   /** Nodes that are offered when the serving one does not answer. */
   const OTHERS_MAX = 8;
+  const HEALTHY = "and all their members are healthy";
+  /** Notices about tenants whose writes fail. */
+  const RESTRICTING = ["tenant_no_space", "tenant_suspended"];
 
   /** @param {Overview} overview @param {boolean} isOld */
   function verdict({ health, groups }, isOld) {
     const verb = isOld ? "was" : "is";
     if (health === "ok") return `The cluster ${verb} healthy`;
     if (health === "degraded") return `The cluster ${verb} degraded`;
-    const count = search.countByHealth(groups)[health];
+    const count = groups.filter((it) => it.health === health).length;
     if (health !== "unavailable") return `The state of ${format.counted(count, "group")} ${verb} unknown`;
     return `${format.counted(count, "group")} ${count === 1 ? verb : isOld ? "were" : "are"} unavailable`;
   }
 
-  /** @param {Group[]} groups */
-  function explain(groups) {
-    if (!groups.length) return dom.prose("the cluster has no groups yet; create one with `roadstead group add`.");
+  /** @param {Overview} overview */
+  function explain({ groups, nodes }) {
+    if (!groups.length) {
+      if (nodes.some((it) => it.state !== "up")) return "The nodes that have responded have no groups.";
+      return dom.prose("the cluster has no groups yet; create one with `roadstead group add`.");
+    }
     const counts = search.countByHealth(groups);
-    if (counts.ok === groups.length) return "All groups accept writes, and all their members are healthy.";
-    const worstFirst = search.HEALTHS.filter((it) => counts[it]).reverse();
-    const parts = worstFirst.map((it) => `${format.count(counts[it])} ${it}`).join(", ");
-    return counts.unavailable + counts.unknown ? `Groups: ${parts}.` : `All groups accept writes: ${parts}.`;
+    if (counts.ok === groups.length) {
+      const members = groups.some((it) => it.partial) ? "but some members have not responded" : HEALTHY;
+      return `All groups accept writes, ${members}.`;
+    }
+    /** @type {Map<string, number>} */
+    const labels = new Map();
+    for (const state of [...search.HEALTHS].reverse()) {
+      for (const label of groups.filter((it) => it.state === state).map(known.label)) {
+        labels.set(label, (labels.get(label) ?? 0) + 1);
+      }
+    }
+    const parts = [...labels].map(([label, count], at) => [
+      at > 0 && ", ",
+      dom.searchLink(label, `${format.count(count)} ${label}`),
+    ]);
+    return [counts.ok + counts.degraded < groups.length ? "Groups: " : "All groups accept writes: ", parts, "."];
   }
 
   /** @param {Problem} problem */
-  function problem({ critical, text, advice, groups, tenants }, isNotice = false) {
+  function problem({ critical, cause = "", text, advice, groups, tenants }, isNotice = false) {
     const links = dom.groupLinks(groups, tenants);
-    const tone = isNotice ? "unknown" : critical ? "unavailable" : "degraded";
+    const ofNotice = RESTRICTING.includes(cause) ? "restricted" : "unknown";
+    const tone = isNotice ? ofNotice : critical ? "unavailable" : "degraded";
     return el(
       `li.${tone}`,
       el("span.spoken", isNotice ? "Notice: " : critical ? "Critical: " : "Warning: "),
@@ -45,7 +64,9 @@ const summary = (() => {
   function show(overview, isOld) {
     const { nodes, groups } = overview;
     const title = dom.badge(isOld ? "unknown" : overview.health, verdict(overview, isOld));
-    dom.show("verdict", el("h1", title), el("p", isOld ? "The cluster's current state is unknown." : explain(groups)));
+    const details = isOld ? "The cluster's current state is unknown." : explain(overview);
+    dom.show("verdict", el("h1", title), el("p", details));
+    const isPartial = groups.some((it) => it.isLoadPartial);
     let [writes, reads] = [0, 0];
     /** @type {Group | undefined} */
     let busiest;
@@ -58,9 +79,9 @@ const summary = (() => {
     const totals = dom.facts([
       ["Nodes up", `${nodes.filter((it) => it.state === "up").length} of ${nodes.length}`],
       ["Groups", format.count(groups.length)],
-      ["Writes/s", format.rate(writes)],
-      ["Reads/s", format.rate(reads)],
-      ["Busiest group", busiest ? dom.groupLink(busiest.id, busiest.tenant) : format.NONE],
+      ["Writes/s", format.atLeast(writes, isPartial)],
+      ["Reads/s", format.atLeast(reads, isPartial)],
+      ["Busiest group", busiest ? dom.groupLink(busiest.id, busiest.tenant) : isPartial ? format.UNKNOWN : format.NONE],
     ]);
     dom.show("totals", totals);
     // Evacuations have a card of their own.
@@ -87,8 +108,9 @@ const summary = (() => {
   function showFreshness({ answer, failure, isOld, ageSeconds, answeredAt }) {
     const age = format.duration(ageSeconds);
     dom.show("source", answer && `From node ${answer.node} · updated ${age} ago`);
-    dom.byId("outage").hidden = !isOld && !failure;
-    if (!isOld && !failure) return dom.show("outage-reason");
+    const isFine = failure ? Boolean(failure.needsLogin) : !isOld;
+    dom.byId("outage").hidden = isFine;
+    if (isFine) return dom.show("outage-reason");
     const who = answer ? `Node ${answer.node}, which serves this page,` : "The node that serves this page";
     const what = failure?.status ? "returns an error" : failure ? "does not respond" : "has not responded recently";
     const why = failure && [" ", dom.prose([failure.text, failure.hint].filter(Boolean).join("; ")), "."];
