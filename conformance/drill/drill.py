@@ -148,8 +148,9 @@ def configure() -> None:
     )
     for node in NODES:
         config = Path(f"cluster/n{node}/node.toml")
-        # The drill's applications log in with passwords.
-        config.write_text(config.read_text().replace('clients = "certificate"\n', "") + schedule)
+        # The drill's applications log in to the default group with passwords.
+        text = config.read_text().replace('clients = "certificate"\n', "").replace('operators = ["client"]\n', "")
+        config.write_text(text + schedule)
 
 
 def fill(groups: range) -> None:

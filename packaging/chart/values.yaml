@@ -60,8 +60,8 @@ affinity: {}
 serviceMonitor:
   enabled: false
   labels: {}
-  # A cluster with tenants serves metrics only to callers with credentials. Name a secret of the type kubernetes.io/tls
-  # with a client certificate from the cluster's CA.
+  # With TLS or tenants, only operators can read metrics. Name a secret of the type kubernetes.io/tls with a client certificate
+  # from the cluster's CA, and run `roadstead operator add NAME --certificate --read-only` with its common name.
   clientSecret: ""
-  # Gives Prometheus the admin token. A cluster with tenants needs either this or clientSecret.
+  # Gives Prometheus the admin token, in place of clientSecret.
   sendAdminToken: false

@@ -62,6 +62,12 @@ fn a_new_cluster_requires_certificates_and_creates_a_tenant_without_a_warning() 
     let said = site.does(". cluster/env; roadstead tenant create acme --out acme/ --timeout 60");
     assert!(!said.contains("warning"), "{said}");
     site.does(". cluster/env; cd /; roadstead kv put a b --timeout 60");
+    site.does("roadstead certs add cluster/tls --client app");
+    let app =
+        ". cluster/env; ROADSTEAD_CERT=cluster/tls/app.pem ROADSTEAD_KEY=cluster/tls/app-key.pem";
+    for line in ["kv get a --group 1 --timeout 1", "cluster pause"] {
+        site.run(&format!("{app} roadstead {line}")).unwrap_err();
+    }
     let anonymous = ". cluster/env; unset ROADSTEAD_CERT ROADSTEAD_KEY";
     for script in [anonymous.to_owned(), format!("{anonymous} ROADSTEAD_CACERT")] {
         site.run(&format!("{script}; roadstead kv get a --group 1 --timeout 1")).unwrap_err();

@@ -105,6 +105,9 @@ fn the_folders_of_cluster_init_form_a_cluster() {
                        cluster/tls/ada.pem --key cluster/tls/ada-key.pem",
         nodes[2]
     );
+    let add = "operator add ada --certificate --cacert cluster/tls/ca.pem --cert \
+               cluster/tls/client.pem --key cluster/tls/client-key.pem --endpoints";
+    until("an operator", || (run(&format!("{add} {}", nodes[2])).0 == 0).then_some(()));
     assert_eq!(run(&format!("kv put a b {ada}")), (0, "OK\n".to_owned()));
     until("all nodes", || (run(&format!("group digest 1 {ada}")).0 == 0).then_some(()));
     for said in ["added", "was there already"] {

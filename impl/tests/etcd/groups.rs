@@ -140,6 +140,8 @@ async fn a_token_from_a_node_without_a_member_lasts() {
 #[ignore = "step slow-tests"]
 async fn a_key_that_others_may_know_is_replaced_while_a_member_is_down() {
     let mut cluster = start(&[(1, &[1, 2, 3]), (9, &[1])]).await;
+    cluster.leader(1).await;
+    command(&cluster, 9, kv::Request::Sweep).await;
     for node in NODES {
         cluster.stop_node(node).await;
     }

@@ -99,7 +99,8 @@ async fn the_member_checks_the_client_and_not_the_node_that_passes_it_on() {
 
 #[tokio::test]
 async fn a_client_goes_on_at_its_node_while_the_group_moves_away_and_back() {
-    let cluster = start(&[(1, &[ONE])]).await;
+    // A node that has left all its groups would turn clients away.
+    let cluster = start(&[(1, &[ONE]), (2, &[ONE])]).await;
     let client = Client::at(&cluster, ONE).await;
     until("a write", || async { client.put("a").await.ok() }).await;
     for (from, to) in [(ONE, TWO), (TWO, ONE)] {

@@ -36,7 +36,8 @@ async fn start(nodes: &mut Nodes, id: NodeId, redirects: &[(NodeId, SocketAddr)]
     let mut options = nodes.options(id);
     options.timers = Timers { request_timeout: DEADLINE, ..Timers::default() };
     options.etcd = default_group(1);
-    options.groups.extend((id == ONE).then(|| GroupOptions::raft(group(1), "kv", &[ONE])));
+    let first = GroupOptions { is_new: true, ..GroupOptions::raft(group(1), "kv", &[ONE]) };
+    options.groups.extend((id == ONE).then_some(first));
     options.peers.extend(redirects.iter().map(|(peer, address)| (*peer, address.to_string())));
     nodes.launch(options).await;
 }

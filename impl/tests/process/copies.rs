@@ -127,9 +127,9 @@ fn an_older_copy_does_not_decide_without_those_who_know_more() {
 #[test]
 fn a_founder_that_never_met_a_member_refuses_its_empty_disk() {
     let mut cluster = Cluster::new(&[1], "");
-    for other in [3, 2] {
+    for other in [2, 3] {
         cluster.node(other).start();
-        if other == 3 {
+        if other == 2 {
             cluster.node(1).start();
         }
         cluster.does("kv put precious data");
@@ -138,11 +138,11 @@ fn a_founder_that_never_met_a_member_refuses_its_empty_disk() {
         cluster.node(other).terminate();
     }
     cluster.node(1).kill();
-    fs::remove_dir_all(cluster.node(3).data()).unwrap();
-    cluster.node(3).start();
+    fs::remove_dir_all(cluster.node(2).data()).unwrap();
     cluster.node(2).start();
-    until("the refusal", || (cluster.nodes[1].peer(3)?["state"] == "refused").then_some(()));
-    until("the fence", || (cluster.nodes[2].group(1)?["state"] == "recovering").then_some(()));
+    cluster.node(3).start();
+    until("the refusal", || (cluster.nodes[2].peer(2)?["state"] == "refused").then_some(()));
+    until("the fence", || (cluster.nodes[1].group(1)?["state"] == "recovering").then_some(()));
 }
 
 /// If the handshake misses such a copy, its leader can still tell.

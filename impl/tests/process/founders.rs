@@ -163,7 +163,7 @@ fn a_second_history_is_set_aside_in_a_backup() {
     let log = cluster.node(1).log();
     let file = log.split("its data was saved to ").nth(1).unwrap().split(", and").next().unwrap();
     let file = cluster.nodes[0].folder.join(file);
-    cluster.does("group add 10 --members 1,2,3 --consensus-protocol raft");
+    cluster.does("group add 10 --members 1,2,3 --consensus-protocol raft --public");
     cluster.does(&format!("kv restore {} --group 10", file.display()));
     assert_eq!(
         cluster.does("kv get key --group 10 --value-only --user root:secret").trim(),

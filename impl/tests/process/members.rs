@@ -497,7 +497,7 @@ fn a_ticket_is_sent_again_after_an_unknown_outcome() {
 #[test]
 fn clients_of_etcd_add_promote_and_remove_members() {
     let etcd = "[etcd]\ndefault_group = 1";
-    let mut cluster = Cluster::start(&[1, 2], etcd);
+    let mut cluster = Cluster::start(&[1], etcd);
     let follower = cluster.follower(1);
     let (asked, id) = (cluster.endpoint(follower).to_owned(), cluster.add_node(etcd));
     let call =
@@ -509,13 +509,15 @@ fn clients_of_etcd_add_promote_and_remove_members() {
     cluster.node(id).start();
     until("the promotion", || call("promote", json!({ "ID": 4 })).ok());
     assert!(cluster.shows("group members 1 --wait").ends_with(": 1, 2, 3, 4\n"));
-    cluster.wait_until_level(); // the follower judges by its own log
+    // The follower judges by its own log.
+    until("the follower", || {
+        (cluster.node(follower).group(1)?["configuration"]["text"] == "1, 2, 3, 4").then_some(())
+    });
     call("remove", json!({ "ID": follower })).unwrap();
     until("it to leave the group", || {
         let has_left = cluster.node(follower).group(1).is_none();
         (has_left && cluster.deletions(follower) >= 1).then_some(())
     });
-    assert_eq!(cluster.node(follower).group(2).unwrap()["members"], json!([1, 2, 3]));
 }
 
 /// It must not lead an empty group of one beside the real one. Without it the other has no quorum.

@@ -63,7 +63,7 @@ impl Site {
         let contract = "service = \"contract\"\ngenesis = \"genesis.toml\"";
         let groups = format!("{}{}{contract}\ngenesis_sha256 = \"{hash}\"\n", group(1), group(2));
         fs::write(cluster.node(1).folder.join("genesis.toml"), genesis).unwrap();
-        for (node, groups) in cluster.nodes.iter_mut().zip([&*groups, ""]) {
+        for (node, groups) in cluster.nodes.iter_mut().zip([&*groups, "", ""]) {
             let timers = "request_timeout_ms = 300000\nread_timeout_ms = 300000\n\
                           keepalive_timeout_ms = 300000";
             let config = fs::read_to_string(node.config()).unwrap();

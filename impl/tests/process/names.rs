@@ -109,8 +109,12 @@ fn silent_name_servers_stop_no_group() {
     let silent: String = (11..=20)
         .map(|id| format!("[[peer]]\nid = {id}\naddr = \"n{id}.silent:7400\"\n"))
         .collect();
-    let mut cluster =
-        Cluster::new(&[1], &format!("{silent}[limits]\nlog_cache_bytes = 1_048_576\n"));
+    // A group's first start waits for most peers.
+    let mut cluster = Cluster::start(&[1], "[limits]\nlog_cache_bytes = 1_048_576\n");
+    cluster.kill_all();
+    for config in cluster.nodes.iter().map(|it| it.config()) {
+        fs::write(&config, fs::read_to_string(&config).unwrap() + "\n" + &silent).unwrap();
+    }
     let _mounts = server.serve(&mut cluster);
     cluster.start_all();
     let away = cluster.follower(1);

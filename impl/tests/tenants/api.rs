@@ -185,11 +185,12 @@ fn users_are_its_own(fixture: &Fixture, a: &Client, b: &Client) {
     let (guest, operator) = (&fixture.anonymous().named("a"), &fixture.operator());
     let unknown = refused(&guest.named("nobody"), "kv/range", "");
     assert_eq!(refused(guest, "kv/range", ""), unknown);
-    let [own, default, other] = [a, operator, b].map(enable);
+    let own = enable(a);
     for path in CALLS.into_iter().chain(["auth/authenticate"]) {
         assert_eq!(refused(guest, path, &own), unknown, "{path} without the certificate");
     }
     fixture.does("tenant set a --public");
+    let [default, other] = [operator, b].map(enable);
     assert_eq!(guest.try_http(FAR, "POST", "/v3/kv/range", &own, ARGUMENTS).unwrap().0, 200);
     for (client, token) in [(guest, &default), (guest, &other), (operator, &own)] {
         assert_eq!(refused(client, "kv/range", token), "etcdserver: invalid auth token");

@@ -39,7 +39,7 @@ fn create_converges_and_overwrites_nothing() {
         }
         String::from_utf8(command.output().unwrap().stderr).unwrap()
     };
-    let error = error_without("tenant list", &["CERT", "KEY"]);
+    let error = error_without("tenant suspend acme", &["CERT", "KEY"]);
     assert!(error.contains("because it manages tenants"), "{error}");
 
     // Interrupted before the request, the command has published nothing.

@@ -178,7 +178,7 @@ fn a_change_that_a_group_has_missed_takes_effect_after_its_forced_recovery() {
     until("it is in effect", || (tenants(&f)[0]["is_effective"] == true).then_some(()));
     assert!(write(&client, 3).contains("suspended"));
     call(&f, 3, "POST acme/resume", "");
-    assert_eq!(write(&client, 3), "2");
+    assert_eq!(write(&client, 3), "1000000002");
 }
 
 #[test]

@@ -24,6 +24,10 @@ fn await_sample(fixture: &Fixture, node: u32, sample: &str) -> String {
 async fn a_full_tenant_is_a_notice_and_an_unavailable_one_is_a_problem() {
     let mut fixture = Fixture::start(3);
     let acme = fixture.create("acme", "--members 1 --days 3");
+    overview_when(&fixture, "an open cluster", |it| it["problems"][0]["cause"] == "open");
+    until("the version", || {
+        fixture.command("cluster close --yes").status().unwrap().success().then_some(())
+    });
     let mut kv = fixture.create("zeta", "--members 3 --quota 1MiB --connections 7").kv(2);
     for _ in 0..8 {
         let _ = kv.put(put("key", &"x".repeat(200_000))).await;

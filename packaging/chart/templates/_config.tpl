@@ -16,6 +16,10 @@
 {{- $defaults = append $defaults (list "tenants" "domain" (printf "domain = %q" .)) }}
 {{- end }}
 {{- if .Values.tlsSecret }}
+{{- /* The catalog keeps a cluster closed, and an upgrade must not shut its clients out. */}}
+{{- if .Release.IsInstall }}
+{{- $defaults = append $defaults (list "catalog" "operators" `operators = ["client"]`) }}
+{{- end }}
 {{- $defaults = append $defaults (list "tls" "clients" `clients = "certificate"`) }}
 {{- end }}
 {{- /* A node with an empty volume also asks all its peers. */}}

@@ -39,6 +39,9 @@ spec:
 {{- if .Values.serviceMonitor.enabled }}
 {{- $certificate := .Values.serviceMonitor.clientSecret }}
 {{- if and $certificate (not .Values.tlsSecret) }}{{ fail "serviceMonitor.clientSecret requires tlsSecret" }}{{ end }}
+{{- if and .Release.IsInstall .Values.tlsSecret (not $certificate) (not .Values.serviceMonitor.sendAdminToken) }}
+{{- fail "only operators can read metrics; set serviceMonitor.clientSecret or serviceMonitor.sendAdminToken" }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

@@ -91,6 +91,11 @@ pub enum Refusal {
              (in the library, use `Handle::change_tenant`)"
     )]
     TenantGroup(GroupId),
+    #[error(
+        "{0} is the last administrator of a closed cluster; first add another with `roadstead \
+         operator add`"
+    )]
+    LastAdministrator(String),
     #[error(transparent)]
     Tenant(#[from] TenantRefusal),
 }

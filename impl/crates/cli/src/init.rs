@@ -52,6 +52,8 @@ const STORE_COMMENT: &str = "\
 # assumes a lost disk, and recovers from its peers.";
 const TOKEN: &str = "admin.token";
 const ENV: &str = "env";
+/// Closes a new cluster to all but the certificate that comes with its CA. Belongs in `[catalog]`.
+pub(crate) const OPERATORS: &str = "operators = [\"client\"]\n";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -235,7 +237,9 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
         if let Some(domain) = &init.tenant_domain {
             let _ = write!(tables, "\n[tenants]\ndomain = \"{domain}\"\n");
         }
-        tables += &(CatalogOptions::table_for(nodes.len()) + &peers);
+        tables += &CatalogOptions::table_for(nodes.len());
+        tables.extend((!init.insecure).then_some(OPERATORS));
+        tables += &peers;
         secret(&own.join(CONFIG), &config(init, (id, address), &cluster, &tables, nodes.len()))?;
         NodeConfig::load(&own.join(CONFIG))?;
     }

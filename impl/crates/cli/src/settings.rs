@@ -3,7 +3,7 @@
 use crate::{block_on, endpoints::Writer, failure::Failure, members::Nodes, output::Output};
 use indicatif::HumanBytes;
 use roadstead_base::input;
-use roadstead_command::{catalog::Catalog, ids::Ids};
+use roadstead_command::ids::Ids;
 use roadstead_spec::{
     cluster::{Request, Settings},
     tenant::Domain,
@@ -68,7 +68,7 @@ pub(crate) fn pause(writer: &Writer, is_paused: bool, output: Output) -> Result<
 fn submit(writer: &Writer, requests: &[Request], output: Output) -> Result<(), Failure> {
     block_on(async {
         let nodes = Nodes::reach(writer, &[]).await?;
-        let find = async || nodes.catalog(Ids::ALL).await.ok_or_else(Catalog::absent);
+        let find = async || nodes.require_catalog(Ids::ALL).await;
         for request in requests {
             find().await?.submit(request).await?;
         }

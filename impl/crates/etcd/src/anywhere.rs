@@ -69,7 +69,6 @@ impl Shared {
         group: GroupId,
         operation: Operation,
     ) -> Result<Answered, Status> {
-        // Clients may name any group, so peers admit requests for the others as a client's.
         let scope = if self.default_group == Some(group) { Scope::Relay } else { asked.scope };
         self.ask(&Asked { scope, ..asked.clone() }, group, operation).await
     }

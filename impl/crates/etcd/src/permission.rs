@@ -18,6 +18,17 @@ impl Etcd {
         let Some(group) = self.0.named_group(asked)?.or(self.0.default_group) else {
             return Ok(());
         };
+        // Other services have no users, and their alarms must show while they are stopped.
+        if asked.group.is_some()
+            && self
+                .0
+                .handle
+                .group(group)
+                .await
+                .is_some_and(|it| it.service != roadstead_services::DEFAULT)
+        {
+            return Ok(());
+        }
         // Every user may ask for this lease, and there is none such.
         let request = Request::Lease(LeaseRequest::Get { id: 0, keys: false });
         self.may_on_node(asked, group, &request).await

@@ -164,7 +164,7 @@ const fn explain(why: access::Denial) -> (&'static str, &'static str) {
             CREDENTIALS,
         ),
         Anonymous => (
-            "administrative changes need a client certificate or the admin token; without TLS, the \
+            "administrative changes require a client certificate or the admin token; without TLS, the \
              node also accepts them from its own machine",
             "present a certificate signed by a CA in `[tls] ca` (--cert and --key), or set a token \
              under [admin] in the node's configuration and send it (--token)",

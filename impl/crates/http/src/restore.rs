@@ -43,7 +43,7 @@ pub(super) async fn begin(
     ))
 }
 
-/// Carries the messages that other groups accept from native clients, and tenants do not.
+/// Carries the messages of a restore that has begun.
 pub(super) async fn step(
     State(admin): State<Admin>,
     Path(id): Path<String>,

@@ -107,17 +107,18 @@ pub(crate) fn start(handle: &Handle, port: &Port) {
                 return Rejection::NotLeader { leader: None };
             }
             Rejection::Malformed(format!(
-                "group {group} is not public, and serves only the certificates of operators; present \
-                 one, or run `roadstead group set {group} --public`"
+                "group {group} is not public, and serves only the certificates of administrators; \
+                 present one, or let all clients in with `roadstead group set {group} --public`"
             ))
         })
     }));
     roadstead_rt::spawn(authentication::follow(handle.clone()));
     let (mut copies, tokens) = (handle.internal().watch_catalog(), handle.internal().tokens());
+    let was_older = handle.catalog_version() < Release::CURRENT;
     roadstead_rt::spawn(async move {
         let is_current = |it: &Catalog| it.intent.version() == Release::CURRENT;
         if copies.wait_for(|it| it.as_ref().is_some_and(is_current)).await.is_ok() {
-            tokens.enable();
+            tokens.enable(was_older);
         }
     });
 }

@@ -31,9 +31,10 @@ impl CleanStop {
     }
 }
 
-/// The replicas whose state may be older than one that they have acknowledged or served.
-pub(crate) fn crashed_replicas(data: &Data, store: &Store) -> Vec<Local> {
-    let Data::Folder(dir) = data else { return Vec::new() };
+/// The replicas whose state may be older than one that they have acknowledged or served. Those of a
+/// directory that was just restored have served nothing.
+pub(crate) fn crashed_replicas(data: &Data, store: &Store, is_just_restored: bool) -> Vec<Local> {
+    let (Data::Folder(dir), false) = (data, is_just_restored) else { return Vec::new() };
     let read = fs::read(dir.join(FILE)).ok();
     let stop = read.and_then(|it| serde_json::from_slice::<CleanStop>(&it).ok());
     let stop = stop.filter(|it| it.store == store.identity.store && it.boot == store.boot - 1);

@@ -87,13 +87,15 @@ pub async fn open_probed(
     let mut surveyed = Surveyed::new(options.zone.clone(), certificates);
     surveyed.events.note(Millis(0), Kind::Start, "started".to_owned());
     let room = measure(&options)?;
+    let is_just_restored =
+        matches!(&options.data, Data::Folder(dir) if store::offline::is_just_restored(dir));
     let mut store = open_store(&options)?;
     if let Some(probe) = &probe {
         probe.opened(&store);
         store.storage.set_probe(probe.clone());
     }
     let watermarks = store.storage.watermarks().clone();
-    let crashed = crate::clean_stop::crashed_replicas(&options.data, &store);
+    let crashed = crate::clean_stop::crashed_replicas(&options.data, &store, is_just_restored);
     let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
         StartError::System { what: "list set-aside/ in the data directory", source }
     })?;

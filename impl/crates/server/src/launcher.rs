@@ -291,8 +291,8 @@ impl LauncherBuilder {
         self
     }
 
-    /// Lets the host name `NAME.domain` select the tenant `NAME`. Set the same domain on all nodes:
-    /// one without it serves the default group under those names.
+    /// Lets the host name `NAME.domain` select the tenant `NAME`. The catalog takes it as its
+    /// first value, for all nodes; `Request::SetShared` changes that.
     pub fn tenant_domain(mut self, domain: Domain) -> Self {
         self.options.tenant_domain = Some(domain);
         self

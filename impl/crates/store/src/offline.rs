@@ -65,6 +65,11 @@ pub fn check_finished(dir: &Path) -> Result<(), FormatError> {
     Ok(())
 }
 
+/// Whether a restore has written the directory, and no node has started since.
+pub fn is_just_restored(dir: &Path) -> bool {
+    is_marked(dir, RESTORED)
+}
+
 /// A node is about to start, so no restore may overwrite the directory any more.
 pub(crate) fn mark_used(dir: &Path) -> Result<(), FormatError> {
     check_finished(dir).and_then(|()| remove(dir, RESTORED))

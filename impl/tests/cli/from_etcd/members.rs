@@ -13,13 +13,12 @@ fn add(at: &Member, new: &Member, is_learner: bool) -> Value {
     call(at, "cluster/member/add", &request)["member"]["ID"].take()
 }
 
-/// Waits until the catalog has these voters, and `status` has nothing to say.
+/// Waits until there is one catalog, with these voters, and `status` has nothing to say.
 #[track_caller]
 fn assert_settles(at: &Member, voters: &Value) {
     until("the catalog to follow", || {
         let diagnostics = admin::get(&at.client, "/v1/diagnostics").ok()?;
-        let id = &diagnostics["head"]["lineage"]["group"];
-        let catalog = diagnostics["catalogs"].as_array()?.iter().find(|it| it["id"] == *id)?;
+        let [catalog] = &diagnostics["catalogs"].as_array()?[..] else { return None };
         let status = roadstead(&["status", "--json", "--endpoints", &at.client]).stdout;
         let status: Value = serde_json::from_slice(&status).ok()?;
         let mentions_it = status["notices"].to_string().contains("roadstead cluster");
@@ -52,6 +51,23 @@ fn one_member_grows_to_three_and_shrinks_to_another_one() {
         drop(running);
     }
     assert_settles(&c, &json!([3]));
+}
+
+#[test]
+fn a_catalog_whose_quorum_was_removed_is_rebuilt() {
+    let dir = TempDir::new().unwrap();
+    let [a, b] = ["a", "b"].map(|name| Member::new(dir.path(), name));
+    let first = a.start(ours(), &[&a], "");
+    add(&a, &b, false);
+    let _second = b.start(ours(), &[&a, &b], EXISTING);
+    assert_settles(&b, &json!([1, 2]));
+    // Otherwise the catalog might leave the member in time.
+    let cluster = |verb| roadstead(&["cluster", verb, "--endpoints", &b.client]).status.success();
+    assert!(cluster("pause"));
+    call(&b, "cluster/member/remove", &json!({ "ID": 1 }));
+    drop(first);
+    until("the rebuilt catalog", || cluster("resume").then_some(()));
+    assert_settles(&b, &json!([2]));
 }
 
 #[test]

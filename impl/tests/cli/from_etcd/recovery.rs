@@ -83,7 +83,7 @@ fn a_snapshot_goes_to_the_default_group_in_an_offline_restore() {
     require(Tool::Etcd);
     let dir = TempDir::new().unwrap();
     let (file, wanted) = snapshot(&Member::new(dir.path(), "a"));
-    let mut cluster = Cluster::new(&[1, 2], "[etcd]\ndefault_group = 2").steady();
+    let mut cluster = Cluster::new(&[2], "[etcd]\ndefault_group = 2").steady();
     for node in [1, 2] {
         let config = cluster.node(node).config();
         cluster.does(&format!("backup restore {file} --config {}", config.display()));

@@ -156,8 +156,9 @@ fn restores_keys(mut fixture: Fixture) {
     fixture.start();
     for backup in list(&fixture.recorded["backups"]) {
         for group in list(&backup["groups"]) {
-            fixture
-                .succeeds(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
+            fixture.succeeds(&format!(
+                "group add {group} --members 1,2,3 --consensus-protocol raft --public"
+            ));
         }
         fixture.succeeds(&format!(
             "kv restore --keep-revisions --timeout 30 {}",
@@ -185,9 +186,12 @@ fn opens_whole(release: &str) -> Fixture {
     }
     fixture.start();
     for group in list(&fixture.recorded["removed"]) {
-        let added = fixture
-            .run_as_root(&format!("group add {group} --members 1,2,3 --consensus-protocol raft"));
-        assert!(String::from_utf8_lossy(&added.stdout).contains("was removed"), "{added:?}");
+        let spec = json!({ "id": group, "members": [1, 2, 3], "consensus_protocol": "raft" });
+        let root = "Authorization: Basic cm9vdDpyb290J3MgcGFzc3dvcmQ=\r\n";
+        until("the refusal", || {
+            let added = admin::send_with(&fixture.gateway, "POST", "/v1/groups", root, &spec);
+            added.unwrap_err().to_string().contains("was removed").then_some(())
+        });
     }
     for group in list(&fixture.recorded["kv"]) {
         fixture.succeeds(&format!("kv put after upgrade --group {group} --timeout 30"));
@@ -307,6 +311,11 @@ impl Fixture {
     }
 
     fn answers_all(&self) {
+        // The changelog's step for a default group with users, once the cluster has a catalog.
+        if self.had_route && admin::get(&self.gateway, "/v1/catalog").is_ok() {
+            let set = || self.run_as_root("group set 1..99 --public").status.success();
+            until("public groups", || set().then_some(()));
+        }
         list(&self.recorded["questions"]).iter().for_each(|question| self.answers(question));
     }
 

@@ -23,6 +23,7 @@ pub(super) fn part(question: &Value, is_routed: bool) -> Option<Value> {
 
 /// Follows `docs/operate/upgrade.md`.
 #[test]
+#[ignore = "step slow-tests"]
 fn a_routed_group_of_0_4_becomes_a_tenant_with_its_keys_leases_and_users() {
     let mut fixture = Fixture::unpack("0.4.0", 4);
     let node = fixture.cluster.node(1);
@@ -43,7 +44,11 @@ fn a_routed_group_of_0_4_becomes_a_tenant_with_its_keys_leases_and_users() {
         fs::write(node.config(), config + "[tenants]\ndomain = 'db.test'\n").unwrap();
     }
     fixture.start();
+    // This peer has never run, and holds the adoption up.
+    until("a leader", || fixture.run_as_root("node forget 9").status.success().then_some(()));
     fixture.cluster.wait_for_catalog();
+    fixture.members_agree();
+    fixture.answers_all();
     let create =
         |group| fixture.run_as_root(&format!("tenant create orders --from-group {group} --public"));
     assert!(!create(99).status.success());

@@ -135,6 +135,8 @@ fn tenants_of_format_3_open_whole_and_their_backup_is_restored() {
     };
     fixture.start();
     fixture.members_agree();
+    // The upgrade step for a private tenant whose clients have only passwords.
+    fixture.succeeds("tenant set acme --public --timeout 30");
     responds("acme", "range", "YWNtZQ==");
     responds("full", "put", "database space exceeded");
     responds("idle", "range", "suspended");

@@ -92,7 +92,8 @@ impl Fixture {
         cluster.does(&format!("kv restore {} --group 1", self.folder.join(file).display()));
         let (gateway, folder) = (cluster.endpoint(1).to_owned(), self.folder.clone());
         let recorded = json!({ "questions": self.recorded["questions"][tenant] });
-        Self { cluster, folder, recorded, gateway, origin: String::new() }.answers_all();
+        Self { cluster, folder, recorded, gateway, origin: String::new(), had_route: false }
+            .answers_all();
     }
 
     fn answers_as(&mut self, tenant: &str, original: &str) {

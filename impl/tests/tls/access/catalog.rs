@@ -101,15 +101,16 @@ async fn a_node_knows_without_any_quorum_whether_private_groups_are_shut() {
     })
     .await;
     turn_users_on(&proxy).await;
-    let recorded =
-        || second.handle().internal().with_catalog(|it| it.intent.settings().authentication);
-    until("the record", || async { recorded().flatten() }).await;
+    let copy = || fs::read_to_string(directory.path().join("d2/catalog")).ok();
+    until("the record", || async { copy().filter(|it| it.contains("is_enabled")) }).await;
     for node in [first, second] {
         node.shutdown(Duration::ZERO).await.unwrap();
     }
 
-    let (_second, there) = start(2).await;
-    assert_ne!(call(&there, NINE, "kv/range").await.status, 200);
+    let (_second, mut there) = start(2).await;
+    // The node's own machine is an operator while the users are unknown.
+    there.host = "elsewhere.example".to_owned();
+    assert_eq!(call(&there, NINE, "kv/range").await.status, 503);
 }
 
 #[tokio::test]
@@ -162,7 +163,7 @@ async fn changes_are_recorded_with_their_callers_and_without_secrets() {
     assert!(!absent.iter().any(|it| log.contains(it)), "{log}");
 
     let catalog = site.node.handle().internal().with_catalog(|it| it.head.lineage.group).unwrap();
-    assert!(call(&nobody, catalog, "kv/put").await.text.contains("is the catalog"));
+    assert!(call(&otto, catalog, "kv/put").await.text.contains("is the catalog"));
     let page = otto.ask(&format!("GET /v1/groups/{catalog}/log")).await.text;
     let page: Value = serde_json::from_str(&page).unwrap();
     let commands = page["entries"].as_array().unwrap().iter().filter(|it| it["kind"] == "command");

@@ -240,3 +240,14 @@ async fn the_root_of_a_public_default_group_is_no_operator_and_locks_none_out() 
         assert_eq!(caller.ask("GET /v1/groups/1/backup").await.status, expected);
     }
 }
+
+#[tokio::test]
+async fn the_last_administrator_stays() {
+    let site = Site::closed(None).await;
+    site.change(Request::SetOperator { name: "otto".into(), operator: None }).await;
+    for operator in [None, Some(Operator::ReadOnlyCertificate)] {
+        let request = Request::SetOperator { name: "olga".into(), operator };
+        let refused = site.node.handle().change_cluster("test", request).await.unwrap_err();
+        assert!(refused.error.contains("last administrator"), "{refused:?}");
+    }
+}

@@ -40,7 +40,10 @@ struct Site {
 
 fn options(address: SocketAddr) -> NodeOptions {
     NodeOptions {
-        groups: vec![GroupOptions::raft(GROUP, "kv", &[NodeId(1)])],
+        groups: vec![GroupOptions {
+            is_new: true,
+            ..GroupOptions::raft(GROUP, "kv", &[NodeId(1)])
+        }],
         timers: Timers::fast(),
         ..NodeOptions::in_memory(NodeId(1), address)
     }

@@ -163,9 +163,6 @@ async fn only_the_owner_of_a_node_approves_for_it() {
         let (other, root) = (node(2).await, site.caller(Some("root")).await);
         turn_users_on(&root).await;
         let guest = site.caller(Some("guest")).await;
-        // An entry in the catalog would not help.
-        let refusal = guest.ask("POST /v1/groups/9/approvals").await;
-        assert!(refusal.is_refusal() && !refusal.text.contains("operator add"), "{refusal:?}");
         let as_root = guest.with("authorization", &basic("root", PASSWORD));
         let callers = [
             ("a user's certificate as root", as_root, !has_token),

@@ -169,6 +169,8 @@ async fn the_table_holds_for_anonymous_clients_beside_tenants() {
         let ask = async |id| nobody.ask(&route.replace("ID", id)).await.text.replace(id, "ID");
         assert_eq!(ask(&secrets[2]).await, ask("12345").await, "{route}");
     }
+    // Authentication will end the connection that has used those groups.
+    let nobody = site.caller(None).await;
     let is_welcome = |rule: &str, _: &str| {
         Some(["probe", "discovery", "client", "user", "keys", "root"].contains(&rule))
     };
@@ -283,7 +285,6 @@ async fn the_status_needs_the_clusters_credentials_once_there_are_tenants() {
     let site = site.with_operators().await;
     let (nobody, ann) = (site.caller(None).await, site.caller(Some("ann")).await);
     assert_eq!(nobody.ask("GET /v1/status").await.status, 200);
-    assert_eq!(nobody.ask("GET /v1/tenants").await.status, 403);
     let (acme, group) = site.tenant("acme").await;
 
     let basic = |login: String| nobody.with("authorization", &format!("Basic {}", base64(&login)));
@@ -302,6 +303,7 @@ async fn the_status_needs_the_clusters_credentials_once_there_are_tenants() {
         let statuses = (caller.ask("GET /v1/status").await.status, caller.ask(&log).await.status);
         assert_eq!(statuses, expected, "{who}");
     }
+    assert_eq!(nobody.ask("GET /v1/tenants").await.status, 403);
     assert!(nobody.ask("GET /metrics").await.text.contains("--token"));
 }
 

@@ -144,7 +144,6 @@ impl Cause {
             | Self::Paused
             | Self::Overridden(..)
             | Self::Evacuating(_)
-            | Self::Open
             | Self::OpenToTenants
             | Self::TenantChangePending
             | Self::TenantNoSpace

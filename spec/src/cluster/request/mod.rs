@@ -178,6 +178,13 @@ pub fn decide(
             Err(Refusal::NoSuchOperator(name.clone()))
         }
         Request::SetOperator { ref name, ref operator } => {
+            let administrators = intent.operators().iter().filter(|it| !it.1.is_read_only());
+            if intent.settings().is_closed
+                && operator.as_ref().is_none_or(Operator::is_read_only)
+                && administrators.map(|it| it.0).eq([name])
+            {
+                return Err(Refusal::LastAdministrator(name.clone()));
+            }
             Ok(vec![Record::Operator(name.clone(), operator.clone())])
         }
     }

@@ -37,7 +37,8 @@ impl Admin {
                 let _ = self.put(others[0], group).await;
                 self.is_noticed(kind, node, group).await?;
                 let seen = overview(others[0]).await?;
-                ensure(seen.health != Health::Ok, seen)
+                let is_reported = seen.problems.iter().any(|it| it.cause != "open");
+                ensure(is_reported && seen.health != Health::Ok, seen)
             })
             .await;
         })

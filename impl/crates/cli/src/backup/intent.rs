@@ -140,7 +140,9 @@ fn requests(
                 quota_bytes: it.shared.quota_bytes.or(Some(0)),
             });
         }
-        let operators = saved.operators().clone().into_iter();
+        // The caller may be one of those that the cluster lists.
+        let is_listed = |name: &String| live.is_some_and(|it| it.operators().contains_key(name));
+        let operators = saved.operators().clone().into_iter().filter(|it| !is_listed(&it.0));
         requests
             .extend(operators.map(|(name, it)| Request::SetOperator { name, operator: Some(it) }));
     }

@@ -15,6 +15,7 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient};
+use roadstead_command::catalog::Catalog;
 use roadstead_config::{GroupDraft, Protocol};
 use roadstead_kv::restore::RESTORE_BUMP;
 use roadstead_spec::GroupId;
@@ -149,6 +150,8 @@ pub(crate) struct Loader<'a> {
     pub(super) writer: &'a Writer,
     pub(super) admin: Admin,
     pub(crate) inventory: Inventory,
+    /// A cluster without etcd's API has none.
+    default_group: Option<i32>,
 }
 
 impl<'a> Loader<'a> {
@@ -162,7 +165,13 @@ impl<'a> Loader<'a> {
         loop {
             match Inventory::take(&admin, &writer.endpoints, ids).await {
                 Err(_) if begun.elapsed() < writer.endpoints.timeout => sleep(RETRY).await,
-                taken => return Ok(Self { writer, admin, inventory: taken? }),
+                taken => {
+                    let inventory = taken?;
+                    let default =
+                        admin.get_any::<DefaultGroup>(&writer.endpoints, "/v1/route").await;
+                    let default_group = default.ok().map(|(_, it)| it.group);
+                    return Ok(Self { writer, admin, inventory, default_group });
+                }
             }
         }
     }
@@ -194,12 +203,10 @@ impl<'a> Loader<'a> {
         }))
     }
 
-    pub(crate) async fn options(&self) -> RestoreOptions {
+    pub(crate) fn options(&self) -> RestoreOptions {
         let endpoints = &self.writer.endpoints;
         let mut options = RestoreOptions::new(endpoints.timeout * TIMEOUTS_PER_STEP);
-        // A cluster without etcd's API has no default group.
-        let default = self.admin.get_any::<DefaultGroup>(endpoints, "/v1/route").await;
-        options.default_group = default.ok().map(|(_, it)| it.group);
+        options.default_group = self.default_group;
         options
     }
 
@@ -214,7 +221,7 @@ impl<'a> Loader<'a> {
             intent::check_tenant(&self.inventory, part, how)?;
             targets.push(self.target(part, how.new_groups.as_ref(), &client, output).await?);
         }
-        let mut options = self.options().await;
+        let mut options = self.options();
         (options.in_place, options.start_over) = (how.in_place, how.unfinished.start_over);
         let prepared = match plan.prepare(&targets, &options).await {
             Err(Fault::Unsupported(why)) => return Ok(Err(Unsupported(why))),
@@ -260,12 +267,19 @@ impl<'a> Loader<'a> {
             .collect())
     }
 
+    /// Whether it is the default group of an open cluster, whose users decide who is an operator.
+    fn is_open(&self, group: i32) -> bool {
+        let is_closed = |it: &Catalog| it.intent.settings().is_closed;
+        self.default_group == Some(group) && !self.inventory.catalog.as_ref().is_some_and(is_closed)
+    }
+
     fn remote(&self, Found { status, holders }: &Found, client: GroupClient) -> Remote {
         Remote {
             admin: self.admin.clone(),
             client,
             service: status.service.clone(),
             is_pbft: is_pbft(&status.consensus_protocol),
+            is_open: self.is_open(status.id),
             members: holders.clone(),
             to_add: None,
             current: 0.into(),
@@ -347,6 +361,7 @@ impl<'a> Loader<'a> {
             }
         };
         Ok(Remote {
+            is_open: self.is_open(id),
             admin: self.admin.clone(),
             client: client.group(group),
             service: part.service().to_owned(),

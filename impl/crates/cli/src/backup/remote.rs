@@ -1,6 +1,4 @@
-//! Reaches a group of a running cluster for a restore: through the admin API for an operator's
-//! decisions, and as an anonymous client for everything else. Tenants reject such clients, so their
-//! restores use only the admin API.
+//! Reaches a group of a running cluster for a restore, through the admin API.
 
 use crate::admin::{Admin, AdminError, Method};
 use bytes::Bytes;
@@ -12,7 +10,6 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_client::{Consistency, GroupClient, Outcome, Rejected};
-use roadstead_spec::tenant::TENANT;
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 
@@ -21,11 +18,14 @@ pub(crate) struct Remote {
     pub(super) client: GroupClient,
     pub(super) service: String,
     pub(super) is_pbft: bool,
+    /// The restored users may end the caller's rights as an operator, so the data goes to the group as
+    /// from an anonymous client.
+    pub(super) is_open: bool,
     /// Those that respond.
     pub(super) members: Vec<(u32, HostPort)>,
     /// Unless they all have the group.
     pub(super) to_add: Option<GroupSpec>,
-    /// The position in `members` of the node that receives a tenant's next step.
+    /// The position in `members` of the node that receives the next step.
     pub(super) current: Cell<usize>,
 }
 
@@ -112,7 +112,7 @@ impl Target for Remote {
     }
 
     async fn write(&self, piece: Bytes) -> Result<Progress, Fault> {
-        if self.service == TENANT {
+        if !self.is_open {
             return Ok(self.post_step(piece).await?.progress);
         }
         self.replicate(piece, Progress::decode).await
@@ -151,7 +151,7 @@ impl Restorable for Remote {
 
     async fn status(&self, id: Hash) -> Result<Status, Fault> {
         let message = Message::Status { id }.encode();
-        if self.service == TENANT {
+        if !self.is_open {
             return self.post_step(message).await;
         }
         let response = self.client.query(message, Consistency::Linearizable).await;
@@ -161,7 +161,7 @@ impl Restorable for Remote {
 
     async fn advance(&self, id: Hash) -> Result<Status, Fault> {
         let message = Message::Advance { id }.encode();
-        if self.service == TENANT {
+        if !self.is_open {
             return self.post_step(message).await;
         }
         self.replicate(message, Status::decode).await

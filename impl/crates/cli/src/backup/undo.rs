@@ -71,7 +71,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                 "the cluster has no {ids}; `roadstead group list` lists its groups"
             )));
         }
-        undo(&targets, what, &loader.options().await).await.map_err(load::failure)?;
+        undo(&targets, what, &loader.options()).await.map_err(load::failure)?;
         Ok(groups)
     })?;
     output.answer(

@@ -19,7 +19,7 @@ use roadstead_net::tls::{authority, authority::Plan};
 use roadstead_services as service;
 
 use super::{
-    super::{certs::LOCAL_HOSTS, failure::Failure},
+    super::{certs::LOCAL_HOSTS, failure::Failure, init::OPERATORS},
     Args, CLUSTER, users,
 };
 
@@ -352,6 +352,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
     );
     if *has_catalog {
         text += &CatalogOptions::table_for(places.len());
+        text.extend(tls.then_some(OPERATORS));
         let _ = write!(text, "\n[tenants]\ndomain = \"{TENANT_DOMAIN}\"\n");
     }
     for peer in *places {

@@ -99,10 +99,7 @@ impl Screen {
             out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
         }
         if self.tls.is_some() {
-            out.line(
-                "  once there are tenants, the console needs a login; `roadstead operator add` \
-                 creates one",
-            )?;
+            out.line("  the console needs a login; `roadstead operator add` creates one")?;
         }
         if cfg!(debug_assertions) {
             out.line(

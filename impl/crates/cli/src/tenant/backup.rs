@@ -195,7 +195,7 @@ async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'stati
         }
     };
     let done = crate::backup::undo::confirm(what, args.yes)?;
-    let (targets, options) = (loader.existing(|id| id == group)?, loader.options().await);
+    let (targets, options) = (loader.existing(|id| id == group)?, loader.options());
     roadstead_backup::undo(&targets, what, &options).await.map_err(load::failure)?;
     Ok(done)
 }

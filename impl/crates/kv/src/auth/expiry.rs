@@ -32,6 +32,8 @@ struct Uses {
     /// forged token must not stand for a real one.
     last: BTreeMap<[u8; 32], u64>,
     swept: u64,
+    /// When the tokens without a time count as issued.
+    untimed: Option<u64>,
 }
 
 impl Default for Tokens {
@@ -46,12 +48,15 @@ impl Tokens {
         Self {
             ttl: if let Some(ttl) = ttl { ttl.as_secs() } else { 300 },
             is_enabled: AtomicBool::new(false),
-            uses: Mutex::new(Uses { last: BTreeMap::new(), swept: 0 }),
+            uses: Mutex::new(Uses { last: BTreeMap::new(), swept: 0, untimed: None }),
         }
     }
 
-    /// From now on, tokens have a time. Members of release 0.4 cannot verify those.
-    pub fn enable(&self) {
+    /// From now on, tokens have a time. Members of release 0.4 cannot verify those. If this node
+    /// has issued others, they count as issued now.
+    pub fn enable(&self, has_issued: bool) {
+        let untimed = has_issued.then(|| unix_time().as_secs());
+        self.uses.lock().unwrap_or_else(PoisonError::into_inner).untimed = untimed;
         self.is_enabled.store(true, Relaxed);
     }
 
@@ -78,10 +83,10 @@ impl Tokens {
     }
 
     fn renew_at(&self, text: &str, now: u64) -> bool {
-        let Some(issued) = token::claimed_time(text) else { return false };
         let (key, is_recent) =
             (Sha256::digest(text).into(), |at| now.saturating_sub(at) <= self.ttl);
         let mut uses = self.uses.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(issued) = token::claimed_time(text).or(uses.untimed) else { return false };
         if now.abs_diff(uses.swept) > self.ttl {
             uses.last.retain(|_, at| is_recent(*at));
             uses.swept = now;
@@ -110,6 +115,9 @@ mod tests {
         assert!(!Tokens::default().renew_at("61.1.1000.aa", 1900));
         assert!(!tokens.renew_at("61.1.1000.aa", 2201) && !tokens.renew_at("61.1.1000.aa", 2202));
         assert!(!tokens.renew_at("61.1.aa", 0), "it has no time");
+        tokens.enable(true);
+        let now = unix_time().as_secs();
+        assert!(tokens.renew_at("61.1.aa", now) && !tokens.renew_at("61.1.bb", now + 301));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::{
     revocation::{Chain, Revoked},
     session::cause,
 };
-use roadstead_base::env::clock::unix_time;
+use roadstead_base::{close::CloseReason, env::clock::unix_time};
 use roadstead_spec::NodeId;
 use rustls::{CertificateError, pki_types::UnixTime};
 
@@ -39,5 +39,8 @@ pub fn check_usable(options: &TlsOptions, node: NodeId, policy: &Policy) -> Resu
     };
     Chain::new(&[vec![leaf], intermediates].concat(), &verifier)
         .and_then(|chain| revoked.check(&chain))
-        .map_err(|why| rejected(format!("{why}; issue a new one")))
+        .map_err(|why| match why {
+            CloseReason::InvalidCertificate(why) => rejected(format!("{why}; issue a new one")),
+            why => rejected(why.to_string()),
+        })
 }

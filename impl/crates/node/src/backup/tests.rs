@@ -1,4 +1,4 @@
-use super::{Chunks, Reserved, Restoring, census, read_reserved, reserve_group};
+use super::{Chunks, Restoring, census, read_reserved, reserve_group, reserved::Reserved};
 use crate::{
     handle::Command,
     relay::RelayCommand,

@@ -7,7 +7,7 @@ use roadstead_base::api_types::{NodeStatus, Role};
 use roadstead_rt::time::{Instant, sleep};
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{Request, former_members, is_catalog_lost},
+    cluster::{CATALOG, GroupState, Request, former_members, is_catalog_lost},
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// `member add` registers the new member's address before it changes the group.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// Ends when the node stops. Only the group's leader acts.
+/// Ends when the node stops. Only the group's leader changes the cluster.
 pub(super) async fn run(handle: &Handle) {
     let Some(group) = handle.cluster.options.follows else { return };
     let mut absent_since = BTreeMap::new();
@@ -31,7 +31,26 @@ pub(super) async fn run(handle: &Handle) {
             repair(handle, &status, &due).await;
             absent_since.retain(|node, _| !due.contains(node));
         }
+        delete_replaced(handle).await;
         sleep(INTERVAL).await;
+    }
+}
+
+/// `--force-new-cluster` would bring a catalog back that a rebuild has replaced.
+async fn delete_replaced(handle: &Handle) {
+    let replaced = handle.internal().with_catalog(|catalog| {
+        let replaced = catalog.intent.groups().iter().filter(|(id, it)| {
+            it.service == CATALOG
+                && it.state == GroupState::Deleted
+                && **id != catalog.head.lineage.group
+        });
+        Vec::from_iter(replaced.map(|it| *it.0))
+    });
+    for group in replaced.unwrap_or_default() {
+        if handle.group(group).await.is_some() {
+            // The next round tries again.
+            let _ = handle.remove_group(group).await;
+        }
     }
 }
 

@@ -44,7 +44,7 @@ pub enum Scope {
     Replica,
     /// Also other members, while the local replica is cut off from its leader.
     Members,
-    /// Also any peer, if there is no local replica. The peer admits it as a client's request.
+    /// Also any peer, if there is no local replica.
     Proxy,
     /// The same, but a stale read stays stale. Peers also
     /// stand in for a new local replica that cannot serve yet.

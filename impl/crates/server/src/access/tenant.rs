@@ -4,7 +4,10 @@ use super::{Access, Remote, Row};
 use axum::http::{Request, header};
 use roadstead_http::refusal::Refusal;
 use roadstead_net::{access::is_for_tenants, tls::Protection};
-use roadstead_spec::tenant::{Certified, Denial, TenantName, select};
+use roadstead_spec::{
+    tenant::{Certified, Denial, TenantName, select},
+    version::Release,
+};
 
 /// The headers with which other clients choose a group.
 const GROUP_HEADERS: [&str; 2] = ["roadstead-group", "grpc-metadata-roadstead-group"];
@@ -41,8 +44,15 @@ impl Access {
             return Err(Refusal::NotForTenants);
         }
         let given = remote.proof.protection;
-        // The tenant's own policy says whether its clients need a certificate.
-        if given < remote.terms.demands.clients.min(Protection::Tls) {
+        // The tenant's own policy says whether its clients need a certificate. Below this cluster
+        // version, it would take a password in place of one.
+        let is_current = || {
+            self.handle.internal().with_catalog(|it| it.intent.version()) == Some(Release::CURRENT)
+        };
+        if given < remote.terms.demands.clients
+            && remote.selectors.certificate.is_none()
+            && !(given == Protection::Tls && is_current())
+        {
             return Err(Refusal::Unprotected { key: "clients", given });
         }
         if GROUP_HEADERS.iter().any(|it| request.headers().contains_key(*it)) {

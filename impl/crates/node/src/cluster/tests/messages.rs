@@ -160,7 +160,7 @@ fn adoption_needs_all_nodes_and_a_rebuild_the_newest_copy() {
             (has(4), false, "node 1 reports"),
             (has(5), false, "node 1 reports"),
             (has(6), false, "node 2 reports"),
-            (Reply::Silence, false, "start the node"),
+            (Reply::Silence, false, "start it"),
             (has(6), true, "sent to node 2"),
             (Reply::Silence, true, "node 1 stopped"),
         ] {
