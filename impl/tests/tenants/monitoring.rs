@@ -25,6 +25,7 @@ async fn a_full_tenant_is_a_notice_and_an_unavailable_one_is_a_problem() {
     let mut fixture = Fixture::start(3);
     let acme = fixture.create("acme", "--members 1 --days 3");
     overview_when(&fixture, "an open cluster", |it| it["problems"][0]["cause"] == "open");
+    assert_has(&fixture.does("status"), &["and use group 1:", "roadstead cluster close"]);
     until("the version", || {
         fixture.command("cluster close --yes").status().unwrap().success().then_some(())
     });
@@ -39,7 +40,7 @@ async fn a_full_tenant_is_a_notice_and_an_unavailable_one_is_a_problem() {
     let usage = &view["tenants"][0]["usage"];
     assert_eq!([&usage["data"]["keys"], &usage["peak"]["connections"]], [1, 1]);
     assert_eq!(fixture.json("status")["tenants"][0]["usage"]["data"], usage["data"]);
-    let notices = ["active for tenant zeta", "certificate of tenant acme", "and use group 1:"];
+    let notices = ["active for tenant zeta", "certificate of tenant acme"];
     assert_has(&fixture.does("status"), &notices);
     assert_has(
         &fixture.does("top --groups 1"),
