@@ -116,8 +116,8 @@ pub mod tenant {
                 health::{Health, TenantData, TenantLoad, TenantUsage},
             },
             tenant::{
-                Caller, Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName, Limits,
-                TenantId, TenantName, TenantState,
+                Caller, Credential, Domain, Fingerprint, InvalidDomain, InvalidHex, InvalidName,
+                Limits, TenantId, TenantName, TenantState,
             },
         },
     };

@@ -180,9 +180,10 @@ async fn walk(demands: Option<Demands>) {
             let lacks_certificate =
                 who == Who::Nobody && demanded(&rule, policy) == Protection::Certificate;
             // Root's walk has created a catalog, and a password alone does not manage its tenants.
+            // Nor does it approve: a Byzantine member can make itself root, and omit its certificate.
             let lacks_credentials = who == Who::Root
                 && policy.admin == Protection::Tls
-                && asked.contains("/v1/tenants");
+                && (asked.contains("/v1/tenants") || rule == "owner");
             let is_welcome =
                 who >= least(&rule, prefix) && !lacks_certificate && !lacks_credentials;
             let shows_secrets =
