@@ -214,6 +214,7 @@ fn weaknesses_that_the_catalog_reveals() {
         ),
         (|it| _ = it.place(STORE, &[N1, N4]).stop(N4), &[NodeDown(N4), CatalogUnavailable]),
         (|it| it.survey.controller_ms = None, &[NoController]),
+        (|it| it.survey.is_open = true, &[Open]),
         (
             |it| it.record(Record::Settings(Settings { is_restored: true, ..Settings::default() })),
             &[Restored],
@@ -241,7 +242,6 @@ fn what_is_no_ill_health() {
         (|it| it.edit(|it| it.state = GroupState::Deleted).all().clear(), &[]),
         (|it| it.wait(Wait::Moving, 599_999, None), &[]),
         (|it| it.survey.changes = [(ID, (4_999, NodeSet::of(N4)))].into(), &[]),
-        (|it| it.survey.is_open = true, &[Cause::Open]),
         (|it| it.declare_dead(N4), &[Cause::NodeReplaced(N4)]),
         (
             |it| it.record(Record::Settings(Settings { is_paused: true, ..Settings::default() })),
