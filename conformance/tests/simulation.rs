@@ -172,7 +172,7 @@ fn a_node_that_is_cut_off_from_the_controller_follows_the_catalog() {
 fn a_founder_that_forgot_is_fenced() {
     let lose = vec![Forgetting::Wipe, Forgetting::Replace, Forgetting::OldCopy];
     let mix = Mix { founder: true, lose, ..Mix::default() };
-    for seed in [12, 14, 15] {
+    for seed in [15, 18, 19] {
         let report = sim::run(&mix.plan(seed), None);
         let only_before_refusal = report.tally.excuses().iter().all(|it| *it == Excuse::Unaware);
         assert!(report.violation.is_none() && only_before_refusal, "seed {seed}: {report:#?}");
