@@ -2,6 +2,7 @@
 //! is seen, known traces end as they are reported. What takes longer is
 //! `roadstead-model check raft` and `roadstead-model mutants raft`.
 
+use crate::dice::Dice;
 use roadstead_model::{
     Model, Seen,
     engine::{
@@ -24,6 +25,10 @@ use roadstead_model::{
         },
         sometimes::SOMETIMES,
     },
+};
+use roadstead_spec::{
+    EntryId, NodeId, Term, outbox,
+    raft::{self, Role, Rules, State},
 };
 
 /// Goal: within small bounds nothing is broken. Method: all states.
@@ -69,6 +74,32 @@ fn everything_worth_to_be_seen_is_seen() {
     let missing: Vec<&str> =
         missing.into_iter().map(|sometimes| SOMETIMES[sometimes].name).collect();
     assert!(missing.is_empty(), "never seen: {missing:#?}");
+}
+
+/// Goal: the invariants hold in longer runs than the scopes', for other sizes and limits too.
+/// Method: walks under limits that are drawn small, so that windows fill and logs are compacted.
+#[test]
+fn long_walks_keep_every_invariant_under_any_limits() {
+    for seed in 0..24 {
+        let mut dice = Dice(seed);
+        let mut bounds = if seed < 8 { STEPS_3.bounds } else { WIDE_3.bounds };
+        bounds.voters = [1, 2, 3, 3, 4, 5, 5, 7][seed as usize % 8];
+        let keep_entries = dice.roll(4) as u64;
+        bounds.limits = raft::Limits {
+            inflight_messages_max: 1 + dice.roll(3) as u16,
+            inflight_entries_max: 1 + dice.roll(6) as u32,
+            slice_entries_max: 1 + dice.roll(3) as u32,
+            keep_entries,
+            keep_entries_transfer: keep_entries + dice.roll(10) as u64,
+            reads_max: 3,
+        };
+        let budget = &mut bounds.budget;
+        (budget.timeouts, budget.heartbeats, budget.proposals) = (24, 40, 30);
+        (budget.reads, budget.crashes, budget.transfers) = (12, 8, 2);
+        let plan = Plan::steps(seed, 12_000).length(600);
+        let walked = walk::walk(&RaftModel::new(bounds), &plan, 2, &Unwatched);
+        assert_eq!(walked.found, None, "seed {seed}: {bounds:?}");
+    }
 }
 
 /// Goal: the traces that searches miss end badly under their bugs, and well under the papers'
@@ -137,6 +168,57 @@ fn plain_bugs_are_caught_at_once() {
         });
         assert!(caught, "{id} is not caught");
     }
+}
+
+/// Goal: walks notice a bug in each of the core's main rules. Method: the mutant's own walks, under
+/// all invariants, since those of single steps see most bugs long before they do harm.
+#[test]
+fn walks_catch_bugs_in_elections_replication_and_snapshots() {
+    let elections = ["B-E02.raft", "B-E06", "B-E08", "B-E12", "B-F37"];
+    let logs = ["B-C03b", "B-C05", "B-C06", "B-C09", "B-C10", "B-O01", "B-O11", "B-S02"];
+    for id in elections.into_iter().chain(logs) {
+        let mutant = mutants::all().find(|mutant| mutant.id == id).expect("it is listed");
+        let caught = mutant.hunts.iter().any(|hunt| match *hunt {
+            Hunt::Walks(scope, seed, thousands) => {
+                is_caught(scope.bounds, mutant.build, seed, thousands)
+            }
+            Hunt::Harm(mut scope, seed, thousands) => {
+                scope.bounds.budget.liveness = 0; // as in the catalog, so that the walks are the same
+                is_caught(scope.bounds, mutant.build, seed, thousands)
+            }
+            Hunt::Breadth(..) | Hunt::Clients(..) | Hunt::Told(_) => false,
+        });
+        assert!(caught, "{id} is not caught");
+    }
+}
+
+/// Goal: the same for two rules about whom to vote for, which the catalog breaks in other ways.
+#[test]
+fn walks_catch_votes_that_are_granted_too_easily() {
+    struct AnyLogIsUpToDate;
+    impl Rules for AnyLogIsUpToDate {
+        fn is_up_to_date(_: EntryId, _: EntryId) -> bool {
+            true
+        }
+    }
+    struct HeardLeaderIsDisturbed;
+    impl Rules for HeardLeaderIsDisturbed {
+        fn grants_pre_vote(state: &State, from: NodeId, term: Term, last: EntryId) -> bool {
+            let hard = Self::hard_after(state.hard, term);
+            !matches!(state.role, Role::Leader(_))
+                && Self::grants_vote(hard, &state.log, from, term, last)
+        }
+    }
+    let any_log = Build::of::<AnyLogIsUpToDate, outbox::Paper>();
+    assert!(is_caught(STEPS_3.bounds, any_log, 1, 5_000));
+    let disturbed = Build::of::<HeardLeaderIsDisturbed, outbox::Paper>();
+    assert!(is_caught(STEPS_3.bounds, disturbed, 1, 5_000));
+}
+
+/// Whether walks of so many thousand steps violate an invariant.
+fn is_caught(bounds: Bounds, build: Build, seed: u64, thousands: u64) -> bool {
+    let plan = Plan::steps(seed, thousands * 1_000);
+    walk::walk(&RaftModel::of(bounds, build), &plan, 2, &Unwatched).found.is_some()
 }
 
 /// Goal: a group at rest recovers whoever is missing, and a bug that only blocks is seen by the

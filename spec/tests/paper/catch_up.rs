@@ -2,7 +2,7 @@
 //! trips. Paper §5.3, "the protocol can be optimized to reduce the number of rejected AppendEntries
 //! RPCs".
 
-use crate::cluster::{
+use crate::{
     member::{Member, sent},
     random::Random,
 };

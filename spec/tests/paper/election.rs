@@ -1,9 +1,8 @@
 //! Elections, sentence by sentence. "Paper": Ongaro & Ousterhout 2014, extended version;
 //! "dissertation": Ongaro 2014.
 
-use crate::cluster::{
-    entry, id,
-    member::{Member, accepted, append, appended, gates, only, restarts_timer, sent},
+use crate::member::{
+    Member, accepted, append, appended, entry, gates, id, only, restarts_timer, sent,
 };
 use roadstead_spec::{
     NodeId, Term,

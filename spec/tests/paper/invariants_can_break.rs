@@ -5,10 +5,7 @@
 //! invariant still looks. Each case is one line: what it is, the invariant, and whether the
 //! invariant holds.
 
-use crate::cluster::{
-    entry, id,
-    member::{Member, accepted, append, log_of, read_of},
-};
+use crate::member::{Member, accepted, append, entry, id, log_of, read_of};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::{ALL, Broken, Check, Transition, check_pair, check_state, check_transition},

@@ -1,21 +1,19 @@
-//! The papers' sentences as tests of the core: one event, one state, and random schedules with
-//! mutants of every rule.
+//! The papers' sentences as tests of the core: one member, stepped by hand. Scripts for whole
+//! groups are in `scenarios`, and random search is in the crate `roadstead-model`.
 
 mod catch_up;
 mod clocks;
-mod cluster;
 mod election;
 mod invariants_can_break;
 mod invariants_table;
+mod member;
 mod members;
 mod micro;
-mod mutants;
 mod quorums;
+mod random;
 mod reads;
 mod recovery;
 mod replication;
-mod safety;
-mod schedules;
 mod snapshots;
 mod totality;
 mod transfer;

@@ -1,9 +1,6 @@
 //! Paper §6 and dissertation §4: the members change.
 
-use crate::cluster::{
-    entry,
-    member::{Member, accepted, append},
-};
+use crate::member::{Member, accepted, append, entry};
 use roadstead_spec::{
     Index, NodeId, Term,
     raft::{BadConfig, Config, Configs, Effect, Event, Goal, Message, Role, Roster},

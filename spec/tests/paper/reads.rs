@@ -1,16 +1,10 @@
 //! Linearizable reads without a log entry. "Paper": Ongaro & Ousterhout 2014, extended version, §8;
 //! "dissertation": Ongaro 2014, §6.4.
 
-use crate::cluster::{
-    Cluster, StepFn, Wrong, id,
-    member::{Member, accepted, accepted_in, only, read_of, sent},
-};
+use crate::member::{Member, accepted, accepted_in, entry, id, only, read_of, sent};
 use roadstead_spec::{
     Index, Term,
-    raft::{
-        Config, Effect, Event, Gate, Leader, Limits, Message, ReadId, Refused, Round, Rules, step,
-        step_with,
-    },
+    raft::{Effect, Event, Gate, Limits, Message, ReadId, Refused, Round},
 };
 
 fn ready(effects: &[Effect]) -> Vec<(ReadId, u64)> {
@@ -206,7 +200,7 @@ fn reads_are_refused_when_leadership_is_lost() {
         Event::Receive { from: id(2), message: accepted(9, 0) },
         Event::Receive {
             from: id(3),
-            message: Message::RequestVote { term: Term(9), last: crate::cluster::entry(0, 0) },
+            message: Message::RequestVote { term: Term(9), last: entry(0, 0) },
         },
     ];
     for loss in losses {
@@ -236,55 +230,4 @@ fn waiting_reads_are_bounded() {
         read(&mut leader, 3),
         [Effect::Refuse { what: Refused::Read(read_of(1, 3)), leader: Some(id(1)) }]
     );
-}
-
-/// A leader that was deposed without knowing it is asked, while answers to its last heartbeat,
-/// older than the read, are still on their way.
-fn stale_read(step: StepFn) -> Result<(), Wrong> {
-    let mut cluster = Cluster::new(3, Limits::default(), step);
-    cluster.local_invariants = false;
-    cluster.elect(id(1))?;
-    cluster.heartbeat(id(1))?;
-    for node in [2, 3] {
-        cluster.deliver_first(id(1), id(node), false, |_| true)?;
-        cluster.sync(id(node))?;
-    }
-    let late = std::mem::take(&mut cluster.network);
-    let is_apart = |from, to| from != id(1) && to != id(1);
-    cluster.time_out(id(2))?;
-    cluster.settle_with(|packet| is_apart(packet.from, packet.to))?;
-    cluster.propose(id(2), 1)?;
-    cluster.settle_with(|packet| is_apart(packet.from, packet.to))?;
-    if cluster.ghost.committed_through() != Index(3)
-        || cluster.state(id(1)).as_leader().is_none()
-        || late.len() != 2
-    {
-        return Err("the trace went another way".to_owned());
-    }
-    cluster.read(id(1))?;
-    cluster.network = late;
-    cluster.settle()
-}
-
-/// Dissertation §6.4: "if it did [lose leadership], the read would be stale". The bugs: an older
-/// round confirms (etcd-io/etcd#20418), or none is needed (deventlab/d-engine#381).
-#[test]
-fn a_deposed_leader_answers_no_read() {
-    struct OlderRound;
-    impl Rules for OlderRound {
-        fn read_round(leader: &Leader) -> Round {
-            leader.round
-        }
-    }
-    struct NoRound;
-    impl Rules for NoRound {
-        fn confirmed_round(_: &Config, leader: &Leader) -> Round {
-            leader.round
-        }
-    }
-    stale_read(step).expect("the papers' rules");
-    for mutant in [step_with::<OlderRound>, step_with::<NoRound>] {
-        let wrong = stale_read(mutant).expect_err("the bug shows");
-        assert!(wrong.contains("was committed when it began"), "{wrong}");
-    }
 }

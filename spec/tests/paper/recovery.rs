@@ -1,10 +1,7 @@
 //! Members that lost data and know it. "VR": Liskov and Cowling, "Viewstamped Replication
 //! Revisited", 2012, whose recovery protocol asks in the same way.
 
-use crate::cluster::{
-    entry, id,
-    member::{Member, append, gates, log_of, only, sent},
-};
+use crate::member::{Member, append, entry, gates, id, log_of, only, sent};
 use roadstead_spec::{
     Term,
     raft::{Event, Gate, HardState, Message, ReadId, Role, recover},

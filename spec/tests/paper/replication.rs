@@ -1,9 +1,8 @@
 //! Log replication, sentence by sentence. "Paper": Ongaro & Ousterhout 2014, extended version;
 //! "dissertation": Ongaro 2014.
 
-use crate::cluster::{
-    entry, id,
-    member::{Member, accepted, accepted_in, append, appended, applies, only, sent},
+use crate::member::{
+    Member, accepted, accepted_in, append, appended, applies, entry, id, only, sent,
 };
 use roadstead_spec::{
     Index, NodeId, Term,

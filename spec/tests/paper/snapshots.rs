@@ -1,15 +1,12 @@
 //! Snapshots and compaction. "Paper": Ongaro & Ousterhout 2014, extended version, §7 and fig. 13;
 //! "dissertation": Ongaro 2014, chapter 5.
 
-use crate::cluster::{
-    Body, Cluster, StepFn, Wrong, entry, id,
-    member::{Member, accepted, append, appended, log_of, restarts_timer, sent},
-};
+use crate::member::{Member, accepted, append, appended, entry, id, log_of, restarts_timer, sent};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     raft::{
         BadShape, Behind, Effect, Event, Flow, Gate, HardState, INDEX_MAX, Limits, LogShape,
-        Message, Round, Rules, Run, Unrecoverable, recover, step, step_with,
+        Message, Round, Run, Unrecoverable, recover,
     },
 };
 
@@ -297,95 +294,6 @@ fn an_append_across_the_snapshots_end_fits() {
     assert_eq!((member.state.log.last_id(), member.commit()), (entry(4, 6), 6));
     member.receive(2, append(4, entry(1, 1), &[1], 6));
     assert_eq!((member.state.log.last_id(), member.commit()), (entry(4, 6), 6));
-}
-
-/// The acknowledgement of a snapshot is lost, and so is a whole snapshot: both end well, but only
-/// if the peer is spoken to meanwhile.
-fn lost_acknowledgement(step: StepFn) -> Result<(), Wrong> {
-    let mut cluster = Cluster::with_disks(&[(1, &[1; 9]), (1, &[1; 9]), (1, &[1])], keep(0), step);
-    let is_snapshot = |body: &Body| matches!(body, Body::Snapshot { .. });
-    cluster.time_out(id(1))?;
-    cluster.settle_with(|packet| packet.to != id(3) && packet.from != id(3))?;
-    cluster.checkpoint(id(1))?;
-    cluster.heartbeat(id(1))?;
-    while !cluster.network.iter().any(|packet| is_snapshot(&packet.body)) {
-        if cluster.network.is_empty() {
-            return Err("no snapshot is sent".to_owned());
-        }
-        cluster.deliver(0, false)?;
-        for node in 1..=3 {
-            cluster.sync(id(node))?;
-        }
-    }
-    // It arrives, is installed, and nobody hears of it.
-    cluster.network.retain(|packet| is_snapshot(&packet.body));
-    cluster.deliver(0, false)?;
-    cluster.sync(id(3))?;
-    cluster.network.clear();
-    cluster.propose(id(1), 1)?;
-    for _ in 0..3 {
-        cluster.heartbeat(id(1))?;
-        cluster.settle()?;
-    }
-    let state = cluster.state(id(3));
-    if state.applied == Index(11) {
-        Ok(())
-    } else {
-        Err(format!("node 3 is pinned at {}", state.applied))
-    }
-}
-
-/// As above; the bug is that of ResilientDB's Raft branch: who is behind the snapshot gets no
-/// heartbeats.
-#[test]
-fn a_lost_acknowledgement_does_not_pin_a_peer() {
-    struct Silent;
-    impl Rules for Silent {
-        fn beats_during_snapshot() -> bool {
-            false
-        }
-    }
-    lost_acknowledgement(step).expect("the papers' rules");
-    lost_acknowledgement(step_with::<Silent>).expect_err("the bug shows");
-}
-
-/// A follower with a longer log that conflicts with the snapshot. Dissertation §5.3;
-/// hashicorp/raft#697: kept, its tail would follow another history.
-fn conflicting_suffix(step: StepFn) -> Result<(), Wrong> {
-    let mut cluster = Cluster::with_disks(
-        &[(3, &[1, 3, 3, 3]), (3, &[1, 3, 3, 3]), (3, &[1, 2, 2, 2, 2, 2, 2])],
-        keep(0),
-        step,
-    );
-    cluster.local_invariants = false;
-    cluster.crash(id(3), 0);
-    cluster.elect(id(1))?;
-    cluster.checkpoint(id(1))?;
-    cluster.restart(id(3))?;
-    for _ in 0..4 {
-        cluster.heartbeat(id(1))?;
-        cluster.settle()?;
-    }
-    let (one, three) = (cluster.state(id(1)), cluster.state(id(3)));
-    if one.log.last_id() == three.log.last_id() && three.applied == Index(5) {
-        Ok(())
-    } else {
-        Err(format!("{:?} beside {:?}", one.log, three.log))
-    }
-}
-
-/// Paper fig. 13, 6: only "if existing log entry has same index and term as snapshot's last
-/// included entry, retain log entries following it".
-#[test]
-fn a_conflicting_suffix_goes() {
-    struct Keeps;
-    impl Rules for Keeps {
-        fn keeps_suffix(log: &LogShape, at: EntryId) -> bool {
-            log.last() > at.index
-        }
-    }
-    conflicting_suffix(step).expect("the papers' rules");
-    conflicting_suffix(step_with::<Keeps>).expect_err("the bug shows");
 }
 
 /// Paper fig. 2, persistent state: after a restart a member knows its term, vote, log and what was

@@ -2,7 +2,7 @@
 //! tests check it) nor violates a local invariant. What peers say need not be true here, so
 //! invariants of several members do not apply.
 
-use crate::cluster::random::{Random, tight_limits};
+use crate::random::{Random, tight_limits};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::{Transition, check_transition},

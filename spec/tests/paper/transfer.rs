@@ -1,9 +1,6 @@
 //! Dissertation §3.10, "Leadership transfer extension", sentence by sentence.
 
-use crate::cluster::{
-    entry, id,
-    member::{Member, accepted},
-};
+use crate::member::{Member, accepted, entry, id};
 use roadstead_spec::{
     EntryId, NodeId, Term,
     raft::{Effect, Event, Message, Refused},

@@ -2,13 +2,12 @@
 
 use crate::disk::{Disk, Job};
 use crate::invariants::Invariants;
-use crate::member::{Build, Cargo, Member, Memory, content, materialize};
+use crate::member::{Build, Cargo, Member, Memory, materialize};
 use crate::print;
 use roadstead_spec::invariants::{self, Broken, Transition};
 use roadstead_spec::outbox::{Action, Ticket, Write};
 use roadstead_spec::raft::{Effect, Event, Message, Params, ReadId, State};
-use roadstead_spec::trace::{Digest, Fact, Record, Written};
-use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term};
+use roadstead_spec::{EntryId, Index, NodeId, Term};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 
@@ -40,7 +39,6 @@ pub struct Cluster {
     /// Links that lose everything.
     pub cut: BTreeSet<Link>,
     pub invariants: Invariants,
-    pub records: Vec<Record>,
     /// Refused AppendEntries, per link: each is a round trip.
     pub refusals: BTreeMap<Link, u64>,
     proposals: u64,
@@ -59,7 +57,6 @@ impl Cluster {
             links: BTreeMap::new(),
             cut: BTreeSet::new(),
             invariants: Invariants::default(),
-            records: Vec::new(),
             refusals: BTreeMap::new(),
             proposals: 0,
             out: String::new(),
@@ -84,15 +81,7 @@ impl Cluster {
 
     /// Starts a member from its disk.
     pub fn start(&mut self, id: NodeId) {
-        let booted = self.member(id).start();
-        self.records.push(booted);
-        let params = Box::new(self.params.clone());
-        let Some(state) =
-            self.member(id).memory.as_ref().map(|memory| Box::new(memory.state.clone()))
-        else {
-            return;
-        };
-        self.record(id, Fact::Recovered { params, state });
+        self.member(id).start();
     }
 
     /// Steps an event and everything that follows from it at once. Says nothing about events that
@@ -128,7 +117,6 @@ impl Cluster {
                 effects: &effects,
             };
             self.check_invariants(&transition);
-            self.record(id, Fact::Stepped { event, effects, after: Digest::of_state(&after) });
             self.execute(id, actions, cargo, &mut queue);
             self.observe(id);
         }
@@ -143,7 +131,6 @@ impl Cluster {
         let mut actions = Vec::new();
         (build.durable)(&mut memory.outbox, through, &mut actions);
         self.say(format_args!("{id}: durable through #{through}"));
-        self.record(id, Fact::Durable { through });
         for line in actions.iter().filter_map(print::released) {
             self.say(format_args!("   {line}"));
         }
@@ -161,12 +148,6 @@ impl Cluster {
         }
         match packet {
             Packet::Message { message, cargo } => {
-                let first = cargo.after.next();
-                let content = content(first, &cargo.entries);
-                self.record(
-                    to,
-                    Fact::Received { from, message: message.clone(), content, translated: false },
-                );
                 self.step(to, Event::Receive { from, message }, &cargo);
             }
             Packet::Snapshot { term, at } => self.step(
@@ -209,15 +190,13 @@ impl Cluster {
             match action {
                 Action::Write { ticket, write } => self.issue(id, ticket, write, cargo),
                 Action::Send(released) => {
-                    let after = released.after();
                     let (to, message) = released.into_parts();
-                    self.send(id, to, message, after);
+                    self.send(id, to, message);
                 }
                 Action::Persisted { mark } => queue.push_back(Event::Persisted { mark }),
                 Action::Installed { at } => {
                     self.memory(id).applied = at.index;
                     self.member(id).snapshot = Some(at);
-                    self.record(id, Fact::Installed { at });
                     queue.push_back(Event::Applied { through: at.index });
                 }
                 Action::Apply { through } => {
@@ -225,7 +204,6 @@ impl Cluster {
                     queue.push_back(Event::Applied { through });
                 }
                 Action::Compact { through } => {
-                    self.record(id, Fact::Compacted { through });
                     self.memory(id).log.compact(through);
                     self.member(id).disk.log.compact(through);
                 }
@@ -249,27 +227,16 @@ impl Cluster {
     }
 
     fn issue(&mut self, id: NodeId, ticket: Ticket, write: Write, cargo: &Cargo) {
-        let (entries, first) = match &write {
+        let entries = match &write {
             Write::Persist { append: Some(append), .. } => {
                 let proposals = &mut self.proposals;
-                let entries = cargo.resolve(append, || {
+                cargo.resolve(append, || {
                     *proposals += 1;
                     *proposals
-                });
-                (entries, append.runs[0].first)
+                })
             }
-            Write::Persist { append: None, .. } | Write::InstallSnapshot { .. } => {
-                (Vec::new(), Index(0))
-            }
+            Write::Persist { append: None, .. } | Write::InstallSnapshot { .. } => Vec::new(),
         };
-        self.record(
-            id,
-            Fact::Issued {
-                ticket,
-                write: Written::from(&write),
-                content: content(first, &entries),
-            },
-        );
         let member = self.member(id);
         if let Some(memory) = member.memory.as_mut() {
             memory.log.write(&write, &entries);
@@ -277,19 +244,13 @@ impl Cluster {
         member.disk.pending.push_back(Job { ticket, write, entries });
     }
 
-    fn send(&mut self, id: NodeId, to: NodeId, message: Message, after: Ticket) {
+    fn send(&mut self, id: NodeId, to: NodeId, message: Message) {
         let Some(cargo) = materialize(&self.memory(id).log, &message) else {
-            self.record(id, Fact::Dropped { to, message, after });
             return self.say("   (its entries are gone: dropped)");
         };
         if matches!(message, Message::AppendEntriesResponse { result: Err(_), .. }) {
             *self.refusals.entry((id, to)).or_default() += 1;
         }
-        let content = content(cargo.after.next(), &cargo.entries);
-        self.record(
-            id,
-            Fact::Sent { to, message: message.clone(), after, content, translated: false },
-        );
         self.put_on_link((id, to), Packet::Message { message, cargo });
     }
 
@@ -301,7 +262,6 @@ impl Cluster {
 
     fn apply(&mut self, id: NodeId, through: Index) {
         let first = self.memory(id).applied.next();
-        let mut entries = Vec::new();
         for index in (first.0..=through.0).map(Index) {
             let Some(entry) = self.memory(id).log.get(index) else {
                 self.invariants.report(format!(
@@ -316,10 +276,8 @@ impl Cluster {
                 ));
             }
             self.invariants.applied(id, index, entry);
-            entries.push(entry);
         }
         self.memory(id).applied = through;
-        self.record(id, Fact::Applied { content: content(first, &entries) });
         self.say(format_args!("   apply through {through}"));
     }
 
@@ -366,12 +324,6 @@ impl Cluster {
         for text in self.invariants.broken.split_off(known) {
             self.say(format_args!("   BROKEN {text}"));
             self.invariants.broken.push(text);
-        }
-    }
-
-    fn record(&mut self, id: NodeId, fact: Fact) {
-        if let Some(memory) = self.members.get_mut(&id).and_then(|member| member.memory.as_mut()) {
-            self.records.push(memory.numbering.record(GroupId::DEFAULT, Incarnation(1), fact));
         }
     }
 

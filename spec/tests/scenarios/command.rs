@@ -208,8 +208,6 @@ fn disk(cluster: &mut Cluster, words: &Words<'_>) {
         cluster.invariants.assume_committed(Index(number(committed)), &disk);
     }
     let id = words.node(0);
-    // Another disk, another trace: no crash left this one behind.
-    cluster.records.retain(|record| record.node != id);
     cluster.member(id).disk = disk;
     cluster.start(id);
 }

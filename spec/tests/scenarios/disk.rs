@@ -31,16 +31,6 @@ impl Log {
         Self { base: EntryId::default(), entries: terms.iter().enumerate().map(entry).collect() }
     }
 
-    /// A log of this shape, with bytes that nobody looks at.
-    pub fn of_shape(shape: &LogShape) -> Self {
-        let ends = shape.runs().iter().skip(1).map(|run| run.first.prev()).chain([shape.last()]);
-        let runs = shape.runs().iter().zip(ends);
-        let entries = runs.flat_map(|(run, end)| {
-            (run.first.0..=end.0).map(|index| (Index(index), Entry { term: run.term, payload: 0 }))
-        });
-        Self { base: shape.base(), entries: entries.collect() }
-    }
-
     pub fn last(&self) -> Index {
         self.entries.last_key_value().map_or(self.base.index, |(index, _)| *index)
     }

@@ -16,10 +16,7 @@ mod invariants;
 mod member;
 mod mutants;
 mod print;
-mod replay;
 mod script;
-mod tampered;
-mod walk;
 
 use member::Build;
 use roadstead_spec::{outbox, raft};
@@ -39,7 +36,6 @@ fn check(name: &str) {
     let script = read(name);
     let outcome = script::run(&script, Build::of::<raft::Paper, outbox::Paper>());
     assert_eq!(outcome.broken, Vec::<String>::new(), "{name} breaks invariants");
-    assert_eq!(outcome.replayed, Ok(()), "{name}'s trace");
     if std::env::var_os("ROADSTEAD_REWRITE").is_some() {
         std::fs::write(folder().join(format!("{name}.txt")), &outcome.text)
             .expect("the scenario can be written");
@@ -78,6 +74,8 @@ macro_rules! scenarios {
 scenarios!(
     async_append_aba,
     candidate_crashes_before_its_disk_knows,
+    committed_entries_stay,
+    crashed_follower_catches_up,
     duplicate_append,
     election_and_write,
     figure_7,
@@ -87,6 +85,8 @@ scenarios!(
     prevote_short_log_high_term,
     read_before_opening_entry,
     read_during_leader_change,
+    snapshot_acknowledgement_lost,
+    snapshot_drops_suffix,
     snapshot_install,
     snapshot_keeps_suffix,
     stalled_disk,
@@ -94,3 +94,36 @@ scenarios!(
     transfer,
     transfer_given_up,
 );
+
+/// Runs commands on the disks of `figure_7.txt`, all in term 7.
+fn on_figure_7(limits: &str, commands: &str) -> script::Outcome {
+    let mut text = format!("cluster 7 {limits}\n");
+    for line in read("figure_7").lines().filter(|line| line.starts_with("disk ")) {
+        // The first value of a key counts.
+        text += &line.replace("term=", "term=7 term=");
+        text.push('\n');
+    }
+    script::run(&(text + commands), Build::of::<raft::Paper, outbox::Paper>())
+}
+
+/// Raft paper §5.3: the leader deletes what conflicts with its log and sends what is missing, in
+/// messages of any size.
+#[test]
+fn figure_7_every_log_becomes_the_leaders() {
+    for limits in ["slice=1", "slice=2", "slice=100"] {
+        let outcome = on_figure_7(limits, "timeout 1\nsettle\nheartbeat 1\nsettle\nstate\n----");
+        assert_eq!(outcome.broken, Vec::<String>::new(), "{limits}");
+        let level = outcome.text.matches("log=1x3 4x2 5x2 6x3 8x1 commit=11 applied=11");
+        assert_eq!(level.count(), 7, "{}", outcome.text);
+    }
+}
+
+/// Raft paper §5.4.1: a candidate's log must be up-to-date with those of a majority.
+#[test]
+fn figure_7_who_can_win() {
+    for node in 1..=7 {
+        let outcome = on_figure_7("", &format!("timeout {node}\nsettle\nmust-lead {node}"));
+        let lost = [3, 6, 7].contains(&node).then(|| format!("Liveness: {node} does not lead"));
+        assert_eq!(outcome.broken, Vec::from_iter(lost));
+    }
+}

@@ -5,7 +5,6 @@ use roadstead_spec::outbox::{Action, Outbox, OutboxRules, Ticket};
 use roadstead_spec::raft::{
     Append, Effect, Event, Message, Origin, Params, Rules, State, recover, step_with,
 };
-use roadstead_spec::trace::{Content, Digest, Numbering, Record};
 use roadstead_spec::{EntryId, Index, NodeId};
 
 /// The code under test: the papers' rules or a mutant's, for the core and for the outbox.
@@ -37,7 +36,6 @@ pub struct Memory {
     pub applied: Index,
     /// Reads that were asked here in this boot.
     pub reads: u64,
-    pub numbering: Numbering,
     pub halted: bool,
 }
 
@@ -57,12 +55,11 @@ impl Member {
         Self { id, boot: 0, disk, snapshot: None, memory: None }
     }
 
-    /// Starts from what the disk holds; returns the first record of the boot.
-    pub fn start(&mut self) -> Record {
+    /// Starts from what the disk holds.
+    pub fn start(&mut self) {
         self.boot += 1;
         let state = recover(self.id, self.disk.hard, self.disk.log.shape(), self.disk.applied)
             .expect("the disk contradicts itself");
-        let (numbering, booted) = Numbering::begin(self.id, self.boot);
         let applied = self.disk.applied;
         let outbox = Outbox::new(applied);
         self.memory = Some(Memory {
@@ -71,10 +68,8 @@ impl Member {
             log: self.disk.log.clone(),
             applied,
             reads: 0,
-            numbering,
             halted: false,
         });
-        booted
     }
 
     pub fn crash(&mut self, kept: usize) {
@@ -121,15 +116,4 @@ pub fn materialize(log: &Log, message: &Message) -> Option<Cargo> {
     let entries =
         (after.0 + 1..=slice.last.0).map(|index| entry(Index(index))).collect::<Option<_>>()?;
     Some(Cargo { after, entries })
-}
-
-/// The record of these entries.
-pub fn content(first: Index, entries: &[Entry]) -> Content {
-    let digest =
-        |entry: &Entry| Digest::of(u8::from(entry.payload != 0), &entry.payload.to_le_bytes());
-    if entries.is_empty() {
-        Content::none()
-    } else {
-        Content::new(first, entries.iter().map(|entry| (entry.term, digest(entry))))
-    }
 }

@@ -5,9 +5,9 @@ use crate::member::Build;
 use crate::{read, script};
 use roadstead_spec::outbox::{self, OutboxRules, Ticket, Tickets};
 use roadstead_spec::raft::{
-    self, Behind, Gate, Leader, LogShape, Message, PendingRead, Round, Rules,
+    self, Behind, Config, Gate, Leader, LogShape, Message, PendingRead, Round, Rules,
 };
-use roadstead_spec::{Index, Term};
+use roadstead_spec::{EntryId, Index, Term};
 
 /// Under these rules the script must violate this invariant.
 fn check<R: Rules, O: OutboxRules>(name: &str, invariant: &str) {
@@ -19,19 +19,6 @@ fn check<R: Rules, O: OutboxRules>(name: &str, invariant: &str) {
         outcome.text
     );
 }
-
-/// Those that random walks find, too.
-pub const FOR_WALKS: &[(&str, Build)] = &[
-    ("next completion counts", Build::of::<raft::Paper, NextCompletionCounts>()),
-    ("own step only", Build::of::<raft::Paper, OwnStepOnly>()),
-    ("gates ignored", Build::of::<raft::Paper, GatesIgnored>()),
-    ("apply before durable", Build::of::<raft::Paper, ApplyBeforeDurable>()),
-    ("asks at once", Build::of::<AsksAtOnce, outbox::Paper>()),
-    ("counts itself early", Build::of::<CountsItselfEarly, outbox::Paper>()),
-    ("commits older terms", Build::of::<CommitsOlderTerms, outbox::Paper>()),
-    ("old round confirms", Build::of::<OldRoundConfirms, outbox::Paper>()),
-    ("answers before opening", Build::of::<AnswersBeforeOpening, outbox::Paper>()),
-];
 
 /// Any completed write opens the gates, not the one that the send belongs to.
 struct NextCompletionCounts;
@@ -189,6 +176,19 @@ fn old_round_confirms() {
     check::<OldRoundConfirms, outbox::Paper>("read_during_leader_change", "Linearizability");
 }
 
+/// A read needs no quorum (deventlab/d-engine#381).
+struct NoQuorumConfirms;
+impl Rules for NoQuorumConfirms {
+    fn confirmed_round(_: &Config, leader: &Leader) -> Round {
+        leader.round
+    }
+}
+
+#[test]
+fn no_quorum_confirms() {
+    check::<NoQuorumConfirms, outbox::Paper>("read_during_leader_change", "Linearizability");
+}
+
 /// A new leader answers reads before an entry of its own is committed.
 struct AnswersBeforeOpening;
 impl Rules for AnswersBeforeOpening {
@@ -230,4 +230,30 @@ impl Rules for FixedStepsBack {
 #[test]
 fn fixed_steps_back() {
     check::<FixedStepsBack, outbox::Paper>("thousand_terms", "Catching up");
+}
+
+/// A member that is sent a snapshot gets no heartbeats (ResilientDB's Raft branch).
+struct SilentDuringSnapshot;
+impl Rules for SilentDuringSnapshot {
+    fn beats_during_snapshot() -> bool {
+        false
+    }
+}
+
+#[test]
+fn silent_during_snapshot() {
+    check::<SilentDuringSnapshot, outbox::Paper>("snapshot_acknowledgement_lost", "Liveness");
+}
+
+/// Entries behind a snapshot stay, whatever their history (hashicorp/raft#697).
+struct KeepsAnySuffix;
+impl Rules for KeepsAnySuffix {
+    fn keeps_suffix(log: &LogShape, at: EntryId) -> bool {
+        log.last() > at.index
+    }
+}
+
+#[test]
+fn keeps_any_suffix() {
+    check::<KeepsAnySuffix, outbox::Paper>("snapshot_drops_suffix", "Liveness");
 }

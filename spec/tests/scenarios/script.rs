@@ -10,8 +10,6 @@
 use crate::cluster::Cluster;
 use crate::command;
 use crate::member::Build;
-use crate::replay;
-use roadstead_spec::trace::Record;
 use std::fmt::Write as _;
 
 /// What a run of a script gave. A script may set up several clusters, one after the other.
@@ -21,10 +19,6 @@ pub struct Outcome {
     pub text: String,
     /// Invariants that were broken.
     pub broken: Vec<String>,
-    /// The trace of the last cluster.
-    pub records: Vec<Record>,
-    /// What the replay says of all traces.
-    pub replayed: Result<(), String>,
 }
 
 /// Runs a script. Whatever it recorded before plays no part.
@@ -59,9 +53,6 @@ pub fn run(script: &str, build: Build) -> Outcome {
         }
     }
     clusters.extend(cluster);
-    let replayed = clusters.iter().try_for_each(|cluster| replay::check(&cluster.records, build));
-    let records =
-        clusters.last_mut().map(|cluster| std::mem::take(&mut cluster.records)).unwrap_or_default();
     let broken = clusters.into_iter().flat_map(|cluster| cluster.invariants.broken).collect();
-    Outcome { text: format!("{}\n", text.trim_end()), broken, records, replayed }
+    Outcome { text: format!("{}\n", text.trim_end()), broken }
 }

@@ -1,6 +1,5 @@
 //! One member, stepped by hand; every invariant is checked after every step.
 
-use super::entry;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     invariants::{Transition, check_transition},
@@ -15,6 +14,15 @@ pub(crate) struct Member {
     pub state: State,
 }
 
+pub(crate) fn id(number: u32) -> NodeId {
+    NodeId(number)
+}
+
+/// The id of an entry, for short.
+pub(crate) fn entry(term: u64, index: u64) -> EntryId {
+    EntryId { term: Term(term), index: Index(index) }
+}
+
 /// A log's terms, first entry first.
 pub(crate) fn log_of(terms: &[u64]) -> LogShape {
     let mut runs: Vec<Run> = Vec::new();
@@ -27,7 +35,7 @@ pub(crate) fn log_of(terms: &[u64]) -> LogShape {
 }
 
 /// The terms of a log that begins with entry 1.
-pub(crate) fn terms_of(log: &LogShape) -> Vec<u64> {
+fn terms_of(log: &LogShape) -> Vec<u64> {
     (1..=log.last().0)
         .map(|index| log.slice(Index(index - 1), 1).map_or(0, |slice| slice.last_id().term.0))
         .collect()
