@@ -39,6 +39,8 @@ pub struct Node {
 /// What a process runs in, if not in what the test runs in.
 #[derive(Default)]
 pub struct Around {
+    /// What runs in place of the program `roadstead`.
+    program: Option<PathBuf>,
     /// Process in whose mount namespace it runs.
     within: Option<u32>,
     /// Name of its network namespace.
@@ -70,7 +72,7 @@ impl Process {
     /// Starts `roadstead node` with more arguments; its stderr is appended to `log`.
     pub fn spawn(config: &Path, log: &Path, around: &Around, more: &[&str]) -> Self {
         let log = File::options().create(true).append(true).open(log).unwrap();
-        let program = &program();
+        let program = &around.program.clone().unwrap_or_else(program);
         let mut command = match around.within {
             None if let Some(network) = &around.network => {
                 let mut command = Command::new("ip");
@@ -425,6 +427,11 @@ impl Node {
     /// Its configuration file.
     pub fn config(&self) -> PathBuf {
         self.folder.join("node.toml")
+    }
+
+    /// From its next start on it is a process of this program.
+    pub fn use_program(&mut self, program: impl Into<PathBuf>) {
+        self.around.program = Some(program.into());
     }
 
     /// From its next start on it sees the mounts of this process's namespace.

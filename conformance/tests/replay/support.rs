@@ -1,33 +1,37 @@
 //! Three real processes, on real sockets and real disks, that record what they do.
 
+use futures_util::future::join_all;
 use roadstead::{
     GroupId,
     client::{Client, ClientOptions, Consistency, KvClient},
     service::kv::{PutRequest, RangeRequest},
 };
+use roadstead_harness::{
+    admin,
+    cluster::{self, DEADLINE, until},
+};
+use rustix::process::Signal;
+use serde_json::Value;
 use std::{
-    fs::{self, File},
-    net::{SocketAddr, TcpListener},
+    collections::BTreeSet,
+    fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
+    process::Command,
     time::{Duration, Instant},
 };
-use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
-/// What has not happened by then counts as failed.
-const DEADLINE: Duration = Duration::from_secs(60);
+const PROGRAM: &str = env!("CARGO_BIN_EXE_node-under-test");
 
 /// Logs that are soon compacted, so that a member that was away needs a snapshot.
 const LIMITS: &str = "[limits]\nsnapshot_entries = 100\nsnapshot_keep_entries = 5\n";
 
+const WRITES_AT_ONCE: u64 = 8;
+
 /// The cluster.
 pub(crate) struct Cluster {
-    folder: TempDir,
-    groups: Vec<i32>,
-    addresses: Vec<SocketAddr>,
-    nodes: Vec<Option<Child>>,
+    processes: cluster::Cluster,
+    running: BTreeSet<u32>,
     runtime: Runtime,
     written: u64,
 }
@@ -36,15 +40,13 @@ impl Cluster {
     /// Three running nodes with these groups.
     pub(crate) fn start(groups: &[i32]) -> Self {
         let mut cluster = Self {
-            folder: TempDir::new().unwrap(),
-            groups: groups.to_vec(),
-            addresses: (0..3).map(|_| free_address()).collect(),
-            nodes: vec![None, None, None],
+            processes: cluster::Cluster::new(groups, LIMITS).without_founders(),
+            running: BTreeSet::new(),
             runtime: Builder::new_current_thread().enable_all().build().unwrap(),
             written: 0,
         };
         for id in 1..=3 {
-            fs::write(cluster.path(&format!("n{id}.toml")), cluster.config(id, groups)).unwrap();
+            cluster.processes.node(id).use_program(PROGRAM);
             cluster.start_node(id);
         }
         cluster
@@ -52,59 +54,46 @@ impl Cluster {
 
     /// Where the nodes record what they do.
     pub(crate) fn trace(&self) -> PathBuf {
-        self.path("trace")
+        self.processes.nodes[0].folder.with_file_name("trace")
     }
 
     /// Starts a node that does not run.
-    pub(crate) fn start_node(&mut self, id: usize) {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.path(&format!("n{id}.log")))
-            .unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_node-under-test"));
-        command
-            .args(["node", "--exit-with-stdin", "--config"])
-            .arg(self.path(&format!("n{id}.toml")))
-            .arg("--trace")
-            .arg(self.trace());
-        let child =
-            command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        self.nodes[id - 1] = Some(child);
+    pub(crate) fn start_node(&mut self, id: u32) {
+        let trace = self.trace();
+        self.processes.node(id).start_with(&["--trace", trace.to_str().unwrap()]);
+        self.running.insert(id);
     }
 
     /// SIGKILL, once the node serves its groups: what it was to recover is recovered.
-    pub(crate) fn kill(&mut self, id: usize) {
-        let serves =
-            || self.groups.iter().all(|group| status(&self.addresses[id - 1], *group).is_some());
-        until("the node to serve its groups", || serves().then_some(()));
-        let mut child = self.nodes[id - 1].take().expect("it runs");
-        child.kill().unwrap();
-        child.wait().unwrap();
+    pub(crate) fn kill(&mut self, id: u32) {
+        for group in self.processes.groups.clone() {
+            until("the node to serve its groups", || self.processes.node(id).group(group));
+        }
+        self.processes.node(id).kill();
+        self.running.remove(&id);
     }
 
     /// Ends one node in order: it passes its groups on.
-    pub(crate) fn stop_node(&mut self, id: usize) {
-        let child = self.nodes[id - 1].as_mut().expect("it runs");
-        drop(child.stdin.take());
-        until("the node to stop", || child.try_wait().unwrap());
+    pub(crate) fn stop_node(&mut self, id: u32) {
+        self.processes.node(id).terminate();
+        self.running.remove(&id);
     }
 
-    /// Ends all nodes in order.
+    /// Ends all nodes in order, at the same time.
     pub(crate) fn stop(&mut self) {
-        for child in self.nodes.iter_mut().flatten() {
-            drop(child.stdin.take());
-        }
-        for child in self.nodes.iter_mut().flatten() {
-            until("the node to stop", || child.try_wait().unwrap());
+        let running = std::mem::take(&mut self.running);
+        // A node that is still starting has no handler for the signal.
+        running.iter().for_each(|id| self.processes.node(*id).wait_until_up());
+        running.iter().for_each(|id| self.processes.node(*id).process().signal(Signal::TERM));
+        for id in running {
+            self.processes.node(id).wait();
         }
     }
 
     /// Writes to each group, with some writes at once, until `count` are acknowledged; what has
     /// another outcome is no matter here.
     pub(crate) fn write(&mut self, groups: &[i32], count: u64, value_bytes: usize) {
-        let kv: Vec<KvClient> =
-            groups.iter().map(|group| self.kv(*group, &self.addresses)).collect();
+        let kv = Vec::from_iter(groups.iter().map(|it| self.kv(*it, self.processes.endpoints())));
         let goal = self.written + count;
         let begun = Instant::now();
         while self.written < goal {
@@ -125,9 +114,9 @@ impl Cluster {
 
     /// Linearizable reads through each node alone, so that followers ask their leader.
     pub(crate) fn read(&self, groups: &[i32]) {
-        for address in &self.addresses {
+        for endpoint in self.processes.endpoints() {
             for group in groups {
-                let kv = self.kv(*group, std::slice::from_ref(address));
+                let kv = self.kv(*group, vec![endpoint.clone()]);
                 let _ = self
                     .runtime
                     .block_on(kv.range(RangeRequest::key("0/0"), Consistency::Linearizable));
@@ -136,138 +125,36 @@ impl Cluster {
     }
 
     /// The node that leads a group.
-    pub(crate) fn leader(&self, group: i32) -> usize {
-        let leads =
-            |place: &usize| self.nodes[*place].is_some() && leads(&self.addresses[*place], group);
-        until("a leader", || (0..self.nodes.len()).find(leads)) + 1
+    pub(crate) fn leader(&self, group: i32) -> u32 {
+        self.processes.leader(group)
     }
 
     /// Runs `roadstead group members` with these words, until it succeeds.
     pub(crate) fn change_members(&self, words: &str) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_node-under-test"));
+        let mut command = Command::new(PROGRAM);
         command.args(["group", "members"]).args(words.split(' ')).arg("--wait");
-        command.env("ROADSTEAD_ENDPOINTS", self.addresses[0].to_string());
+        command.env("ROADSTEAD_ENDPOINTS", self.processes.endpoint(1));
         until("the members to change", || command.output().ok().filter(|it| it.status.success()));
     }
 
     /// Removes a group from one node for good.
-    #[allow(dead_code, reason = "not every test does")]
-    pub(crate) fn remove_group(&self, id: usize, group: i32) {
-        let address = &self.addresses[id - 1];
-        // An answer that came too late is no reason to wait: then the group is not there any more.
-        let is_gone =
-            |text: &String| text.starts_with("HTTP/1.1 200") || text.starts_with("HTTP/1.1 404");
-        until("the group to be removed", || ask(address, "DELETE", group).filter(is_gone));
+    pub(crate) fn remove_group(&self, id: u32, group: i32) {
+        let (endpoint, path) = (self.processes.endpoint(id), format!("/v1/groups/{group}"));
+        until("the group to be removed", || {
+            match admin::send(endpoint, "DELETE", &path, &Value::Null) {
+                Ok(_) => Some(()),
+                // An earlier attempt may have succeeded, with an answer that came too late.
+                Err(error) => error.to_string().starts_with("HTTP/1.1 404").then_some(()),
+            }
+        });
     }
 
-    fn kv(&self, group: i32, addresses: &[SocketAddr]) -> KvClient {
+    fn kv(&self, group: i32, endpoints: Vec<String>) -> KvClient {
         let _inside = self.runtime.enter();
-        let options = ClientOptions {
-            timeout: Duration::from_secs(2),
-            ..ClientOptions::of(addresses.iter().map(ToString::to_string))
-        };
+        let options =
+            ClientOptions { timeout: Duration::from_secs(2), ..ClientOptions::of(endpoints) };
         KvClient::new(Client::new(options).group(GroupId::new(group).unwrap()))
     }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    fn config(&self, id: usize, groups: &[i32]) -> String {
-        let address = |id: usize| self.addresses[id - 1];
-        let mut text = format!(
-            "node = {id}\ncluster = \"conformance\"\ndata = \"n{id}\"\n\n[listen]\naddr = \
-             \"{}\"\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}",
-            address(id)
-        );
-        for peer in (1..=3).filter(|peer| *peer != id) {
-            text.push_str(&format!("\n[[peer]]\nid = {peer}\naddr = \"{}\"\n", address(peer)));
-        }
-        for group in groups {
-            text.push_str(&format!(
-                "\n[[group]]\nid = {group}\nmembers = [1, 2, 3]\nconsensus_protocol = \"raft\"\n"
-            ));
-        }
-        text
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for child in self.nodes.iter_mut().flatten() {
-            let _ = child.kill(); // it may have ended already
-            let _ = child.wait();
-        }
-    }
-}
-
-const WRITES_AT_ONCE: u64 = 8;
-
-/// Waits for a condition, with a deadline.
-fn until<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(value) = condition() {
-            return value;
-        }
-        assert!(begun.elapsed() < DEADLINE, "waited in vain for {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
-/// All outcomes; the futures run side by side.
-async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output> {
-    let mut running: Vec<_> = futures.map(|future| (Box::pin(future), None)).collect();
-    std::future::poll_fn(|context| {
-        for (future, outcome) in running.iter_mut().filter(|(_, outcome)| outcome.is_none()) {
-            if let std::task::Poll::Ready(value) = future.as_mut().poll(context) {
-                *outcome = Some(value);
-            }
-        }
-        if running.iter().all(|(_, outcome)| outcome.is_some()) {
-            std::task::Poll::Ready(())
-        } else {
-            std::task::Poll::Pending
-        }
-    })
-    .await;
-    running.into_iter().filter_map(|(_, outcome)| outcome).collect()
-}
-
-/// Whether a node says that it leads a group.
-fn leads(address: &SocketAddr, group: i32) -> bool {
-    status(address, group).is_some_and(|text| text.contains("\"role\":\"leader\""))
-}
-
-/// What a node says of a group; `None` if it does not run it (yet).
-fn status(address: &SocketAddr, group: i32) -> Option<String> {
-    ask(address, "GET", group).filter(|text| text.starts_with("HTTP/1.1 200"))
-}
-
-/// A node's answer to a request about a group; `None` if there was none.
-fn ask(address: &SocketAddr, method: &str, group: i32) -> Option<String> {
-    use std::io::{Read, Write};
-    let mut socket =
-        std::net::TcpStream::connect_timeout(address, Duration::from_millis(200)).ok()?;
-    socket.set_read_timeout(Some(Duration::from_secs(1))).ok()?;
-    write!(
-        socket,
-        "{method} /v1/groups/{group} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n"
-    )
-    .ok()?;
-    let mut text = String::new();
-    socket.read_to_string(&mut text).ok()?;
-    Some(text)
-}
-
-/// An address that is free now and below those that the system chooses from.
-fn free_address() -> SocketAddr {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = (std::process::id() % 1_000) as u16 * 16;
-    let mut candidates =
-        (0..1_000).map(|_| 10_000 + (start + NEXT.fetch_add(1, Ordering::Relaxed)) % 20_000);
-    let port = candidates.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
-    SocketAddr::from(([127, 0, 0, 1], port.expect("one of a thousand ports is free")))
 }
 
 /// Keeps a trace where it can be looked at, when a test failed.
