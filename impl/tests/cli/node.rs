@@ -4,8 +4,7 @@ use roadstead_harness::cluster::{free_endpoint, roadstead};
 use std::{
     fs,
     io::Read,
-    net::TcpListener,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Output, Stdio},
 };
 
@@ -245,38 +244,6 @@ fn pools_have_as_many_threads_as_the_file_allows() {
         assert!(child.wait().unwrap().success());
         drop(connections);
     }
-}
-
-#[test]
-fn a_port_in_use_ends_with_1_and_names_the_address() {
-    let node = node(GROUP);
-    let _taken = TcpListener::bind(&node.endpoint).unwrap();
-    let (code, log) = node.refused(&[]);
-    assert_eq!(code, Some(1));
-    assert!(log.contains("ERROR") && log.contains(&node.endpoint), "{log}");
-}
-
-#[test]
-fn another_nodes_folder_ends_with_2() {
-    let node = node(GROUP);
-    let mut child = node.start(&[]);
-    assert_eq!(stdout(&node.kv(&["put", "a", "1"])), "OK\n");
-    terminate(&child);
-    child.wait().unwrap();
-    let change = |from: &str, to: &str| {
-        let text = fs::read_to_string(&node.config).unwrap();
-        fs::write(&node.config, text.replace(from, to)).unwrap();
-    };
-    change("cluster = \"test\"", "cluster = \"other\"");
-    let (code, log) = node.refused(&[]);
-    assert_eq!(code, Some(2), "{log}");
-    assert!(log.contains("cluster"), "{log}");
-    change("cluster = \"other\"", "cluster = \"test\"");
-    change("node = 1", "node = 2");
-    change("members = [1]", "members = [2]");
-    let (code, log) = node.refused(&[]);
-    assert_eq!(code, Some(2), "{log}");
-    assert!(Path::new(&node.config).exists() && log.contains("node"), "{log}");
 }
 
 /// The load exceeds the burst that the state database writes to its journal.

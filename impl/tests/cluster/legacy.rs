@@ -1,8 +1,8 @@
 //! Group 0 over connections with the legacy header, between nodes of this release.
 
 use crate::{
-    answer,
-    support::{self, Cluster, until},
+    answer, catches_up_by_snapshot,
+    support::{Cluster, until},
     until_it_holds, write_until_done,
 };
 use roadstead::{
@@ -62,27 +62,7 @@ async fn group_0_works_over_the_legacy_header() {
 
 #[tokio::test]
 async fn a_snapshot_travels_over_the_legacy_header() {
-    let mut cluster = Cluster::start_with(3, &[0], Legacy).await;
-    let leader = cluster.leader(0).await;
-    let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
-    cluster.stop_node(away).await;
-    let group = cluster.group(leader, 0).await;
-    for _ in 0..support::SNAPSHOT_ENTRIES * 2 {
-        write_until_done(&group, "add 1").await;
-    }
-    let sum = answer(group.query("get").await);
-    group.snapshot().await.unwrap();
-    let first = until("the leader to compact its log", || async {
-        group.status().await.map(|s| s.first).filter(|first| *first > 5)
-    })
-    .await;
-    cluster.start_node(away).await;
-    let returned = cluster.group(away, 0).await;
-    until_it_holds("the snapshot to be installed", &returned, &sum).await;
-    let status = returned.status().await.unwrap();
-    assert!(status.first >= first, "it got the entries by snapshot, not by log: {status:?}");
-    assert_eq!(write_until_done(&returned, "add 0").await, sum, "and the group goes on");
-    cluster.shutdown().await;
+    catches_up_by_snapshot(Cluster::start_with(3, &[0], Legacy).await, 0).await;
 }
 
 /// Version 0 cannot tell a group's lives apart, so group 0 gets no second one while it is spoken.

@@ -127,11 +127,14 @@ async fn reads_on_followers_outlive_their_leader(protocol: Protocol) {
 async fn a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapshot(
     protocol: Protocol,
 ) {
-    let mut cluster = Cluster::of(protocol, &[1]).await;
-    let leader = cluster.leader(1).await;
+    catches_up_by_snapshot(Cluster::of(protocol, &[1]).await, 1).await;
+}
+
+async fn catches_up_by_snapshot(mut cluster: Cluster, id: i32) {
+    let leader = cluster.leader(id).await;
     let away = cluster.running().into_iter().find(|node| *node != leader).unwrap();
     cluster.stop_node(away).await;
-    let group = cluster.group(leader, 1).await;
+    let group = cluster.group(leader, id).await;
     for _ in 0..support::SNAPSHOT_ENTRIES * 2 {
         write_until_done(&group, "add 1").await;
     }
@@ -142,14 +145,15 @@ async fn a_follower_that_was_away_for_longer_than_the_log_reaches_gets_a_snapsho
     })
     .await;
     cluster.start_node(away).await;
-    let returned = cluster.group(away, 1).await;
+    let returned = cluster.group(away, id).await;
     until_it_holds("the snapshot to be installed", &returned, &sum).await;
     let status = returned.status().await.unwrap();
     assert!(status.first >= first, "it got the entries by snapshot, not by log: {status:?}");
     assert_eq!(write_until_done(&group, "add 0").await, sum, "and the group goes on");
+    assert_eq!(write_until_done(&returned, "add 0").await, sum, "also through that member");
     cluster.stop_node(away).await;
     cluster.start_node(away).await;
-    let again = cluster.group(away, 1).await;
+    let again = cluster.group(away, id).await;
     until_it_holds("the installed state to survive a restart", &again, &sum).await;
     cluster.shutdown().await;
 }
