@@ -1,6 +1,7 @@
 //! One member: its core executed again, and what each record of it is in the words of the module.
 
 use super::module::{Begin, Entry, Event, Message, Seen};
+use roadstead_model::raft::tla::counted;
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     outbox::Ticket,
@@ -71,16 +72,6 @@ pub(super) fn message(
     content: &Content,
 ) -> Option<Message> {
     match message {
-        Wire::PreVote { term, last } => Some(Message::PreVote { from, term: *term, last: *last }),
-        Wire::PreVoteResponse { term, granted } => {
-            granted.then_some(Message::PreVoteGranted { from, to, term: *term })
-        }
-        Wire::RequestVote { term, last } => {
-            Some(Message::RequestVote { from, term: *term, last: *last })
-        }
-        Wire::RequestVoteResponse { term, granted } => {
-            granted.then_some(Message::Vote { from, to, term: *term })
-        }
         Wire::AppendEntries { term, slice, commit, .. } => Some(Message::Append {
             from,
             term: *term,
@@ -88,15 +79,7 @@ pub(super) fn message(
             entries: values.content(content),
             commit: *commit,
         }),
-        Wire::AppendEntriesResponse { term, result, .. } => {
-            let matched = result.as_ref().ok().filter(|matched| **matched > Index(0))?;
-            Some(Message::Ack { from, to, term: *term, matched: *matched })
-        }
-        Wire::ReadIndex { .. }
-        | Wire::ReadIndexResponse { .. }
-        | Wire::Recovery { .. }
-        | Wire::RecoveryResponse { .. }
-        | Wire::TimeoutNow { .. } => None,
+        _ => Message::of(from, to, message),
     }
 }
 
@@ -176,32 +159,7 @@ impl Member {
 
     /// What it has been told in the roles that count answers.
     pub(super) fn answers(&self) -> Vec<Message> {
-        let (to, term) = (self.id, self.state.hard.term);
-        match &self.state.role {
-            Role::Follower { .. } | Role::Recovering(_) => Vec::new(),
-            Role::PreCandidate { granted } => granted
-                .iter()
-                .filter(|from| *from != to)
-                .map(|from| Message::PreVoteGranted { from, to, term: term.next() })
-                .collect(),
-            Role::Candidate { granted } => granted
-                .iter()
-                .filter(|from| *from != to)
-                .map(|from| Message::Vote { from, to, term })
-                .collect(),
-            Role::Leader(leader) => {
-                let matched =
-                    leader.peers.iter().filter(|(_, progress)| progress.matched > Index(0));
-                matched
-                    .map(|(from, progress)| Message::Ack {
-                        from,
-                        to,
-                        term,
-                        matched: progress.matched,
-                    })
-                    .collect()
-            }
-        }
+        counted(&self.state)
     }
 
     /// A message, or a part of one, left or was dropped.

@@ -313,7 +313,7 @@ impl Teller {
         };
         if self.window.is_some() {
             self.sent.insert(message.clone());
-            self.terms.extend(told(&message));
+            self.terms.extend(message.tells());
         } else {
             self.acknowledged.clear();
         }
@@ -341,7 +341,7 @@ impl Teller {
         if let Some(window) =
             self.window.as_mut().filter(|_| !sent_within && !self.sent.contains(&message))
         {
-            self.terms.extend(told(&message));
+            self.terms.extend(message.tells());
             window.messages.insert(message);
         }
     }
@@ -371,16 +371,5 @@ impl Teller {
         if window.events.len() >= self.part.events {
             window.ended = "then there are more";
         }
-    }
-}
-
-/// The term that a receiver of a message learns of it.
-fn told(message: &Message) -> Option<Term> {
-    match message {
-        Message::PreVote { .. } | Message::PreVoteGranted { .. } => None,
-        Message::RequestVote { term, .. }
-        | Message::Vote { term, .. }
-        | Message::Append { term, .. }
-        | Message::Ack { term, .. } => Some(*term),
     }
 }

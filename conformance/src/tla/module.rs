@@ -1,31 +1,11 @@
 //! The words of `tla/TraceRaft.tla`: messages, events, and a window of them as the module `Run`.
 
-use roadstead_spec::{EntryId, GroupId, Index, NodeId, Term};
+pub use roadstead_model::raft::tla::{Entry, Message};
+use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     fmt::{self, Write},
 };
-
-/// An entry of a log, and of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Entry {
-    /// Its term.
-    pub term: Term,
-    /// 0 opens a term; the n-th proposal of the run has n.
-    pub value: u64,
-}
-
-/// A message of the module. Refusals, rounds and reads are none.
-#[expect(missing_docs, reason = "named as in tla/Raft.tla")]
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Message {
-    PreVote { from: NodeId, term: Term, last: EntryId },
-    PreVoteGranted { from: NodeId, to: NodeId, term: Term },
-    RequestVote { from: NodeId, term: Term, last: EntryId },
-    Vote { from: NodeId, to: NodeId, term: Term },
-    Append { from: NodeId, term: Term, prev: EntryId, entries: Vec<Entry>, commit: Index },
-    Ack { from: NodeId, to: NodeId, term: Term, matched: Index },
-}
 
 /// What was seen of a node, in memory or on its disk; of its log the part that the window knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -38,6 +38,7 @@ pub mod script;
 pub mod small;
 pub mod sometimes;
 pub mod steps;
+pub mod tla;
 mod turn;
 
 pub use action::{Action, NOBODY, OUTSIDER, Strange};

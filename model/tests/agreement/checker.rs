@@ -2,7 +2,7 @@
 
 use super::{
     follow::Step,
-    module::{BATCH_MAX, Message, Module, name},
+    module::{BATCH_MAX, Module, message_value, name},
 };
 use roadstead_spec::NodeId;
 use std::{
@@ -166,7 +166,7 @@ impl<'a> Checker<'a> {
         );
         let hint = [
             ("node", Value::string(name(step.node))),
-            ("received", Value::set(step.received.iter().map(Message::value))),
+            ("received", Value::set(step.received.iter().map(message_value))),
         ];
         from.insert(
             "hint".to_owned(),

@@ -7,7 +7,7 @@
 //! while it was taken. What changes nothing is no step.
 
 use super::{
-    module::{Image, Message, Module, Write},
+    module::{Image, Message, Module, Write, message_value},
     project::{Values, gate, module, node, promise, request, sent},
 };
 use roadstead_model::raft::{
@@ -222,7 +222,7 @@ impl Walk {
     fn explain(&mut self, message: &Message) {
         if !self.now.has_sent(message) && self.unexplained.is_none() {
             self.unexplained =
-                Some(format!("on its way, and not sent in the module: {}", message.value()));
+                Some(format!("on its way, and not sent in the module: {}", message_value(message)));
         }
     }
 

@@ -3,6 +3,7 @@
 //! Reads, snapshots and compaction are not in the configurations that are compared: `read` is None,
 //! `base` is 0.
 
+pub(crate) use roadstead_model::raft::tla::{Entry, Message};
 use roadstead_spec::{EntryId, Index, NodeId, Term, raft::HardState};
 use std::collections::{BTreeMap, BTreeSet};
 use tla_eval::{State, Value};
@@ -10,46 +11,14 @@ use tla_eval::{State, Value};
 /// Entries of one AppendEntries at most: `MaxBatch`, and the limit of the models that are compared.
 pub(crate) const BATCH_MAX: usize = 1;
 
-/// An entry: 0 opens a term, the n-th proposal has n.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Entry {
-    pub(crate) term: Term,
-    pub(crate) value: u64,
-}
-
-/// A message of the module.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Message {
-    PreVote { from: NodeId, term: Term, last: EntryId },
-    PreVoteGranted { from: NodeId, to: NodeId, term: Term },
-    RequestVote { from: NodeId, term: Term, last: EntryId },
-    Vote { from: NodeId, to: NodeId, term: Term },
-    Append { from: NodeId, term: Term, prev: EntryId, entries: Vec<Entry>, commit: Index },
-    Ack { from: NodeId, to: NodeId, term: Term, matched: Index },
-}
-
-impl Message {
-    /// The term that whoever hears it learns; a pre-vote and its grant name one that nobody may be
-    /// in.
-    pub(crate) fn tells(&self) -> Option<Term> {
-        match self {
-            Self::PreVote { .. } | Self::PreVoteGranted { .. } => None,
-            Self::RequestVote { term, .. }
-            | Self::Vote { term, .. }
-            | Self::Append { term, .. }
-            | Self::Ack { term, .. } => Some(*term),
-        }
-    }
-
-    /// Whether `other` is an acknowledgement of the same member in the same term that says more.
-    fn is_outdone_by(&self, other: &Self) -> bool {
-        match (self, other) {
-            (
-                Self::Ack { from, to, term, matched },
-                Self::Ack { from: other_from, to: other_to, term: other_term, matched: more },
-            ) => (from, to, term) == (other_from, other_to, other_term) && more > matched,
-            _ => false,
-        }
+/// Whether `other` is an acknowledgement of the same member in the same term that says more.
+fn is_outdone(message: &Message, other: &Message) -> bool {
+    match (message, other) {
+        (
+            Message::Ack { from, to, term, matched },
+            Message::Ack { from: other_from, to: other_to, term: other_term, matched: more },
+        ) => (from, to, term) == (other_from, other_to, other_term) && more > matched,
+        _ => false,
     }
 }
 
@@ -118,7 +87,7 @@ impl Module {
     pub(crate) fn send(&mut self, sent: impl IntoIterator<Item = Message>) {
         for message in sent {
             if !self.has_sent(&message) {
-                self.messages.retain(|other| !other.is_outdone_by(&message));
+                self.messages.retain(|other| !is_outdone(other, &message));
                 self.messages.insert(message);
             }
         }
@@ -127,7 +96,7 @@ impl Module {
     /// Whether this may be received: it was sent, or something that says more.
     pub(crate) fn has_sent(&self, message: &Message) -> bool {
         self.messages.contains(message)
-            || self.messages.iter().any(|other| message.is_outdone_by(other))
+            || self.messages.iter().any(|other| is_outdone(message, other))
     }
 
     /// All that a leader could send now: `Appends` of the module.
@@ -156,7 +125,7 @@ impl Module {
         let variables = [
             ("node", Value::record(nodes)),
             ("disk", Value::record(disks)),
-            ("messages", Value::set(self.messages.iter().map(Message::value))),
+            ("messages", Value::set(self.messages.iter().map(message_value))),
             ("history", self.history.value()),
         ];
         variables.into_iter().map(|(variable, value)| (variable.to_owned(), value)).collect()
@@ -181,13 +150,11 @@ pub(crate) fn vote(vote: Option<NodeId>) -> Value {
 }
 
 pub(crate) fn log(entries: &[Entry]) -> Value {
-    Value::Seq(entries.iter().map(|entry| entry.value()).collect())
+    Value::Seq(entries.iter().map(entry_value).collect())
 }
 
-impl Entry {
-    fn value(self) -> Value {
-        record([("term", number(self.term.0)), ("value", number(self.value))])
-    }
+fn entry_value(entry: &Entry) -> Value {
+    record([("term", number(entry.term.0)), ("value", number(entry.value))])
 }
 
 impl Node {
@@ -222,7 +189,7 @@ impl Disk {
         let write = |write: &Write| {
             record([
                 ("image", write.image.value()),
-                ("gated", Value::set(write.gated.iter().map(Message::value))),
+                ("gated", Value::set(write.gated.iter().map(message_value))),
             ])
         };
         record([
@@ -241,7 +208,7 @@ impl History {
         let committed = self
             .committed
             .iter()
-            .map(|(entry, term)| record([("entry", entry.value()), ("term", number(term.0))]));
+            .map(|(entry, term)| record([("entry", entry_value(entry)), ("term", number(term.0))]));
         record([
             ("elected", Value::set(elected)),
             ("committed", Value::Seq(committed.collect())),
@@ -256,51 +223,48 @@ impl History {
     }
 }
 
-impl Message {
-    pub(crate) fn value(&self) -> Value {
-        let of =
-            |kind: &str, term: &Term| [("type", Value::string(kind)), ("term", number(term.0))];
-        let ask = |kind: &str, from: &NodeId, term: &Term, last: &EntryId| {
-            let [kind, term] = of(kind, term);
+pub(crate) fn message_value(message: &Message) -> Value {
+    let of = |kind: &str, term: &Term| [("type", Value::string(kind)), ("term", number(term.0))];
+    let ask = |kind: &str, from: &NodeId, term: &Term, last: &EntryId| {
+        let [kind, term] = of(kind, term);
+        let from = ("from", Value::string(name(*from)));
+        record([
+            kind,
+            term,
+            from,
+            ("lastIndex", number(last.index.0)),
+            ("lastTerm", number(last.term.0)),
+        ])
+    };
+    let answer = |kind: &str, from: &NodeId, to: &NodeId, term: &Term| {
+        let [kind, term] = of(kind, term);
+        [kind, term, ("from", Value::string(name(*from))), ("to", Value::string(name(*to)))]
+    };
+    match message {
+        Message::PreVote { from, term, last } => ask("PreVote", from, term, last),
+        Message::RequestVote { from, term, last } => ask("RequestVote", from, term, last),
+        Message::PreVoteGranted { from, to, term } => {
+            record(answer("PreVoteGranted", from, to, term))
+        }
+        Message::Vote { from, to, term } => record(answer("Vote", from, to, term)),
+        Message::Ack { from, to, term, matched } => {
+            let [kind, term, from, to] = answer("Ack", from, to, term);
+            record([kind, term, from, to, ("match", number(matched.0))])
+        }
+        Message::Append { from, term, prev, entries, commit } => {
+            let [kind, term] = of("Append", term);
             let from = ("from", Value::string(name(*from)));
+            let prev = [("prev", number(prev.index.0)), ("prevTerm", number(prev.term.0))];
+            let [index, prev_term] = prev;
             record([
                 kind,
                 term,
                 from,
-                ("lastIndex", number(last.index.0)),
-                ("lastTerm", number(last.term.0)),
+                index,
+                prev_term,
+                ("entries", log(entries)),
+                ("commit", number(commit.0)),
             ])
-        };
-        let answer = |kind: &str, from: &NodeId, to: &NodeId, term: &Term| {
-            let [kind, term] = of(kind, term);
-            [kind, term, ("from", Value::string(name(*from))), ("to", Value::string(name(*to)))]
-        };
-        match self {
-            Self::PreVote { from, term, last } => ask("PreVote", from, term, last),
-            Self::RequestVote { from, term, last } => ask("RequestVote", from, term, last),
-            Self::PreVoteGranted { from, to, term } => {
-                record(answer("PreVoteGranted", from, to, term))
-            }
-            Self::Vote { from, to, term } => record(answer("Vote", from, to, term)),
-            Self::Ack { from, to, term, matched } => {
-                let [kind, term, from, to] = answer("Ack", from, to, term);
-                record([kind, term, from, to, ("match", number(matched.0))])
-            }
-            Self::Append { from, term, prev, entries, commit } => {
-                let [kind, term] = of("Append", term);
-                let from = ("from", Value::string(name(*from)));
-                let prev = [("prev", number(prev.index.0)), ("prevTerm", number(prev.term.0))];
-                let [index, prev_term] = prev;
-                record([
-                    kind,
-                    term,
-                    from,
-                    index,
-                    prev_term,
-                    ("entries", log(entries)),
-                    ("commit", number(commit.0)),
-                ])
-            }
         }
     }
 }

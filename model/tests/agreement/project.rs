@@ -6,7 +6,7 @@
 //! was *not* sent; so a step that is checked with the fewest is checked for all.
 
 use super::module::{Disk, Entry, History, Image, Message, Module, Node, Write};
-use roadstead_model::raft::{Body, Bounds, Group, Packet, group::id_at};
+use roadstead_model::raft::{Body, Bounds, Group, Packet, group::id_at, tla::counted};
 use roadstead_spec::{
     EntryId, Index, NodeId, Term,
     outbox::Outbox,
@@ -159,29 +159,6 @@ pub(crate) fn node(state: &State, values: &Values) -> Node {
     }
 }
 
-/// What was received and is still counted: the module counts it where it is.
-fn counted(state: &State) -> Vec<Message> {
-    let (to, term) = (state.id, state.hard.term);
-    match &state.role {
-        Role::Follower { .. } | Role::Recovering(_) => Vec::new(),
-        Role::PreCandidate { granted } => {
-            let others = granted.iter().filter(|from| *from != to);
-            others.map(|from| Message::PreVoteGranted { from, to, term: term.next() }).collect()
-        }
-        Role::Candidate { granted } => granted
-            .iter()
-            .filter(|from| *from != to)
-            .map(|from| Message::Vote { from, to, term })
-            .collect(),
-        Role::Leader(leader) => {
-            let matched = leader.peers.iter().filter(|(_, progress)| progress.matched > Index(0));
-            matched
-                .map(|(from, progress)| Message::Ack { from, to, term, matched: progress.matched })
-                .collect()
-        }
-    }
-}
-
 /// What a packet is in the module: nothing, if it is a refusal.
 pub(crate) fn sent(packet: &Packet, values: &Values) -> Option<Message> {
     match &packet.body {
@@ -206,21 +183,6 @@ pub(crate) fn request(from: NodeId, message: &Wire, values: &Values) -> Option<M
 /// Anything else.
 pub(crate) fn promise(from: NodeId, to: NodeId, message: &Wire) -> Option<Message> {
     match message {
-        Wire::PreVote { term, last } => Some(Message::PreVote { from, term: *term, last: *last }),
-        Wire::PreVoteResponse { term, granted } => {
-            granted.then_some(Message::PreVoteGranted { from, to, term: *term })
-        }
-        Wire::RequestVote { term, last } => {
-            Some(Message::RequestVote { from, term: *term, last: *last })
-        }
-        Wire::RequestVoteResponse { term, granted } => {
-            granted.then_some(Message::Vote { from, to, term: *term })
-        }
-        Wire::AppendEntriesResponse { term, result, .. } => {
-            let matched = result.as_ref().ok().filter(|matched| **matched > Index(0))?;
-            Some(Message::Ack { from, to, term: *term, matched: *matched })
-        }
-        Wire::AppendEntries { .. } => None,
         Wire::ReadIndex { .. } | Wire::ReadIndexResponse { .. } => {
             panic!("nobody reads in these configurations")
         }
@@ -228,6 +190,7 @@ pub(crate) fn promise(from: NodeId, to: NodeId, message: &Wire) -> Option<Messag
             panic!("nobody loses data in these configurations")
         }
         Wire::TimeoutNow { .. } => panic!("nobody has an heir in these configurations"),
+        _ => Message::of(from, to, message),
     }
 }
 

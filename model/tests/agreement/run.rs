@@ -4,7 +4,7 @@
 use super::{
     checker::{Checker, spec},
     follow::{Start, Step, follow},
-    module::{Disk, Image, Message, Node, log, name, vote},
+    module::{Disk, Image, Message, Node, log, message_value, name, vote},
     project::{Values, sent},
     written::{
         Event, Leg, Run,
@@ -84,7 +84,7 @@ pub(crate) fn run() -> Run {
         run.messages
             .iter()
             .enumerate()
-            .map(|(place, message)| (named(place), message.value().to_string())),
+            .map(|(place, message)| (named(place), message_value(message).to_string())),
     );
     Run { file: "TraceRaft.world", by: "model/tests/agreement/run.rs", begin, legs }
 }
