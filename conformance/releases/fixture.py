@@ -34,7 +34,9 @@ SERVICES = {
     25: ("ledger", "pbft"),
 }
 TABLES = "[limits]\nsnapshot_keep_entries = 2\n"
-ROUTES = f'[etcd]\ndefault_group = {ETCD}\n[[route]]\nprefix = "/orders/"\ngroup = {ORDERS}\n'
+DEFAULT_GROUP = f"[etcd]\ndefault_group = {ETCD}\n"
+# Releases 0.2 to 0.4 store these keys in a second group. Later ones refuse this table.
+ROUTE = f'[[route]]\nprefix = "/orders/"\ngroup = {ORDERS}\n'
 # What in etcd's answers depends on who answers, and when.
 PASSING = {"raft_term", "member_id", "TTL"}
 ROOT_USER = {"name": "root", "password": "root's password"}
@@ -110,7 +112,8 @@ class Fixture:
     def record(self) -> None:
         for group in self.kv:
             newest = json.loads(self.run("kv", "range", "--group", group, "--json"))["revision"]
-            for revision in range(1, newest + 2):
+            # Since 0.5, `group recover` skips 10⁹ revisions. No other group gets as far as 50.
+            for revision in range(max(1, newest - 50), newest + 2):
                 self.ask("kv", "range", "--hex", "--rev", revision, "--group", group)
         for prefix in range(6):
             words = ["kv", "get", f"{prefix}/", "--prefix", "--group", str(LARGE)]
@@ -291,12 +294,28 @@ class EpochFixture(FullFixture):
         self.ask("group", "members", PBFT, only=("members", "configuration"))
 
 
+class CatalogFixture(EpochFixture):
+    """Since 0.5 a cluster has a catalog and no routes, and each group owns its users."""
+
+    def write_etcd(self, turn: int) -> None:
+        if turn == self.turn_of_users:
+            # With users in the default group, the other groups serve only operators unless they are public.
+            until("public groups", lambda: self.cluster.attempt("group", "set", "1..99", "--public").returncode == 0)
+        super().write_etcd(turn)
+
+
 def main(release: str, binary: Path) -> None:
-    is_first = release == "0.1.0"
+    series = ".".join(release.split(".")[:2])
+    kinds = {"0.1": Fixture, "0.2": FullFixture, "0.3": EpochFixture, "0.4": EpochFixture}
+    kind = kinds.get(series, CatalogFixture)
+    is_first, has_catalog = kind is Fixture, kind is CatalogFixture
     with tempfile.TemporaryDirectory() as name:
         with Cluster(binary, Path(name), 3 if is_first else 4) as cluster:
-            cluster.configure(TABLES if is_first else TABLES + ROUTES, keys=not is_first)
-            {"0.1.0": Fixture, "0.2.0": FullFixture}.get(release, EpochFixture)(cluster).make()
+            if has_catalog:
+                cluster.use_lasting_addresses()
+            etcd = DEFAULT_GROUP if has_catalog else DEFAULT_GROUP + ROUTE
+            cluster.configure(TABLES if is_first else TABLES + etcd, keys=not is_first)
+            kind(cluster).make()
         pack(cluster, release)
 
 
