@@ -64,9 +64,9 @@ pub struct Cluster {
     _folder: TempDir,
 }
 
-/// A process that does not outlive the test: killed by its id when dropped, and by the end of its
-/// stdin if the test itself is killed.
-pub struct Process(Child);
+/// A process that does not outlive the test: killed by its id when dropped. One from
+/// [`Process::spawn`] also ends with its stdin if the test itself is killed.
+pub struct Process(pub Child);
 
 impl Process {
     /// Starts `roadstead node` with more arguments; its stderr is appended to `log`.

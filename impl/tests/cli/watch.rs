@@ -1,21 +1,11 @@
 //! `kv watch` on a real cluster.
 
-use roadstead_harness::cluster::{Cluster, until};
+use roadstead_harness::cluster::{Cluster, Process, until};
 use std::{
     io::{BufRead, BufReader},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     thread,
 };
-
-/// A watch would outlive a failed test.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 #[test]
 fn a_watch_survives_its_node_and_ends_with_its_reader_or_a_compaction() {
@@ -34,7 +24,7 @@ fn a_watch_survives_its_node_and_ends_with_its_reader_or_a_compaction() {
     let mut watch = Command::new(env!("CARGO_BIN_EXE_roadstead"));
     watch.args("kv watch a/ --prefix --rev 1 --prev-kv --timeout 30 --endpoints".split(' '));
     watch.arg(&cluster.endpoints()[0]); // node 1; the watch has to discover the others
-    let mut watch = Running(watch.stdout(Stdio::piped()).spawn().unwrap());
+    let mut watch = Process(watch.stdout(Stdio::piped()).spawn().unwrap());
     let lines = BufReader::new(watch.0.stdout.take().unwrap()).lines();
     let (sender, printed) = std::sync::mpsc::channel();
     thread::spawn(move || lines.take(13).for_each(|line| sender.send(line.unwrap()).unwrap()));

@@ -10,7 +10,7 @@ mod way_back;
 
 use roadstead_harness::{
     admin,
-    cluster::{Cluster, free_endpoint, roadstead, until},
+    cluster::{Cluster, Process, free_endpoint, roadstead, until},
 };
 use roadstead_tools::{Tool, require};
 use serde_json::Value;
@@ -18,21 +18,11 @@ use std::{
     env,
     fs::{self, File},
     path::{Path, PathBuf},
-    process::{Child, Command},
+    process::Command,
 };
 use tempfile::TempDir;
 
 const ROOT: &str = "--user root:pw";
-
-/// A member of either system. It is killed when dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 struct Member {
     name: String,
@@ -65,9 +55,9 @@ impl Member {
         flags.split_whitespace().map(str::to_owned).collect()
     }
 
-    fn start(&self, mut program: Command, cluster: &[&Self], more: &str) -> Running {
+    fn start(&self, mut program: Command, cluster: &[&Self], more: &str) -> Process {
         let log = File::create(self.data.with_extension("log")).unwrap();
-        Running(program.args(self.flags(cluster, more)).stderr(log).spawn().unwrap())
+        Process(program.args(self.flags(cluster, more)).stderr(log).spawn().unwrap())
     }
 }
 

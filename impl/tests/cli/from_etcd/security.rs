@@ -1,6 +1,6 @@
 //! etcd's security settings take effect on a running member.
 
-use super::{Member, Running, does, etcdctl, ours};
+use super::{Member, Process, does, etcdctl, ours};
 use roadstead::NodeId;
 use roadstead_harness::{
     admin,
@@ -89,7 +89,7 @@ fn certificates() -> TempDir {
     dir
 }
 
-fn start_with_file(dir: &TempDir, member: &Member, settings: &str) -> Running {
+fn start_with_file(dir: &TempDir, member: &Member, settings: &str) -> Process {
     let Member { name, peer, client, .. } = member;
     let text = format!(
         "name: {name}\nlisten-peer-urls: https://{peer}\nlisten-client-urls: https://{client}\n\
@@ -100,7 +100,7 @@ fn start_with_file(dir: &TempDir, member: &Member, settings: &str) -> Running {
     let [file, log] = ["yml", "log"].map(|it| member.data.with_extension(it));
     fs::write(&file, text).unwrap();
     let log = File::create(log).unwrap();
-    Running(ours().current_dir(dir).arg("--config-file").arg(file).stderr(log).spawn().unwrap())
+    Process(ours().current_dir(dir).arg("--config-file").arg(file).stderr(log).spawn().unwrap())
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_revocation_locks_out_new_and_open_connections() {
     let options = roadstead::NodeOptions::from(embedded);
     assert!(options.listeners.policy.crl.unwrap().ends_with("crl.pem"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
-    let _node = Running(
+    let _node = Process(
         command.args(["node", "--config"]).arg(config).stderr(Stdio::null()).spawn().unwrap(),
     );
 
@@ -195,9 +195,9 @@ fn a_revocation_locks_out_new_and_open_connections() {
             format!("s_client -quiet -connect {endpoint} -cert {name}.pem -key {name}-key.pem");
         let mut command = Command::new("openssl");
         command.current_dir(&dir).args(line.split(' ')).stderr(Stdio::null());
-        Running(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
+        Process(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
     };
-    let is_served = |Running(client): &mut Running| {
+    let is_served = |Process(client): &mut Process| {
         let request = b"HEAD /livez HTTP/1.1\r\nhost: localhost\r\n\r\n";
         client.stdin.as_mut().unwrap().write_all(request).is_ok()
             && client.stdout.as_mut().unwrap().read(&mut [0; 4096]).unwrap() > 0
@@ -250,7 +250,7 @@ fn start_with_tokens(
     dir: &TempDir,
     name: &str,
     tokens: &str,
-) -> (String, Running) {
+) -> (String, Process) {
     let member = Member::new(dir.path(), name);
     program.current_dir(dir);
     let flags = format!("--bcrypt-cost 4 --auth-token={tokens}");

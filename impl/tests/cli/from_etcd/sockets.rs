@@ -1,6 +1,6 @@
 //! Unix sockets, generated certificates, and the name `etcd`.
 
-use super::{Running, ours};
+use super::{Process, ours};
 use roadstead_harness::{
     admin,
     cluster::{free_endpoint, until},
@@ -22,8 +22,8 @@ fn member(dir: &TempDir, flags: &str) -> Command {
     command
 }
 
-fn start(dir: &TempDir, flags: &str) -> Running {
-    Running(member(dir, flags).stderr(Stdio::null()).spawn().unwrap())
+fn start(dir: &TempDir, flags: &str) -> Process {
+    Process(member(dir, flags).stderr(Stdio::null()).spawn().unwrap())
 }
 
 /// The body of a successful response.

@@ -2,23 +2,11 @@
 //! describes each.
 
 use super::{Fixture, free_endpoint, until};
-use std::{
-    fs::File,
-    process::{Child, Command},
-};
-
-/// Killed when dropped.
-struct Member(Child);
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.0.kill(); // it may have ended already
-        let _ = self.0.wait();
-    }
-}
+use roadstead_harness::cluster::Process;
+use std::{fs::File, process::Command};
 
 /// Starts each node as `roadstead etcd`. No flag names the other members: they come from the disk.
-fn start(fixture: &mut Fixture) -> Vec<Member> {
+fn start(fixture: &mut Fixture) -> Vec<Process> {
     let mut members = Vec::new();
     for node in &fixture.cluster.nodes {
         fixture.gateway = free_endpoint();
@@ -31,7 +19,7 @@ fn start(fixture: &mut Fixture) -> Vec<Member> {
         let mut command = Command::new(env!("CARGO_BIN_EXE_roadstead"));
         command.args(line.split(' ')).current_dir(&node.folder);
         command.stderr(File::create(node.folder.join("log")).unwrap());
-        members.push(Member(command.spawn().unwrap()));
+        members.push(Process(command.spawn().unwrap()));
     }
     members
 }
