@@ -38,7 +38,7 @@ pub use load::{Fault, Target, persist};
 pub use location::{Entry, Location};
 pub use manifest::{CatalogCopy, Manifest};
 pub use plan::Plan;
-pub use procedure::{Prepared, Restorable, RestoreOptions, Restored};
+pub use procedure::{Prepared, Restorable, RestoreOptions};
 pub use source::{Format, Part, Source, has_keys};
 pub use trailer::WithTrailer;
 pub use undo::{Undo, undo};

@@ -51,16 +51,6 @@ impl RestoreOptions {
     }
 }
 
-/// Which call has completed a restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Restored {
-    /// This one.
-    Now,
-    /// An earlier one, so nothing was written.
-    Before,
-}
-
 /// A restore whose groups are all closed or loaded. The rest needs no credentials.
 #[derive(Debug)]
 pub struct Prepared(Vec<Progress>);
@@ -84,7 +74,7 @@ impl Plan {
         targets: &[impl Restorable],
         options: &RestoreOptions,
         step: impl FnMut(),
-    ) -> Result<Restored, Fault> {
+    ) -> Result<(), Fault> {
         let prepared = self.prepare(targets, options).await?;
         self.complete(prepared, targets, options, step).await
     }
@@ -157,13 +147,12 @@ impl Plan {
         targets: &[impl Restorable],
         options: &RestoreOptions,
         step: impl FnMut(),
-    ) -> Result<Restored, Fault> {
+    ) -> Result<(), Fault> {
         if prepared.is_complete() {
-            return Ok(Restored::Before);
+            return Ok(());
         }
         let last = targets.iter().position(|it| Some(it.group()) == options.default_group);
-        self.load_ending_with(last, targets, &mut prepared.0, options.step_time, step).await?;
-        Ok(Restored::Now)
+        self.load_ending_with(last, targets, &mut prepared.0, options.step_time, step).await
     }
 }
 

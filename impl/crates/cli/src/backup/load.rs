@@ -35,7 +35,7 @@ pub(crate) struct Reading {
     /// seen; requires --mark-compacted [default: 10^12 if a Roadstead backup is restored under its
     /// own group ids, otherwise 0]
     #[arg(long, value_name = "N", requires = "mark_compacted", value_parser = clap::value_parser!(i64).range(1..1 << 60))]
-    pub(crate) bump_revision: Option<i64>,
+    bump_revision: Option<i64>,
     /// Mark the bumped revision as compacted, so that existing watchers must re-read their keys
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
@@ -103,11 +103,11 @@ impl How {
 /// A group that has got its data.
 #[derive(Debug, Serialize)]
 pub(crate) struct Restored {
-    pub(crate) group: i32,
-    pub(crate) items: u64,
+    pub(super) group: i32,
+    pub(super) items: u64,
     /// The protocol of the group, if this command created it.
     #[serde(skip)]
-    pub(crate) protocol: Option<Protocol>,
+    pub(super) protocol: Option<Protocol>,
 }
 
 pub(crate) fn report(groups: &[Restored], output: Output) -> Result<(), Failure> {
@@ -134,15 +134,6 @@ pub(super) fn report_protocols(groups: &[Restored], output: Output) -> Result<()
         output.note(&format!("consensus protocol: {protocol}{which}"))?;
     }
     Ok(())
-}
-
-/// No group was closed, since the nodes take no such restore from this caller, for this reason.
-pub(crate) struct Unsupported(pub(crate) String);
-
-impl From<Unsupported> for Failure {
-    fn from(Unsupported(why): Unsupported) -> Self {
-        Self::refused(why)
-    }
 }
 
 /// The way to a cluster.
@@ -215,7 +206,7 @@ impl<'a> Loader<'a> {
         plan: &Arc<Plan>,
         how: &How,
         output: Output,
-    ) -> Result<Result<Vec<Restored>, Unsupported>, Failure> {
+    ) -> Result<Vec<Restored>, Failure> {
         let (client, mut targets) = (self.client()?, Vec::new());
         for part in plan.parts() {
             intent::check_tenant(&self.inventory, part, how)?;
@@ -224,7 +215,6 @@ impl<'a> Loader<'a> {
         let mut options = self.options();
         (options.in_place, options.start_over) = (how.in_place, how.unfinished.start_over);
         let prepared = match plan.prepare(&targets, &options).await {
-            Err(Fault::Unsupported(why)) => return Ok(Err(Unsupported(why))),
             Err(Fault::Transient(why)) if self.has_only_lost_disks() => {
                 return Err(Failure::unavailable(
                     why,
@@ -250,7 +240,7 @@ impl<'a> Loader<'a> {
             let protocol = targets[at].to_add.is_some().then_some(protocol);
             Restored { group: part.group, items: plan.items(at), protocol }
         };
-        Ok(Ok(plan.parts().iter().enumerate().map(restored).collect()))
+        Ok(plan.parts().iter().enumerate().map(restored).collect())
     }
 
     fn has_only_lost_disks(&self) -> bool {

@@ -147,7 +147,7 @@ fn run_online(args: &Args, output: Output) -> Result<(), Failure> {
                  by an earlier restore is deleted; add --yes to confirm"
             )));
         }
-        Ok(loader.load(&plan, &how, output).await??)
+        loader.load(&plan, &how, output).await
     })?;
     load::report(&restored, output)
 }

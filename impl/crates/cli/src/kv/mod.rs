@@ -4,7 +4,6 @@ mod compact;
 mod del;
 mod get;
 mod group;
-mod import;
 mod print;
 mod put;
 mod range;

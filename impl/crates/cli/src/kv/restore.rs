@@ -1,8 +1,8 @@
 //! `roadstead kv restore`: loads keys into groups that are there and unused.
 
-use super::{Target, import};
+use super::Target;
 use crate::{
-    backup::load::{self, How, Loader, Reading, Unsupported},
+    backup::load::{self, How, Loader, Reading},
     block_on,
     endpoints::Writer,
     failure::Failure,
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 const AFTER_HELP: &str = "\
 FILE comes from `roadstead kv save` or `etcdctl snapshot save`. Each group in it is restored to \
 the group with the same id, which must exist and be unused (never written to). Without --group, \
-each key of an etcd snapshot is restored to the group that the nodes route it to.
+an etcd snapshot is restored to the default group. The command needs operator rights.
 A group rejects clients until it has all its data. If the command is interrupted, run it again.
 
 Examples:
@@ -38,7 +38,7 @@ pub(super) fn run(
     Args { file, reading, unfinished, target }: &Args,
     output: Output,
 ) -> Result<(), Failure> {
-    let mut source = reading.open(file)?;
+    let source = reading.open(file)?;
     if !source.gaps.is_empty()
         || source.parts.iter().any(|it| it.service() != roadstead_services::DEFAULT)
     {
@@ -55,30 +55,15 @@ pub(super) fn run(
                 .to_owned(),
         ));
     }
-    let can_import = reading.bump_revision.is_none();
     let writer = Writer {
         endpoints: target.endpoints.clone(),
         token: target.token.clone(),
         user: target.user.clone(),
     };
     let restored = block_on(async {
-        let (plan, loaded) = match Loader::new(&writer).await {
-            Ok(loader) => {
-                let plan = loader.plan(file, source, target.group, reading).await?;
-                let loaded = loader.load(&plan, &How::data_only(*unfinished), output).await?;
-                (plan, loaded)
-            }
-            // The admin API may be closed to a caller whom the groups serve.
-            Err(Failure::Failed(why)) if can_import => {
-                source.parts.iter_mut().for_each(|it| it.group = target.group.unwrap_or(it.group));
-                (reading.plan(file, source)?.into(), Err(Unsupported(why.error)))
-            }
-            Err(failure) => return Err(failure),
-        };
-        match loaded {
-            Err(Unsupported(why)) if can_import => import::run(&plan, target, &why, output).await,
-            loaded => Ok(loaded?),
-        }
+        let loader = Loader::new(&writer).await?;
+        let plan = loader.plan(file, source, target.group, reading).await?;
+        loader.load(&plan, &How::data_only(*unfinished), output).await
     })?;
     load::report(&restored, output)
 }

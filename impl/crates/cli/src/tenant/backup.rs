@@ -155,7 +155,7 @@ async fn replace(
              confirm"
         )));
     }
-    loader.load(&plan, &How::in_place(args.unfinished), output).await??;
+    loader.load(&plan, &How::in_place(args.unfinished), output).await?;
     Ok("has the restored data")
 }
 

@@ -28,7 +28,7 @@ pub(super) fn run(args: &create::Args, from: i32, output: Output) -> Result<(), 
         let tenant = backup::find(loader.inventory.catalog.as_ref(), name, None)?;
         let plan = backup::plan(&loader, (file.path(), source, part), tenant, &reading).await?;
         // An interrupted run had another file. A tenant that has been used is never overwritten.
-        loader.load(&plan, &How::data_only(Unfinished { start_over: true }), output).await??;
+        loader.load(&plan, &How::data_only(Unfinished { start_over: true }), output).await?;
         output.note(&format!(
             "copied group {from} into tenant {name}; the group is unchanged, so remove it when its \
              clients have moved"
