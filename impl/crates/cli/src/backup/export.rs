@@ -53,7 +53,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     } else {
         let group = args.group.map_or_else(|| only_group(&kv_groups(writer)?), Ok)?;
         let (downloader, inventory) = super::save::connect(writer, &[group], args.consistency)?;
-        let export = super::save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
+        let export = super::save::fetch(&downloader, &inventory, group)?;
         (group, EtcdInput::Once(Box::new(export)))
     };
     write(input, (file, destination), (group, None), output)

@@ -30,7 +30,18 @@ pub(crate) struct Found {
     pub(super) holders: Vec<(u32, HostPort)>,
 }
 
+impl Found {
+    pub(super) fn addresses(&self) -> Vec<HostPort> {
+        self.holders.iter().map(|it| it.1.clone()).collect()
+    }
+}
+
 impl Inventory {
+    /// The addresses of the nodes that have a group.
+    pub(crate) fn holders(&self, group: i32) -> Vec<HostPort> {
+        self.groups.get(&group).map(Found::addresses).unwrap_or_default()
+    }
+
     /// Lists hide a catalog's group, so it is found only if its id is `named`.
     pub(super) async fn take(
         admin: &Admin,

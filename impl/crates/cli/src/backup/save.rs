@@ -2,13 +2,13 @@
 //! stopped node's directory.
 
 use super::{
-    download::{Downloader, Runtime},
+    download::{self, Downloader, Runtime, is_forbidden},
     inventory::{Found, Inventory},
     offline, progress,
     show::Listing,
 };
 use crate::{
-    admin::{Admin, AdminError},
+    admin::Admin,
     copies::ask_each,
     endpoints::{List, Writer, items},
     failure::Failure,
@@ -20,14 +20,13 @@ use roadstead_backup::{
     CatalogCopy, Destination, Export, Manifest,
     file::{self, Header, Record, Totals},
 };
-use roadstead_base::api_types::ErrorCode;
 use roadstead_command::{ids::Ids, terminal};
 use roadstead_spec::cluster::CATALOG;
 use std::{
     collections::BTreeSet,
     io,
     path::{Path, PathBuf},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 const AFTER_HELP: &str = "\
@@ -46,9 +45,6 @@ Examples:
   roadstead backup save last.backup --consistency stale --without-node 2,3
                                                         only one node of three is left
   roadstead backup save node1.backup --data-dir data    the node is stopped";
-
-/// Time between two rounds over the members of a group.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// Back up all groups of a cluster to a file
 #[derive(clap::Args, Debug)]
@@ -112,17 +108,16 @@ fn of_cluster(args: &Args) -> Result<Backup<'_>, Failure> {
     groups.retain(|id, _| backup.wants(*id));
     backup.account_for(&groups.keys().copied().collect())?;
     downloader.bar = progress(0, "{msg}, {bytes}");
-    let mut patience = args.writer.endpoints.timeout;
     for (done, (id, group)) in groups.iter().enumerate() {
         downloader.bar.set_message(format!("{done} of {} groups", groups.len()));
-        match try_members(&downloader, group, patience, |export| backup.add(export))? {
+        match downloader.try_nodes(*id, &group.addresses(), |export| backup.add(export))? {
             Ok(()) => {}
-            Err(mut errors) if backup.groups.is_empty() && is_forbidden(&errors) => {
-                return Err(errors.swap_remove(0).into());
+            Err(errors) if backup.groups.is_empty() && is_forbidden(&errors) => {
+                return Err(download::failure(*id, errors));
             }
             Err(errors) => {
                 // The backup has failed already, and thousands of groups must not each be waited for.
-                patience = Duration::ZERO;
+                downloader.patience = Duration::ZERO;
                 backup
                     .manifest
                     .add_failed(*id, &Vec::from_iter(errors.iter().map(ToString::to_string)));
@@ -152,16 +147,14 @@ fn of_directory<'a>(args: &'a Args, directory: &Path) -> Result<Backup<'a>, Fail
 }
 
 /// The export of one group of a running cluster.
+#[cfg(feature = "etcd")]
 pub(crate) fn fetch(
     downloader: &Downloader,
     inventory: &Inventory,
     group: i32,
-    patience: Duration,
 ) -> Result<Export, Failure> {
-    let absent = || Failure::refused(format!("no reachable node has group {group}"));
-    let found = inventory.groups.get(&group).ok_or_else(absent)?;
-    try_members(downloader, found, patience, |it| Ok(Ok(it)))?
-        .map_err(|errors| errors.into_iter().next().map_or_else(absent, Failure::from))
+    let fetched = downloader.try_nodes(group, &inventory.holders(group), |it| Ok(Ok(it)))?;
+    fetched.map_err(|errors| download::failure(group, errors))
 }
 
 pub(crate) fn connect(
@@ -171,41 +164,8 @@ pub(crate) fn connect(
 ) -> Result<(Downloader, Inventory), Failure> {
     let (admin, runtime) = (Admin::writer(writer)?, Runtime::start()?);
     let inventory = runtime.block_on(Inventory::take(&admin, &writer.endpoints, named))?;
-    let bar = ProgressBar::hidden();
-    Ok((Downloader { admin, runtime, route: "backup", consistency, bar }, inventory))
-}
-
-/// Passes one member's export after the other to `consume`, until it succeeds. The group may be
-/// electing a leader, so this is repeated for a while. The outer error is that of `consume`.
-fn try_members<T>(
-    downloader: &Downloader,
-    Found { status, holders, .. }: &Found,
-    patience: Duration,
-    mut consume: impl FnMut(Export) -> Result<Result<T, String>, Failure>,
-) -> Result<Result<T, Vec<AdminError>>, Failure> {
-    let mut first_miss = None;
-    loop {
-        let mut errors = Vec::new();
-        for (_, endpoint) in holders {
-            errors.push(match downloader.open(status.id, endpoint) {
-                Err(error) => error,
-                Ok(export) => match consume(export)? {
-                    Ok(consumed) => return Ok(Ok(consumed)),
-                    Err(why) => AdminError::Unreachable { endpoint: endpoint.clone(), why },
-                },
-            });
-        }
-        if is_forbidden(&errors)
-            || first_miss.get_or_insert_with(Instant::now).elapsed() >= patience
-        {
-            return Ok(Err(errors));
-        }
-        std::thread::sleep(PAUSE);
-    }
-}
-
-fn is_forbidden(errors: &[AdminError]) -> bool {
-    !errors.is_empty() && errors.iter().all(|it| it.code() == Some(ErrorCode::Forbidden))
+    let (patience, bar) = (writer.endpoints.timeout, ProgressBar::hidden());
+    Ok((Downloader { admin, runtime, route: "backup", consistency, patience, bar }, inventory))
 }
 
 /// The file that is being written.

@@ -1,20 +1,13 @@
 //! `roadstead kv save`: a backup of a group.
 
-use std::{
-    io,
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
-};
+use std::{io, path::PathBuf};
 
 use clap::Args as ClapArgs;
 use serde_json::json;
 
 use super::{
     super::{
-        admin::{Admin, AdminError},
+        admin::Admin,
         backup::download::{Downloader, Runtime},
         failure::Failure,
         output::Output,
@@ -23,8 +16,7 @@ use super::{
     Target,
     read::Freshness,
 };
-use roadstead_backup::{Destination, Export, Manifest, file::Writer};
-use roadstead_kv::{ExportRequest, restore::is_item};
+use roadstead_kv::RangeRequest;
 
 const AFTER_HELP: &str = "\
 The file holds the keys as they are when the command begins, with their history, leases, users \
@@ -65,11 +57,22 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let mut file = crate::backup::destination(&args.file)?;
     let is_stream = file.is_stream();
     let (group, token) = args.target.ask(async |kv| {
-        // Waits for the group, logs in if necessary, and fails unless the caller may save it.
-        kv.export(ExportRequest::default(), args.consistency.into()).await?;
+        // Waits for the group, and logs in if necessary.
+        let any = RangeRequest { count_only: true, ..RangeRequest::key("k") };
+        kv.range(any, args.consistency.into()).await?;
         Ok::<_, Failure>((kv.group().get(), kv.token()))
     })?;
-    let items = download(args, group, token, &mut file)?;
+    let (endpoints, bearer) = (&args.target.endpoints, token.map(|it| format!("Bearer {it}")));
+    let downloader = Downloader {
+        admin: Admin::with(endpoints.timeout, bearer.as_deref(), endpoints.tls()?)?,
+        runtime: Runtime::start()?,
+        route: "export",
+        consistency: args.consistency,
+        patience: endpoints.timeout,
+        bar: progress(0, "{bytes}"),
+    };
+    let items = downloader.save((group, &endpoints.nodes()), &mut file, failed)?;
+    downloader.bar.finish_and_clear();
     file.keep().map_err(failed)?;
     let said = format!("saved group {group}: {items} items\n");
     if is_stream {
@@ -77,54 +80,4 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         return Ok(());
     }
     output.answer(|| json!({ "group": group, "items": items }), || said.into_bytes())
-}
-
-/// Returns the number of items.
-fn download(
-    args: &Args,
-    group: i32,
-    token: Option<String>,
-    file: &mut Destination,
-) -> Result<usize, Failure> {
-    let (endpoints, bearer) = (&args.target.endpoints, token.map(|it| format!("Bearer {it}")));
-    let failed = |error: io::Error| Failure::of_file(&args.file, &error);
-    let downloader = Downloader {
-        admin: Admin::with(endpoints.timeout, bearer.as_deref(), endpoints.tls()?)?,
-        runtime: Runtime::start()?,
-        route: "export",
-        consistency: args.consistency,
-        bar: progress(0, "{bytes}"),
-    };
-    let (mut nodes, mut errors) = (endpoints.nodes().into_iter(), Vec::new());
-    let mut next = |errors: &mut Vec<String>| {
-        let mut note = |error: AdminError| errors.push(error.to_string());
-        nodes.find_map(|it| downloader.open(group, &it).map_err(&mut note).ok())
-    };
-    let advice = "check that an endpoint serves the admin API, which an embedded node does only \
-                  with the `http` feature, and run the command again";
-    let mut export =
-        next(&mut errors).ok_or_else(|| Failure::unavailable(errors.join("; "), advice))?;
-    let mut writer = Writer::new(file).map_err(failed)?;
-    loop {
-        let items = Arc::new(AtomicUsize::new(0));
-        let Err(error) = writer.group(counted(export, Arc::clone(&items))).map_err(failed)? else {
-            writer.finish_with(&Manifest::of_selection()).map_err(failed)?;
-            return Ok(items.load(Relaxed));
-        };
-        errors.push(error);
-        export = next(&mut errors)
-            .ok_or_else(|| Failure::unavailable(errors.join("; "), "run the command again"))?;
-    }
-}
-
-/// Counts the changes of keys, as a restore does.
-fn counted(export: Export, items: Arc<AtomicUsize>) -> Export {
-    let provenance = export.provenance.clone();
-    let counted = Export::new(export.header.clone(), move |visit| {
-        export.scan(&mut |key, value| {
-            items.fetch_add(is_item(key).into(), Relaxed);
-            visit(key, value)
-        })
-    });
-    counted.with_provenance(provenance)
 }

@@ -107,7 +107,7 @@ pub(super) fn backup(args: &Backup, output: Output) -> Result<(), Failure> {
     if policy.state == TenantState::Deleted {
         output.warn(&format!("tenant {name} is deleted; saving its retained data"));
     }
-    let data = save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
+    let data = save::fetch(&downloader, &inventory, group)?;
     let input = roadstead_backup::EtcdInput::Once(Box::new(data));
     export::write(input, (file, destination), (group, Some(name)), output)
 }

@@ -11,7 +11,6 @@ use crate::{
     kv::Freshness,
     output::Output,
 };
-use roadstead_backup::{Manifest, file::Writer};
 use tempfile::NamedTempFile;
 
 pub(super) fn run(args: &create::Args, from: i32, output: Output) -> Result<(), Failure> {
@@ -38,12 +37,8 @@ pub(super) fn run(args: &create::Args, from: i32, output: Output) -> Result<(), 
 
 fn download(Target { writer, .. }: &Target, group: i32) -> Result<NamedTempFile, Failure> {
     let (downloader, inventory) = save::connect(writer, &[group], Freshness::Linearizable)?;
-    let export = save::fetch(&downloader, &inventory, group, writer.endpoints.timeout)?;
     let failed = |error| Failure::failed(format!("cannot write a file in $TMPDIR: {error}"));
-    let file = NamedTempFile::new().map_err(failed)?;
-    let mut backup = Writer::new(file).map_err(failed)?;
-    backup.group(export).map_err(failed)?.map_err(|why| {
-        Failure::unavailable(format!("cannot read group {group}: {why}"), "run the command again")
-    })?;
-    backup.finish_with(&Manifest::of_selection()).map_err(failed)
+    let mut file = NamedTempFile::new().map_err(failed)?;
+    downloader.save((group, &inventory.holders(group)), &mut file, failed)?;
+    Ok(file)
 }
