@@ -6,10 +6,9 @@ use super::{
 use bytes::Bytes;
 use roadstead_kv::{
     Asker, AuthError, ChangesRequest, ChangesResponse, CompactRequest, CompactResponse,
-    DeleteRangeRequest, DeleteRangeResponse, ExportRequest, ExportResponse, HashKvRequest,
-    HashKvResponse, ImportRequest, ImportResponse, KeyValue, KvError, LeaseRequest, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, Request, Response, SweepResponse, TxnRequest,
-    TxnResponse, history,
+    DeleteRangeRequest, DeleteRangeResponse, HashKvRequest, HashKvResponse, KeyValue, KvError,
+    LeaseRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, Response,
+    SweepResponse, TxnRequest, TxnResponse, history,
 };
 use roadstead_net::access::Credentials;
 use std::sync::{Arc, OnceLock};
@@ -141,22 +140,6 @@ impl KvClient {
         consistency: Consistency,
     ) -> Result<HashKvResponse, KvFailure> {
         expect!(self, self.ask(&Request::HashKv(request), consistency).await?, HashKv)
-    }
-
-    /// Reads a page of raw stored records. With linearizable reads, the responding member is at
-    /// least as current as the earlier pages. [`Consistency::Stale`] reads from an arbitrary
-    /// member.
-    pub async fn export(
-        &self,
-        request: ExportRequest,
-        consistency: Consistency,
-    ) -> Result<ExportResponse, KvFailure> {
-        expect!(self, self.ask(&Request::Export(request), consistency).await?, Export)
-    }
-
-    /// Writes pages of [`Self::export`] into an empty group.
-    pub async fn import(&self, request: ImportRequest) -> Result<ImportResponse, KvFailure> {
-        expect!(self, self.change(&Request::Import(request)).await?, Import)
     }
 
     /// Renews leases.
