@@ -65,9 +65,9 @@ pub enum Request<B = Bytes> {
     Lease(LeaseRequest),
     /// Manages users and roles.
     Auth(AuthRequest),
-    /// Reads a page of raw stored records.
+    /// No longer served. It keeps the numbers of the later variants.
     Export(ExportRequest<B>),
-    /// Writes raw stored records into an empty group.
+    /// Writes raw stored records into an empty group, as `kv restore` of earlier releases did.
     Import(ImportRequest<B>),
     /// Manages alarms.
     Alarm(AlarmRequest),

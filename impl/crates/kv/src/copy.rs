@@ -1,9 +1,7 @@
-//! Export and import of a group's data, for backups: it is read page by page in its stored form,
-//! and written into an empty group.
+//! The requests with which earlier releases copied a group's data, in its stored form.
 //!
-//! A copy is what a compaction would leave of the data at one revision: the keys of that moment,
-//! without their history. Writes and compactions may go on while it is read, as long as that
-//! revision stays readable.
+//! Nothing sends them any more. Stored logs hold imports, which must apply as they did, and the files
+//! of `kv save` up to release 0.3 hold the pages of an export.
 
 use std::ops::ControlFlow;
 
@@ -16,19 +14,14 @@ use super::{
     item::{ITEMS_END, ITEMS_START, Item, Revision},
     response::KvError,
     restore,
-    view::{Failure, View},
 };
 use roadstead_base::state_machine::{StateMachineError, StateRead};
 
-/// Items that one page looks at.
-const ITEMS_MAX: usize = 10_000;
-/// Bytes of a page, unless a single item has more.
-const PAGE_BYTES_MAX: usize = 1 << 20;
 /// An import may be as large as a page with the largest item that any write can have left, which
 /// needs some more bytes around it than the write did.
 pub(super) const IMPORT_BYTES_MAX: usize = COMMAND_BYTES_MAX + 1024;
 
-/// Reads a page of raw stored records.
+/// Requested a page of raw stored records in earlier releases. It is now refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportRequest<B = Bytes> {
     /// The cursor: [`ExportResponse::through`] of the previous page, or empty for the first page.
@@ -71,35 +64,6 @@ pub struct ImportRequest<B = Bytes> {
 pub struct ImportResponse {
     /// The store's current revision.
     pub revision: i64,
-}
-
-impl View<'_> {
-    /// The items of a page; `through` is empty if there is nothing behind them.
-    pub(super) fn export(&self, request: &ExportRequest<&[u8]>) -> Result<ExportResponse, Failure> {
-        self.check_revision(request.revision)?;
-        let at = if request.revision == 0 { self.current } else { request.revision };
-        let mut page = ExportResponse { revision: at, ..ExportResponse::default() };
-        let (mut looked_at, mut bytes, mut last) = (0, 0, Bytes::new());
-        self.state.scan(behind(request.after).as_slice()..ITEMS_END, &mut |key, stored| {
-            let revision = Revision::of_key(key)?;
-            if revision.main > at {
-                return Ok(ControlFlow::Break(()));
-            }
-            let size = key.len() + stored.len();
-            if looked_at == ITEMS_MAX || (looked_at > 0 && bytes + size > PAGE_BYTES_MAX) {
-                page.through = std::mem::take(&mut last);
-                return Ok(ControlFlow::Break(()));
-            }
-            (looked_at, last) = (looked_at + 1, Bytes::copy_from_slice(key));
-            let item = Item::decode(&stored)?;
-            if self.index.is_visible(item.key, revision, at) {
-                bytes += size;
-                page.items.push((last.clone(), stored));
-            }
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(page)
-    }
 }
 
 /// The first key behind one.

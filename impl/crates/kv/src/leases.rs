@@ -356,11 +356,6 @@ impl Leases {
         self.all.get(&id).map(|lease| &lease.keys)
     }
 
-    /// All leases, each with its time to live in seconds.
-    pub(super) fn ttls(&self) -> Vec<(i64, i64)> {
-        self.all.iter().map(|(id, lease)| (*id, lease.record.ttl)).collect()
-    }
-
     pub(super) fn ids(&self) -> Vec<i64> {
         self.all.keys().copied().collect()
     }

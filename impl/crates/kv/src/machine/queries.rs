@@ -7,7 +7,6 @@ use crate::{
     changes::Search,
     codec,
     command::{HashKvRequest, Request},
-    copy::{ExportRequest, ExportResponse},
     cost::{Budget, Cost},
     internal::NodeRequest,
     item::{ITEMS_END, ITEMS_START, Item, Revision},
@@ -45,7 +44,7 @@ impl Kv {
             Request::Changes(request) => {
                 Ok(Response::Changes(view.changes(request, Search::Cheapest)?))
             }
-            Request::Export(request) => self.export(request, state).map(Response::Export),
+            Request::Export(_) => Err(KvError::Malformed.into()),
             Request::Lease(LeaseRequest::Get { id, keys }) => Ok(Response::Lease(LeaseResponse {
                 revision: self.current,
                 ..self.leases.get(*id, *keys)
@@ -108,18 +107,6 @@ impl Kv {
                 return Err(KvError::QueryWrites.into());
             }
         })
-    }
-
-    fn export(
-        &self,
-        request: &ExportRequest<&[u8]>,
-        state: &dyn StateRead,
-    ) -> Result<ExportResponse, Failure> {
-        let page = self.view(state).export(request)?;
-        if !request.after.is_empty() {
-            return Ok(page);
-        }
-        Ok(ExportResponse { leases: self.leases.ttls(), users: self.auth.users(), ..page })
     }
 
     /// Hashes what is visible, so that it matters not how far a member's sweep is. Reads every item

@@ -1,148 +1,50 @@
-//! Copies of a group's data: equal to what they were made of, whatever happens meanwhile.
+//! The imports that the logs of earlier releases hold.
 
 use crate::member::Member;
 use bytes::Bytes;
-use proptest::prelude::*;
 use roadstead_kv::*;
 
-fn page(member: &Member, request: ExportRequest) -> Result<ExportResponse, KvError> {
-    match member.query(&Request::Export(request))? {
-        Response::Export(page) => Ok(page),
-        other => panic!("{other:?}"),
-    }
+fn put(key: &'static str, lease: i64) -> Request {
+    Request::Put(PutRequest { lease, ..PutRequest::new(key, "value") })
 }
 
-/// Copies a member; `meanwhile` happens to it between the pages.
-fn copy(from: &mut Member, mut meanwhile: impl FnMut(&mut Member)) -> Result<Member, KvError> {
-    let first = page(from, ExportRequest::default())?;
-    let mut to = Member::default();
-    let mut import = |request| to.propose(&Request::Import(request)).unwrap();
-    import(ImportRequest { leases: first.leases.clone(), ..ImportRequest::default() });
-    let (mut next, mut after) = (first.clone(), Bytes::new());
-    loop {
-        if let Some((last, _)) = next.items.last().cloned() {
-            import(ImportRequest { after, items: next.items, ..ImportRequest::default() });
-            after = last;
-        }
-        if next.through.is_empty() {
-            break;
-        }
-        meanwhile(from);
-        next = page(from, ExportRequest { after: next.through, revision: first.revision })?;
-    }
-    if first.users.is_some() {
-        import(ImportRequest { after, users: first.users, ..ImportRequest::default() });
-    }
-    to.propose(&Request::Compact(CompactRequest { revision: first.revision })).unwrap();
-    Ok(to)
+/// A member with two keys, of which one has lease 7, and their stored items.
+fn origin() -> (Member, Vec<(Bytes, Bytes)>) {
+    let (mut origin, grant) = (Member::default(), LeaseRequest::Grant { id: 7, ttl: 100 });
+    origin.apply([Request::Lease(grant), put("a", 7), put("b", 0)].map(|it| it.encode()));
+    let items = origin.store.0.clone().into_iter().filter(|it| restore::is_item(&it.0)).collect();
+    (origin, items)
 }
 
-fn revision(member: &Member) -> i64 {
-    match member.query(&Request::Range(RangeRequest::key("k"))) {
-        Ok(Response::Range(range)) => range.revision,
-        other => panic!("{other:?}"),
-    }
-}
-
-/// What a client can see: the keys at every revision, and what they hold at the newest.
-fn seen(member: &Member) -> Vec<Answer> {
-    let keys = |revision| {
-        let all = RangeRequest::prefix("");
-        Request::Range(RangeRequest { revision, keys_only: true, ..all })
-    };
-    let get = |id| Request::Lease(LeaseRequest::Get { id, keys: true });
-    let newest = [
-        Request::Range(RangeRequest::prefix("")),
-        Request::HashKv(HashKvRequest::default()),
-        Request::Lease(LeaseRequest::List),
-    ];
-    let requests = (1..=revision(member)).map(keys).chain(newest).chain((1..4).map(get));
-    requests.map(|request| member.query(&request)).collect()
-}
-
-fn put(key: u8, bytes: usize, lease: i64) -> Request {
-    let value = vec![key; bytes];
-    Request::Put(PutRequest { lease, ..PutRequest::new(vec![b'k', key], value) })
-}
-
-fn any_request() -> impl Strategy<Value = Request> {
-    let small = (0..20u8, 0..4i64).prop_map(|(key, lease)| put(key, 10, lease));
-    let large = (0..20u8).prop_map(|key| put(key, 300_000, 0));
-    let delete = (0..20u8, 1..5u8).prop_map(|(key, more)| {
-        let (key, range_end) = (vec![b'k', key].into(), vec![b'k', key + more].into());
-        Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
-    });
-    let compact = (1..60i64).prop_map(|revision| Request::Compact(CompactRequest { revision }));
-    let lease = (1..4i64, any::<bool>()).prop_map(|(id, grant)| {
-        Request::Lease(if grant {
-            LeaseRequest::Grant { id, ttl: 100 }
-        } else {
-            LeaseRequest::Revoke { id }
-        })
-    });
-    prop_oneof![4 => small, 3 => large, 2 => delete, 1 => compact, 1 => lease]
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
-
-    /// The copy is what its origin was when the first page was read, and goes on as it does.
-    #[test]
-    fn a_copy_is_equal(
-        before in prop::collection::vec(any_request(), 0..60),
-        meanwhile in prop::collection::vec(any_request(), 0..20),
-        after in prop::collection::vec(any_request(), 0..10),
-    ) {
-        let mut origin = Member::default();
-        origin.apply(before.iter().map(Request::encode));
-        let mut busy = Member::default();
-        busy.apply(before.iter().map(Request::encode));
-        let mut meanwhile = meanwhile.chunks(4);
-        let copy = copy(&mut busy, |busy| {
-            busy.apply(meanwhile.next().into_iter().flatten().map(Request::encode));
-        });
-        // Another compaction has gone further.
-        prop_assume!(!matches!(copy, Err(KvError::Compacted)));
-        let mut copy = copy.unwrap();
-        let compact = Request::Compact(CompactRequest { revision: revision(&origin) });
-        let _ = origin.propose(&compact); // refused if it just happened
-        prop_assert_eq!(seen(&copy), seen(&origin));
-        for request in &after {
-            prop_assert_eq!(copy.propose(request), origin.propose(request));
-        }
-        copy.reopen();
-        prop_assert_eq!(seen(&copy), seen(&origin));
-    }
+/// What a client can see.
+fn seen(member: &Member) -> [Answer; 2] {
+    let lease = Request::Lease(LeaseRequest::Get { id: 7, keys: true });
+    [Request::Range(RangeRequest::prefix("")), lease].map(|request| member.query(&request))
 }
 
 #[test]
-fn users_come_with_the_copy() {
-    let mut origin = Member::default();
-    for request in [
-        AuthRequest::AddUser { name: ROOT.to_owned(), password: Some("hash".to_owned()) },
-        AuthRequest::GrantRole { user: ROOT.to_owned(), role: ROOT.to_owned() },
-        AuthRequest::Enable { secret: [7; 32] },
+fn an_import_brings_leases_and_keys_page_by_page() {
+    let ((origin, items), mut copy) = (origin(), Member::default());
+    for page in [
+        ImportRequest { leases: vec![(7, 100)], items: items[..1].to_vec(), ..Default::default() },
+        ImportRequest {
+            after: items[0].0.clone(),
+            items: items[1..].to_vec(),
+            ..Default::default()
+        },
     ] {
-        origin.propose(&Request::Auth(request)).unwrap();
+        copy.propose(&Request::Import(page)).unwrap();
     }
-    let refused = Err(KvError::Auth(AuthError::NoUserName));
-    assert_eq!(origin.query(&Request::Export(ExportRequest::default())), refused);
-    let root = Request::Export(ExportRequest::default()).encode_for(&Asker::Node);
-    let Ok(Response::Export(ExportResponse { users, .. })) = origin.query_bytes(&root) else {
-        panic!("a node may copy everything");
-    };
-    let mut copy = Member::default();
-    copy.propose(&Request::Import(ImportRequest { users, ..ImportRequest::default() })).unwrap();
-    assert_eq!(copy.propose(&put(1, 1, 0)), refused);
+    assert_eq!(seen(&copy), seen(&origin));
+    copy.reopen();
+    assert_eq!(seen(&copy), seen(&origin));
 }
 
 /// Goal: an import changes nothing unless it fits: a group in use is safe, and so is one that gets
 /// bytes that no group could have.
 #[test]
 fn what_does_not_fit_is_refused() {
-    let mut origin = Member::default();
-    origin.apply([put(1, 1, 0), put(2, 1, 0)].map(|request| request.encode()));
-    let items = page(&origin, ExportRequest::default()).unwrap().items;
+    let (mut origin, items) = origin();
     let import = |items: &[(Bytes, Bytes)]| {
         Request::Import(ImportRequest { items: items.to_vec(), ..ImportRequest::default() })
     };
