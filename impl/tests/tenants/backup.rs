@@ -184,6 +184,44 @@ fn a_scheduled_backup_restores_a_tenant_and_never_another_with_its_group_id() {
     assert_eq!(read(&acme).unwrap(), "kept");
 }
 
+#[test]
+fn a_closed_backup_needs_a_closed_cluster_whose_operators_keep_their_credentials() {
+    let (source, target) = (Fixture::start(1), Fixture::start(1));
+    let close = |it: &Fixture| {
+        until("the version", || {
+            it.command("cluster close --yes").output().unwrap().status.success().then_some(())
+        });
+    };
+    for (fixture, password) in [(&source, "old-password"), (&target, "new-password")] {
+        fs::write(fixture.path("password"), password).unwrap();
+        fixture.does("operator add olga --new-password-file password");
+    }
+    source.does("operator add saved --certificate");
+    close(&source);
+    write(&source.operator(), "kept");
+    for (file, options) in [("all.backup", ""), ("one.backup", "--group 1")] {
+        source.does(&format!("backup save {} {options}", target.path(file).display()));
+    }
+    for line in
+        ["backup restore all.backup", "backup restore one.backup --to 9", "kv restore one.backup"]
+    {
+        target.refuses(&format!("{line} --timeout 1"), "this cluster is open");
+    }
+    target.does("backup restore one.backup --to 9 --catalog never");
+    close(&target);
+    target.does("backup restore all.backup --catalog always");
+    assert_eq!(read(&target.operator()).unwrap(), "kept");
+    assert!(read(&target.anonymous()).is_err());
+
+    assert!(target.does("operator list").contains("saved"));
+    // `olga:old-password` and `olga:new-password`.
+    let statuses = ["b2xnYTpvbGQtcGFzc3dvcmQ=", "b2xnYTpuZXctcGFzc3dvcmQ="].map(|login| {
+        let header = format!("authorization: Basic {login}\r\n");
+        target.anonymous().try_http(1, "GET", "/v1/catalog", &header, "").unwrap().0
+    });
+    assert_eq!(statuses, [403, 200]);
+}
+
 struct Etcd(Child);
 
 impl Drop for Etcd {

@@ -1,7 +1,7 @@
 //! What a backup knows about the rest of its cluster, and therefore what it lacks.
 
 use roadstead_base::catalog::{Catalog, Head};
-use roadstead_spec::cluster::Record;
+use roadstead_spec::cluster::{Record, Settings};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,13 +83,20 @@ impl Manifest {
         Self { is_selection: true, ..Self::default() }
     }
 
-    /// Makes it a selection. Such a file may go to a tenant, so it keeps no other catalog records.
+    /// Makes it a selection. Such a file may go to a tenant, so of the other catalog records it keeps
+    /// only that the cluster is closed.
     pub fn select(&mut self, is_selected: impl Fn(i32) -> bool) {
         self.is_selection = true;
         if let Some(catalog) = &mut self.catalog {
-            catalog
-                .records
-                .retain(|it| matches!(it, Record::Group(id, _) if is_selected(id.get())));
+            catalog.records.retain_mut(|record| match record {
+                Record::Group(id, _) => is_selected(id.get()),
+                Record::Settings(settings) if settings.is_closed => {
+                    *settings = Settings::default();
+                    settings.is_closed = true;
+                    true
+                }
+                _ => false,
+            });
         }
     }
 

@@ -5,16 +5,16 @@ use super::{
     inventory::Inventory,
     load::{How, Loader},
 };
-use crate::{failure::Failure, output::Output};
-use roadstead_backup::{Part, Prepared, Source};
+use crate::{copies::ask_each, failure::Failure, output::Output};
+use roadstead_backup::{CatalogCopy, Part, Prepared, Source};
 use roadstead_base::{api_types::ErrorCode, catalog::Applied};
 use roadstead_spec::{
     GroupId,
-    cluster::{Group, GroupState, Intent, Request},
+    cluster::{Group, GroupState, Intent, Record, Request},
     tenant::TENANT,
     version::Release,
 };
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const RETRY: Duration = Duration::from_millis(200);
@@ -54,29 +54,54 @@ pub(super) async fn restore(
         return Ok(());
     }
     let (nodes, timeout) = (&loader.inventory.nodes, loader.writer.endpoints.timeout);
-    let up = Vec::from_iter(nodes.iter().filter(|it| !loader.inventory.silent.contains(it.0)));
-    let (admin, mut endpoints) = (loader.admin.patient(), up.iter().cycle());
-    for request in requests(&saved.intent, live, source, how, nodes.len()) {
+    let (admin, mut up) = (loader.admin.patient(), nodes.clone());
+    up.retain(|node, _| !loader.inventory.silent.contains(node));
+    // The interrupted command did this step before it loaded the users that may now forbid it.
+    let is_resumed = how.catalog == When::Auto && prepared.has_loaded_any();
+    let failed = |why: &dyn Display| {
+        Failure::unavailable(
+            format!("failed to restore the catalog: {why}"),
+            "run the command again, or add --catalog never to restore only the data",
+        )
+    };
+    // The inventory's copy of the catalog has no operators.
+    let copies = ask_each::<Option<CatalogCopy>>(&admin, &up, "/v1/catalog/backup").await.said;
+    if copies.is_empty() && live.is_some() {
+        return if is_resumed { Ok(()) } else { Err(failed(&"no node has listed the operators")) };
+    }
+    let records = copies.into_values().flatten().flat_map(|it| it.records);
+    let operators = BTreeSet::from_iter(records.filter_map(|record| match record {
+        Record::Operator(name, _) => Some(name),
+        _ => None,
+    }));
+    let mut endpoints = up.values().cycle();
+    for request in requests(&saved.intent, (live, &operators), source, how, nodes.len()) {
         // The controller may not have seen a new group yet, so refusals are retried too.
         let deadline = Instant::now() + timeout;
-        while let Some((_, endpoint)) = endpoints.next()
+        while let Some(endpoint) = endpoints.next()
             && let Err(error) = admin.post::<Applied>(endpoint, "/v1/catalog", &request).await
         {
             let is_forbidden = error.code() == Some(ErrorCode::Forbidden);
-            // The interrupted command did this step before it loaded the users that now forbid it.
-            if is_forbidden && how.catalog == When::Auto && prepared.has_loaded_any() {
+            if is_forbidden && is_resumed {
                 return Ok(());
             }
             if is_forbidden || Instant::now() >= deadline {
-                return Err(Failure::unavailable(
-                    format!("failed to restore the catalog: {error}"),
-                    "run the command again, or add --catalog never to restore only the data",
-                ));
+                return Err(failed(&error));
             }
             sleep(RETRY).await;
         }
     }
     Ok(())
+}
+
+/// Whether the saved cluster let only its administrators use one of the groups to restore.
+pub(crate) fn has_closed_groups(source: &Source) -> bool {
+    let Some(saved) = source.catalog.as_ref().map(|it| &it.intent) else { return false };
+    let is_private = |part: &Part| {
+        let record = GroupId::new(part.group).and_then(|id| saved.groups().get(&id));
+        part.tenant.is_none() && !record.is_some_and(|it| it.is_public)
+    };
+    saved.settings().is_closed && source.parts.iter().any(is_private)
 }
 
 /// Clusters give their tenants the same group ids, so an id alone could put one tenant's data behind
@@ -103,7 +128,7 @@ pub(super) fn check_tenant(inventory: &Inventory, part: &Part, how: &How) -> Res
 
 fn requests(
     saved: &Intent,
-    live: Option<&Intent>,
+    (live, listed): (Option<&Intent>, &BTreeSet<String>),
     source: &Source,
     how: &How,
     nodes: usize,
@@ -141,8 +166,7 @@ fn requests(
             });
         }
         // The caller may be one of those that the cluster lists.
-        let is_listed = |name: &String| live.is_some_and(|it| it.operators().contains_key(name));
-        let operators = saved.operators().clone().into_iter().filter(|it| !is_listed(&it.0));
+        let operators = saved.operators().clone().into_iter().filter(|it| !listed.contains(&it.0));
         requests
             .extend(operators.map(|(name, it)| Request::SetOperator { name, operator: Some(it) }));
     }

@@ -37,6 +37,10 @@ impl Found {
 }
 
 impl Inventory {
+    pub(super) fn is_closed(&self) -> bool {
+        self.catalog.as_ref().is_some_and(|it| it.intent.settings().is_closed)
+    }
+
     /// The addresses of the nodes that have a group.
     pub(crate) fn holders(&self, group: i32) -> Vec<HostPort> {
         self.groups.get(&group).map(Found::addresses).unwrap_or_default()

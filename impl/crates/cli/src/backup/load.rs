@@ -15,7 +15,6 @@ use roadstead_base::{
     settings::HostPort,
 };
 use roadstead_client::{Client, ClientOptions, GroupClient};
-use roadstead_command::catalog::Catalog;
 use roadstead_config::{GroupDraft, Protocol};
 use roadstead_kv::restore::RESTORE_BUMP;
 use roadstead_spec::GroupId;
@@ -147,14 +146,29 @@ pub(crate) struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     pub(crate) async fn new(writer: &'a Writer) -> Result<Self, Failure> {
-        Self::with_catalogs(writer, &[]).await
+        Self::connect(writer, &[], false).await
     }
 
-    /// Waits for a node that is about to start. Also looks for catalogs with these ids.
-    pub(super) async fn with_catalogs(writer: &'a Writer, ids: &[i32]) -> Result<Self, Failure> {
+    /// Waits for a node that is about to start, and for a new cluster to close itself. Also looks for
+    /// catalogs with these ids.
+    pub(crate) async fn connect(
+        writer: &'a Writer,
+        ids: &[i32],
+        must_be_closed: bool,
+    ) -> Result<Self, Failure> {
         let (admin, begun) = (Admin::writer(writer)?, Instant::now());
+        let check = |inventory: Inventory| {
+            if must_be_closed && !inventory.is_closed() {
+                return Err(Failure::refused(
+                    "the backup has private groups of a closed cluster, but this cluster is open and \
+                     would serve them to everybody, so nothing was restored; run `roadstead cluster \
+                     close` first, or accept that with `roadstead backup restore --catalog never`",
+                ));
+            }
+            Ok(inventory)
+        };
         loop {
-            match Inventory::take(&admin, &writer.endpoints, ids).await {
+            match Inventory::take(&admin, &writer.endpoints, ids).await.and_then(check) {
                 Err(_) if begun.elapsed() < writer.endpoints.timeout => sleep(RETRY).await,
                 taken => {
                     let inventory = taken?;
@@ -259,8 +273,7 @@ impl<'a> Loader<'a> {
 
     /// Whether it is the default group of an open cluster, whose users decide who is an operator.
     fn is_open(&self, group: i32) -> bool {
-        let is_closed = |it: &Catalog| it.intent.settings().is_closed;
-        self.default_group == Some(group) && !self.inventory.catalog.as_ref().is_some_and(is_closed)
+        self.default_group == Some(group) && !self.inventory.is_closed()
     }
 
     fn remote(&self, Found { status, holders }: &Found, client: GroupClient) -> Remote {

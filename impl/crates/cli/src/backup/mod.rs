@@ -3,7 +3,7 @@
 pub(crate) mod download;
 #[cfg(feature = "etcd")]
 pub(crate) mod export;
-mod intent;
+pub(crate) mod intent;
 mod inventory;
 mod list;
 pub(crate) mod load;

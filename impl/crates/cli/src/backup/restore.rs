@@ -136,7 +136,9 @@ fn run_online(args: &Args, output: Output) -> Result<(), Failure> {
                        use a backup of the whole cluster and add --catalog always";
             return Err(Failure::Usage(why.to_owned()));
         }
-        let loader = Loader::with_catalogs(&args.writer, &ids).await?;
+        let must_be_closed =
+            args.catalog != intent::When::Never && intent::has_closed_groups(&source);
+        let loader = Loader::connect(&args.writer, &ids, must_be_closed).await?;
         let plan = loader.plan(&args.files[0], source, args.to, &args.reading).await?;
         if args.in_place && !args.yes {
             let groups =

@@ -2,7 +2,10 @@
 
 use super::Target;
 use crate::{
-    backup::load::{self, How, Loader, Reading},
+    backup::{
+        intent::has_closed_groups,
+        load::{self, How, Loader, Reading},
+    },
     block_on,
     endpoints::Writer,
     failure::Failure,
@@ -61,7 +64,7 @@ pub(super) fn run(
         user: target.user.clone(),
     };
     let restored = block_on(async {
-        let loader = Loader::new(&writer).await?;
+        let loader = Loader::connect(&writer, &[], has_closed_groups(&source)).await?;
         let plan = loader.plan(file, source, target.group, reading).await?;
         loader.load(&plan, &How::data_only(*unfinished), output).await
     })?;
