@@ -27,6 +27,14 @@ use serde::{Deserialize, Serialize};
 /// the newest. So many fit into a frame beside the largest entry.
 pub const OPENINGS_MAX: usize = 24;
 
+/// Stands for the first term of a group that was restored offline. Its members must compute the same
+/// snapshot, so nothing in it can tell two restores of one backup apart. The next opening does.
+const RESTORED: Opening = Opening {
+    after: EntryId { term: Term(0), index: Index(0) },
+    term: Term(1),
+    nonce: *b"restored",
+};
+
 /// Election timeouts within which a leader without a quorum steps down and its followers notice:
 /// two checks of the quorum, up to two timeouts apart, and one timeout of silence.
 pub const LEADER_LASTS_TIMEOUTS: u64 = 5;
@@ -108,18 +116,39 @@ impl History {
         &self.0
     }
 
-    /// The nonce of the log's first entry, or 0 unless all members know it. It is part of the
-    /// cluster id that clients see.
+    /// That of a snapshot in term 1 which an offline restore has written.
+    pub fn restored() -> Self {
+        Self(Openings::One(RESTORED))
+    }
+
+    /// The place of the first opening that a leader has drawn.
+    fn founding(&self) -> usize {
+        usize::from(self.0.first() == Some(&RESTORED))
+    }
+
+    /// The nonce of the first leader, or 0 unless all members know it. It is part of the cluster id
+    /// that clients see.
     pub fn lineage(&self) -> u64 {
-        let first = self.0.first().filter(|it| it.after.index == Index(0) && !it.is_detached());
-        first.map_or(0, |it| u64::from_le_bytes(it.nonce))
+        let place = self.founding();
+        let is_known =
+            |it: &&Opening| (place > 0 || it.after.index == Index(0)) && !it.is_detached();
+        self.0.get(place).filter(is_known).map_or(0, |it| u64::from_le_bytes(it.nonce))
+    }
+
+    /// Whether the [lineage](Self::lineage) is final in a log that is committed through `commit`.
+    pub fn has_lineage(&self, commit: Index) -> bool {
+        match self.founding() {
+            0 => commit > Index(0),
+            place => self.0.get(place).is_some_and(|it| it.after.index < commit),
+        }
     }
 
     /// An opening was appended to the log.
     pub fn push(&mut self, opening: Opening) {
         self.0.push(opening);
         if self.0.len() > OPENINGS_MAX {
-            self.0.remove(1);
+            let oldest_spare = self.founding() + 1;
+            self.0.remove(oldest_spare);
         }
     }
 
@@ -380,6 +409,20 @@ mod tests {
         assert!(diverge(&one, &founded(2)) && !diverge(&one, &founded(1)));
         assert_eq!(one.0.lineage(), 0);
         assert_eq!(attached.lineage(), u64::from_le_bytes([1; 8]));
+    }
+
+    #[test]
+    fn a_restored_history_has_the_lineage_of_its_first_committed_leader() {
+        let opening = |term: u8| Opening {
+            after: EntryId { term: Term(u64::from(term) - 1), index: Index(u64::from(term) + 3) },
+            term: Term(term.into()),
+            nonce: [term; 8],
+        };
+        let mut history = History::restored();
+        assert!(!history.has_lineage(Index(5)));
+        (2..100).for_each(|term| history.push(opening(term)));
+        assert!(!history.has_lineage(Index(5)) && history.has_lineage(Index(6)));
+        assert_eq!(history.lineage(), u64::from_le_bytes([2; 8]));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::{
     cluster::{Cluster, until},
 };
 use serde_json::{Value, json};
-use std::fs;
+use std::{collections::BTreeSet, fs};
 
 /// In base64, as are the values.
 const KEY: &str = "a2V5";
@@ -69,21 +69,29 @@ fn a_forced_recovery_skips_the_revisions_and_terms_of_the_lost_members() {
     assert!(assert_outdated(&cluster, &seen).term > seen.term);
 }
 
+fn wipe(cluster: &mut Cluster) {
+    cluster.kill_all();
+    cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+}
+
+fn restore_offline(cluster: &mut Cluster, file: &str) {
+    for node in &cluster.nodes {
+        cluster.does(&format!("backup restore {file} --config {}", node.config().display()));
+    }
+    cluster.start_all();
+}
+
 fn restores(options: impl Fn(&mut Cluster) -> Option<String>) {
     let mut cluster = Cluster::new(&[1], "").without_catalog().start_steady();
     let file = cluster.nodes[0].folder.join("all.backup").display().to_string();
     put(&cluster, 1, "kept");
     cluster.does(&format!("backup save {file}"));
     let seen = (0..4).map(|_| put(&cluster, 1, "lost")).max_by_key(|it| it.revision).unwrap();
-    cluster.kill_all();
-    cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
+    wipe(&mut cluster);
     if let Some(command) = options(&mut cluster) {
         cluster.does(&command.replace("FILE", &file));
     } else {
-        for node in &cluster.nodes {
-            cluster.does(&format!("backup restore {file} --config {}", node.config().display()));
-        }
-        cluster.start_all();
+        restore_offline(&mut cluster, &file);
     }
     assert_outdated(&cluster, &seen);
 }
@@ -110,4 +118,38 @@ fn an_in_place_restore_of_a_new_cluster_skips_the_revisions_of_the_lost_one() {
         put(cluster, 1, "soon");
         Some("backup restore FILE --in-place --yes".to_owned())
     });
+}
+
+/// Nothing raises the revision of a snapshot, and both restores write the same directories.
+#[test]
+fn each_offline_restore_of_one_snapshot_has_its_own_cluster_id() {
+    let mut cluster = Cluster::new(&[1], "").without_catalog().start_steady();
+    let file = cluster.nodes[0].folder.join("snapshot.db").display().to_string();
+    let mut ids = BTreeSet::from([put(&cluster, 1, "kept").cluster_id]);
+    cluster.does(&format!("backup export --format etcd --group 1 {file}"));
+    for _ in 0..2 {
+        wipe(&mut cluster);
+        restore_offline(&mut cluster, &format!("{file} --to 1"));
+        let agreed = until("one id on all members", || {
+            let [one, two, three] = [1, 2, 3].map(|node| put(&cluster, node, "lost").cluster_id);
+            (one == two && two == three).then_some(one)
+        });
+        assert!(ids.insert(agreed), "{agreed} is among {ids:?}");
+    }
+}
+
+#[test]
+#[ignore = "step pbft-tests"]
+fn a_pbft_group_that_a_restore_creates_has_another_cluster_id() {
+    let mut cluster = Cluster::pbft(&[], "[etcd]\ndefault_group = 1").start_steady();
+    let file = cluster.nodes[0].folder.join("all.backup").display().to_string();
+    cluster.wait_until_connected();
+    cluster.does("group add 1 --members 1,2,3,4 --consensus-protocol pbft");
+    let seen = put(&cluster, 1, "kept");
+    cluster.does(&format!("backup save {file}"));
+    wipe(&mut cluster);
+    cluster.start_all();
+    cluster.wait_until_connected();
+    cluster.does(&format!("backup restore {file} --keep-revisions"));
+    assert_ne!(put(&cluster, 1, "next").cluster_id, seen.cluster_id);
 }

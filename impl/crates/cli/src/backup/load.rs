@@ -8,7 +8,7 @@ use super::{
     remote::Remote,
 };
 use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, output::Output};
-use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source};
+use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source, file::Header};
 use roadstead_base::{
     api_types::{DefaultGroup, GroupSpec, GroupState, GroupStatus},
     env::clock::unix_time,
@@ -333,9 +333,7 @@ impl<'a> Loader<'a> {
         let (saved, new) = (new.and(part.saved.as_ref()), new.unwrap_or(&unchanged));
         let spec = saved.map(|(header, _)| GroupSpec {
             id: id.into(),
-            generation: Some(new.generation.unwrap_or_else(|| {
-                self.generation(part, if header.group == id { header.generation } else { 1 })
-            })),
+            generation: Some(new.generation.unwrap_or_else(|| self.generation(part, header, new))),
             service: Some(header.service.clone()),
             members: new.members.clone().unwrap_or_else(|| header.members.clone()),
             consensus_protocol: Some(
@@ -375,17 +373,21 @@ impl<'a> Loader<'a> {
         })
     }
 
-    /// The generation of a group that is created. Its terms start again, and only the generation can
-    /// give a tenant another cluster id. The time differs even between two restores of one file.
-    fn generation(&self, part: &Part, saved: u64) -> u64 {
+    /// The generation of a group that is created. Its terms start again, so its former clients must
+    /// see another cluster id. Most Raft groups draw one, but for a tenant, a PBFT group and group 0
+    /// only the generation can change it. The time differs even between two restores of one file.
+    fn generation(&self, part: &Part, header: &Header, new: &NewGroups) -> u64 {
+        let (saved, protocol) =
+            (header.generation, new.protocol.as_ref().unwrap_or(&header.protocol));
         let Inventory { catalog, groups, .. } = &self.inventory;
         let recorded = catalog.as_ref().zip(GroupId::new(part.group));
         let recorded = recorded.and_then(|(catalog, id)| catalog.intent.groups().get(&id));
         match (groups.get(&part.group), recorded) {
-            _ if part.tenant.is_none() => saved,
+            _ if header.group != part.group => 1,
+            _ if part.tenant.is_none() && !is_pbft(protocol) && part.group != 0 => saved,
             (Some(found), _) => found.status.generation,
-            // A purged tenant comes back only with --generation.
-            (None, Some(recorded)) => recorded.generation,
+            // A removed group or a purged tenant comes back only with --generation.
+            (None, Some(recorded)) => recorded.generation.max(saved),
             (None, None) => unix_time().as_secs().max(saved.saturating_add(1)),
         }
     }

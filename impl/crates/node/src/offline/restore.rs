@@ -21,7 +21,7 @@ use roadstead_base::{
 use roadstead_config::Protocol;
 use roadstead_shard::pbft;
 use roadstead_spec::{
-    Index, NodeId, Term,
+    GroupId, Index, NodeId, Term,
     history::History,
     pbft::{ChainDigest, Position},
     raft::{Configs, HardState, Limits, Params},
@@ -203,18 +203,22 @@ impl Builder<'_> {
         replay: &Replay,
     ) -> Result<(), Error> {
         let (at, mut hard, mut configs) = (replay.applied, HardState::default(), Configs::NONE);
+        let (mut history, state_epoch) = (History::default(), EPOCH.0);
         if options.protocol == Protocol::Pbft {
             let record = pbft::restored::first_record(Position { index: at.index, digest: DIGEST });
             self.writes.push(group_write(&replay.record, record));
         } else {
             hard = HardState::new(TERM, None);
+            // The members of group 0 may not learn the nonce of its next leader.
+            if options.group != GroupId::DEFAULT {
+                history = History::restored();
+            }
         }
         if *voters != options.members {
             let moved = Params::new(voters, Limits::default());
             let moved = moved.map_err(|it| Error::Refused(it.to_string()))?;
             configs = Configs::from_iter([(at.index, moved.founders().clone())]);
         }
-        let (history, state_epoch) = (History::default(), EPOCH.0);
         let install =
             Write::Install { hard, at, keep_suffix: false, configs, history, state_epoch };
         self.writes.push(group_write(&replay.record, install));

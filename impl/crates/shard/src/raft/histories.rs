@@ -36,9 +36,10 @@ impl Histories {
         Self { trust: Trust::new(own) }
     }
 
-    /// See [`crate::Condition::lineage`]: the nonce of the group's first entry.
+    /// See [`crate::Condition::lineage`]: the nonce of the group's first leader.
     pub(super) fn lineage(&self, core: &Core) -> u64 {
-        if core.state.commit == Index(0) { UNKNOWN_LINEAGE } else { self.trust.own.lineage() }
+        let own = &self.trust.own;
+        if own.has_lineage(core.state.commit) { own.lineage() } else { UNKNOWN_LINEAGE }
     }
 
     /// The summary that goes with a message to `to`.
