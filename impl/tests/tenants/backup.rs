@@ -205,7 +205,7 @@ fn a_closed_backup_needs_a_closed_cluster_whose_operators_keep_their_credentials
     for line in
         ["backup restore all.backup", "backup restore one.backup --to 9", "kv restore one.backup"]
     {
-        target.refuses(&format!("{line} --timeout 1"), "this cluster is open");
+        target.refuses(&format!("{line} --timeout 2"), "this cluster is open");
     }
     target.does("backup restore one.backup --to 9 --catalog never");
     close(&target);

@@ -71,7 +71,7 @@ pub(super) async fn restore(
     }
     let records = copies.into_values().flatten().flat_map(|it| it.records);
     let operators = BTreeSet::from_iter(records.filter_map(|record| match record {
-        Record::Operator(name, _) => Some(name),
+        Record::Operator(name, Some(_)) => Some(name),
         _ => None,
     }));
     let mut endpoints = up.values().cycle();
