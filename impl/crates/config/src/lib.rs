@@ -63,6 +63,8 @@ pub struct NodeConfig {
     pub cluster: ClusterId,
     /// The listen address for peers, clients and the admin API.
     pub listen: SocketAddr,
+    /// Whether `roadstead node` may found a cluster that serves other machines in plain text.
+    pub is_insecure: bool,
     /// The data directory. A relative path is resolved against the configuration file's directory.
     pub data: PathBuf,
     /// The addresses of the other nodes. Never contains `node`.
@@ -252,7 +254,7 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "tenants",
         ],
     ),
-    ("listen", &["addr", "allowed_origins", "allowed_hosts"]),
+    ("listen", &["addr", "insecure", "allowed_origins", "allowed_hosts"]),
     ("peer", &["id", "addr", "key"]),
     (
         "group",
@@ -327,6 +329,7 @@ impl NodeConfig {
             node,
             cluster,
             listen,
+            is_insecure: false,
             data,
             peers: BTreeMap::new(),
             keys: None,
@@ -426,6 +429,7 @@ impl NodeConfig {
             log,
             store,
             empty_means_new: store.is_some(),
+            is_insecure: top.table("listen", &keys_of("listen"))?.boolean("insecure")?,
             advertised,
             priorities,
             browsers: browsers::read(top)?,

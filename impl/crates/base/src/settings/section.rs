@@ -196,6 +196,14 @@ impl<'s> Section<'s> {
         }
     }
 
+    /// A boolean, which a variable gives as a word. It is false unless it is set.
+    pub fn boolean(&self, key: &str) -> Result<bool, ConfigError> {
+        if let Some(DeValue::Boolean(value)) = self.entry(key).map(|(_, it)| it.get_ref()) {
+            return Ok(*value);
+        }
+        Ok(self.parsed(key, "true or false", |it| it.parse::<bool>().ok())?.unwrap_or(false))
+    }
+
     /// A word that `parse` understands, as it is or in lower case.
     pub fn parsed<T>(
         &self,
