@@ -12,6 +12,9 @@
   (list "catalog" "founders" (printf "founders = %s" (slice $founders 0 $voters | toJson)))
   (list "etcd" "default_group" "default_group = 1")
   (list "listen" "addr" `addr = "[::]:7400"`) }}
+{{- if .Values.insecure }}
+{{- $defaults = append $defaults (list "listen" "insecure" "insecure = true") }}
+{{- end }}
 {{- with .Values.tenantDomain }}
 {{- $defaults = append $defaults (list "tenants" "domain" (printf "domain = %q" .)) }}
 {{- end }}

@@ -256,15 +256,15 @@ fn config(
     let (listen, data) = (listen_address(address), json!(init.data));
     let (members, protocol) = (Vec::from_iter(1..=nodes), init.protocol);
     let guard = if init.insecure {
-        format!("[admin]\ntoken_file = \"{TOKEN}\"\n")
+        format!("insecure = true\n\n[admin]\ntoken_file = \"{TOKEN}\"\n")
     } else {
-        "[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n\
+        "\n[tls]\ncert = \"node.pem\"\nkey = \"node-key.pem\"\nca = \"ca.pem\"\n\
          clients = \"certificate\"\n"
             .to_owned()
     };
     format!(
         "node = {id}\ncluster = \"cluster-{cluster}\"\ndata = {data}\nkey = \"node.key\"\n\n\
-         [listen]\naddr = \"{listen}\"\n\n{guard}{tables}\n\
+         [listen]\naddr = \"{listen}\"\n{guard}{tables}\n\
          [[group]]\nid = 1\nmembers = {members:?}\nconsensus_protocol = \"{protocol}\"\n\n\
          [etcd]\ndefault_group = 1\n"
     )
