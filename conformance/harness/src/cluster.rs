@@ -549,9 +549,10 @@ fn config(
     extra: &str,
 ) -> String {
     let secret = if keys.is_empty() { "" } else { "key = \"node.key\"\n" };
+    let insecure = if node.endpoint.starts_with("127.") { "" } else { "insecure = true\n" };
     let mut text = format!(
         "node = {}\ncluster = \"faults\"\ndata = \"data\"\n{secret}\n[listen]\naddr = \
-         \"{}\"\n\n[timers]\nprofile = \"fast\"\n{catalog}",
+         \"{}\"\n{insecure}\n[timers]\nprofile = \"fast\"\n{catalog}",
         node.id, node.endpoint
     );
     for (peer, endpoint) in peers {

@@ -348,7 +348,7 @@ fn config(id: u32, common: &Common<'_>) -> String {
     let members: Vec<u32> = (1..=common.nodes).collect();
     let mut text = format!(
         "node = {id}\nkey = \"node.key\"\ncluster = \"nemesis\"\ndata = \"data\"\n\n[listen]\n\
-         addr = \"{}\"\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}\n[admin]\n\
+         addr = \"{}\"\ninsecure = true\n\n[timers]\nprofile = \"fast\"\n\n{LIMITS}\n[admin]\n\
          token = \"{TOKEN}\"\n\n[storage]\nreserve_bytes = {RESERVE_BYTES}\n",
         common.ground.node(id)
     );
