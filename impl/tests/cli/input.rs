@@ -89,6 +89,21 @@ fn variables_go_before_the_file_and_errors_name_them() {
 }
 
 #[test]
+fn only_a_first_start_in_plain_text_beyond_loopback_needs_insecure() {
+    let config = CONFIG.replace("127.0.0.1:7400", &free_endpoint().replace("127.0.0.1", "0.0.0.0"));
+    let variable = [("ROADSTEAD_CONFIG_LISTEN_INSECURE", "true")];
+    for (flag, variables) in [(" --insecure", &[][..]), ("", &variable[..])] {
+        let (dir, node) = (TempDir::new().unwrap(), "node --exit-with-stdin --config node.toml");
+        fs::write(dir.path().join("node.toml"), &config).unwrap();
+        let (code, said) = run(dir.path(), node, &[]);
+        assert!(code == 2 && said.contains("--insecure"), "{said}");
+        assert!(!dir.path().join("data").exists());
+        assert_eq!(run(dir.path(), &format!("{node}{flag}"), variables).0, 0);
+        assert_eq!(run(dir.path(), node, &[]).0, 0);
+    }
+}
+
+#[test]
 fn the_folders_of_cluster_init_form_a_cluster() {
     let (dir, nodes) = (TempDir::new().unwrap(), [(); 4].map(|()| free_endpoint()));
     let run = |line: &str| run(dir.path(), line, &[]);

@@ -9,6 +9,7 @@ use tracing::warn;
 use roadstead_config::{LogFormat, LogLevel, NodeConfig};
 use roadstead_store::{
     Expected, Store,
+    format::read_identity,
     provision::{self, Found},
 };
 
@@ -57,6 +58,9 @@ pub(super) struct Args {
     /// their other members; ID is the lost directory's store id, which `roadstead status` shows
     #[arg(long, value_name = "ID", value_parser = store_id)]
     replaces: Option<u128>,
+    /// Allow a new cluster to listen beyond loopback without TLS; same as `[listen] insecure`
+    #[arg(long)]
+    insecure: bool,
     /// Exit when stdin is closed, so that the node stops if its supervisor dies
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
@@ -80,6 +84,10 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let mut sources = sources.map_err(|error| Failure::logged(2, &error))?;
     prepare_process();
     roadstead_join::follow_restore(&mut sources)?;
+    if !args.insecure && args.replaces.is_none() {
+        // Before `configure`, which may found the cluster. It reports an invalid configuration.
+        sources.load(None).iter().try_for_each(refuse_plain_text)?;
+    }
     let mut config = roadstead_join::configure(&sources, &args.joining)?;
     config.cgroup_nodes = args.cgroup_nodes;
     replace_folder(&config, args.replaces)?;
@@ -88,6 +96,27 @@ pub(super) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
         prepare_directory(&config, store)?;
     }
     serve(config, None, args.trace.clone(), args.exit_with_stdin)
+}
+
+/// Refuses to found a cluster that serves other machines in plain text. A node of an existing cluster
+/// always starts, and `roadstead status` reports that cluster as open.
+fn refuse_plain_text(config: &NodeConfig) -> Result<(), Failure> {
+    let is_exposed = config.tls.is_none() && !config.listen.ip().to_canonical().is_loopback();
+    let is_founder = config.join.is_none()
+        || !config.groups.is_empty()
+        || config.catalog.founders.contains(&config.node);
+    // With a store id, an empty directory is a lost disk.
+    let is_new = config.store.is_none() && matches!(read_identity(&config.data), Ok(None));
+    if is_exposed && is_founder && is_new && !config.is_insecure {
+        let error = format!(
+            "refusing to start a new node on {} without TLS, because whoever reaches it could read \
+             and write its data; add a [tls] section (docs/operate/tls.md), or allow plain text \
+             with --insecure, or with `insecure = true` under [listen]",
+            config.listen
+        );
+        return Err(Failure::logged(2, &error));
+    }
+    Ok(())
 }
 
 /// For a node whose data directory `cluster init` has created.
