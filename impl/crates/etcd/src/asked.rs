@@ -58,9 +58,18 @@ pub(super) struct Policy {
     pub(super) timeout: Duration,
     /// Keys of tokens.
     pub(super) jwt: Option<Jwt>,
+    /// The group of the requests that name none.
+    pub(super) default_group: Option<GroupId>,
     pub(super) tokens: Arc<Tokens>,
     /// Whether [`GROUP_KEY`] is accepted.
     pub(super) may_name_group: bool,
+}
+
+impl Policy {
+    /// The keys for the JWTs of a group, or of the default group.
+    pub(super) fn jwt_of(&self, group: Option<GroupId>) -> Option<Jwt> {
+        self.jwt.as_ref().map(|it| it.for_group(group, self.default_group))
+    }
 }
 
 /// The metadata that counts.
@@ -117,7 +126,6 @@ impl Asked {
         let Values { group, timeout, require_leader, tokens, gateway } = Values::of(headers);
         let token = tokens.into_iter().find_map(|token| token?.to_str().ok());
         let client = || client.filter(|_| gateway.is_none()).map(str::to_owned);
-        let asker = token.map(|token| policy.tokens.asker(policy.jwt.as_ref(), token));
         let group = group.map(|value| {
             if !policy.may_name_group {
                 return Err(Status::permission_denied(format!(
@@ -132,9 +140,11 @@ impl Asked {
                 ))
             })
         });
+        let group = group.transpose()?;
+        let asker = token.map(|token| policy.tokens.asker(policy.jwt_of(group).as_ref(), token));
         let timeout = timeout.and_then(|value| duration(value.as_bytes()));
         Ok(Self {
-            group: group.transpose()?,
+            group,
             timeout: timeout.map_or(policy.timeout, |timeout| timeout.min(policy.timeout)),
             require_leader: require_leader.is_some_and(|value| value == "true"),
             deadline: timeout.and_then(|timeout| arrived.checked_add(timeout)),
@@ -256,7 +266,8 @@ mod tests {
     const MAX: Duration = Duration::from_secs(5);
 
     fn policy() -> Policy {
-        Policy { timeout: MAX, jwt: None, tokens: Arc::default(), may_name_group: true }
+        let (jwt, default_group, tokens) = Default::default();
+        Policy { timeout: MAX, jwt, default_group, tokens, may_name_group: true }
     }
 
     fn read(pairs: &[(&'static str, &'static str)]) -> Result<Asked, Status> {

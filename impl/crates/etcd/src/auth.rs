@@ -58,11 +58,7 @@ impl auth_server::Auth for Etcd {
     ) -> Answer<pb::AuthenticateResponse> {
         let by = self.0.password_account(&request);
         let client = Asked::of(&request, &self.0.policy)?;
-        // A JWT is valid in every group, so only a password of the default group may obtain one.
-        let group = match self.0.policy.jwt {
-            Some(_) => self.0.default_group()?,
-            None => self.0.group_of(&client)?,
-        };
+        let group = self.0.group_of(&client)?;
         let Asked { timeout, deadline, require_leader, share, scope, .. } = client;
         let asked = &Asked { timeout, deadline, require_leader, scope, ..Asked::by_this_node() };
         let pb::AuthenticateRequest { name, password } = request.into_inner();

@@ -156,6 +156,7 @@ impl Etcd {
             policy: asked::Policy {
                 timeout: options.timers.request_timeout,
                 jwt: options.etcd.jwt.clone(),
+                default_group,
                 tokens,
                 may_name_group: true,
             },

@@ -104,7 +104,7 @@ impl Etcd {
             && let Some(login) = answer.login
             && self.0.passwords.is_right(by, password.clone(), login.password).await?
         {
-            return Ok((header, self.token(name, answer.users_revision, login.token)?));
+            return Ok((header, self.token(group, name, answer.users_revision, login.token)?));
         }
         self.replace_key(asked, group, false).await?;
         let (header, answer) =
@@ -113,7 +113,7 @@ impl Etcd {
         if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
-        Ok((header, self.token(name, answer.users_revision, login.token)?))
+        Ok((header, self.token(group, name, answer.users_revision, login.token)?))
     }
 
     /// The local replica's response to a login, if no quorum responds.
@@ -131,8 +131,16 @@ impl Etcd {
     }
 
     /// A JWT if the node uses them, or else the group's `own` token.
-    pub(super) fn token(&self, name: String, revision: u64, own: String) -> Result<String, Status> {
-        let Some(jwt) = &self.0.policy.jwt else { return Ok(self.0.policy.tokens.issue(own)) };
+    pub(super) fn token(
+        &self,
+        group: GroupId,
+        name: String,
+        revision: u64,
+        own: String,
+    ) -> Result<String, Status> {
+        let Some(jwt) = self.0.policy.jwt_of(Some(group)) else {
+            return Ok(self.0.policy.tokens.issue(own));
+        };
         jwt.sign(name, revision).ok_or_else(|| {
             Status::failed_precondition(
                 "roadstead: this node can verify JWTs but has no key to sign them; get a token \

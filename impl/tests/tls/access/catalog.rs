@@ -7,6 +7,7 @@ use roadstead::{
     GroupId, GroupOptions, Launcher, NodeId, NodeOptions,
     client::{Client, ClientOptions, KvClient},
     config::{NodeConfig, Timers},
+    jwt::Jwt,
     tls::Demands,
 };
 use roadstead_harness::embedded::until;
@@ -73,6 +74,32 @@ async fn an_open_cluster_shuts_its_private_groups_while_authentication_is_enable
     }
     root.etcd("auth/disable", json!({})).await;
     assert_eq!(call(&nobody, NINE, "kv/range").await.status, 200);
+}
+
+#[tokio::test]
+async fn a_jwt_is_valid_only_in_the_group_that_issued_it() {
+    let jwt = Jwt::with_keys("HS256", None, Some(b"secret"), Duration::from_secs(600)).unwrap();
+    let site = Site::start(None, |it| it.etcd.jwt = Some(jwt)).await.with_operators().await;
+    site.await_version().await;
+    add_group(&site, NINE).await;
+    site.set_public(NINE, true).await;
+    let (nobody, groups) = (site.caller(None).await, [GROUP, NINE]);
+    let to = |group: GroupId| nobody.with("roadstead-group", &group.to_string());
+    for group in groups {
+        turn_users_on(&to(group)).await;
+    }
+    let query = json!({"query": r#"{ get(key: "other/secret") { value } }"#});
+    for issuer in groups {
+        let login = json!({"name": "root", "password": PASSWORD});
+        let token = to(issuer).etcd("auth/authenticate", login).await["token"].take();
+        let root = nobody.with("authorization", token.as_str().unwrap());
+        for group in groups {
+            assert_eq!(call(&root, group, "kv/range").await.status == 200, group == issuer);
+            let answer = root.http("POST", &format!("/v1/groups/{group}/graphql"), &query).await;
+            assert_eq!(answer.text.contains("errors"), group != issuer, "{answer:?}");
+        }
+        assert_eq!(root.ask("GET /v1/groups/9/log").await.status == 200, issuer == GROUP);
+    }
 }
 
 /// Node 1 has the default group and the catalog. Node 2 has group 9, and restarts alone.

@@ -38,7 +38,8 @@ impl Etcd {
         if !self.0.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
-        let token = self.token(name, answer.users_revision, login.token).map_err(error::redact)?;
+        let token =
+            self.token(group, name, answer.users_revision, login.token).map_err(error::redact)?;
         Ok((header, token))
     }
 }

@@ -150,6 +150,7 @@ impl Tenancy {
             policy: asked::Policy {
                 timeout: node.policy.timeout,
                 jwt: node.policy.jwt.as_ref().map(|jwt| jwt.for_tenant(self.id)),
+                default_group: Some(self.group),
                 tokens: node.policy.tokens.clone(),
                 may_name_group: false,
             },

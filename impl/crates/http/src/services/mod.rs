@@ -67,6 +67,8 @@ struct Host {
     body_bytes_max: usize,
     #[cfg(feature = "graphql")]
     jwt: Option<roadstead_kv::jwt::Jwt>,
+    #[cfg(feature = "graphql")]
+    default_group: Option<GroupId>,
     logins: Logins,
     #[cfg(feature = "evm")]
     chains: eth::Chains,
@@ -93,6 +95,8 @@ pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router 
         body_bytes_max: options.limits.http_body_bytes,
         #[cfg(feature = "graphql")]
         jwt: options.etcd.jwt.clone(),
+        #[cfg(feature = "graphql")]
+        default_group: options.default_group(),
         logins,
         #[cfg(feature = "evm")]
         chains: eth::Chains::new(),

@@ -2,7 +2,7 @@
 
 use super::JwtError;
 use crate::Asker;
-use roadstead_spec::tenant::TenantId;
+use roadstead_spec::{GroupId, tenant::TenantId};
 use std::time::Duration;
 
 /// The keys that sign and verify JWTs. Not supported in this build.
@@ -19,6 +19,12 @@ impl Jwt {
     /// Unreachable in this build.
     #[must_use]
     pub const fn for_tenant(&self, _: TenantId) -> Self {
+        match *self {}
+    }
+
+    /// Unreachable in this build.
+    #[must_use]
+    pub const fn for_group(&self, _: Option<GroupId>, _: Option<GroupId>) -> Self {
         match *self {}
     }
 

@@ -3,7 +3,7 @@
 use super::{JwtError, method::Method};
 use crate::Asker;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
-use roadstead_spec::tenant::TenantId;
+use roadstead_spec::{GroupId, tenant::TenantId};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{fmt, ops::Range, sync::Arc, time::Duration};
@@ -15,8 +15,19 @@ const TOKEN_BYTES_MAX: usize = 8 << 10;
 #[derive(Clone)]
 pub struct Jwt {
     keys: Arc<Keys>,
-    /// Whose tokens it signs and accepts; `None`: those of the cluster.
-    tenant: Option<TenantId>,
+    scope: Scope,
+}
+
+/// Whose tokens a [`Jwt`] signs and accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// Those of the default group, whatever its id.
+    Cluster,
+    Group {
+        id: i32,
+        is_default: bool,
+    },
+    Tenant(TenantId),
 }
 
 struct Keys {
@@ -30,6 +41,9 @@ struct Keys {
 struct Claims {
     #[serde(flatten)]
     subject: Subject,
+    /// The group that has checked the password. etcd's tokens have none, and mean the default group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    roadstead_group: Option<i32>,
     /// Of users and roles, when the password was checked.
     revision: u64,
     /// Seconds since 1970.
@@ -39,12 +53,14 @@ struct Claims {
     nbf: u64,
 }
 
-/// A tenant's token has no `username`, so an etcd or an earlier release with the same key rejects it.
+/// Only the default group's tokens have a `username`, so an etcd or an earlier release with the same
+/// key rejects all others.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Subject {
     Tenant { roadstead_tenant: TenantId, sub: String },
     Cluster { username: String },
+    Group { sub: String },
 }
 
 /// How far a node's clock may be behind that of the node that signs a token.
@@ -76,13 +92,24 @@ impl Jwt {
     /// Issues no token, and accepts none.
     pub fn disabled() -> Self {
         let keys = Keys { algorithm: String::new(), method: None, ttl: Duration::ZERO };
-        Self { keys: Arc::new(keys), tenant: None }
+        Self { keys: Arc::new(keys), scope: Scope::Cluster }
     }
 
     /// The same keys, for the tokens of one tenant and no others.
     #[must_use]
     pub fn for_tenant(&self, tenant: TenantId) -> Self {
-        Self { keys: Arc::clone(&self.keys), tenant: Some(tenant) }
+        Self { keys: Arc::clone(&self.keys), scope: Scope::Tenant(tenant) }
+    }
+
+    /// The same keys, for the tokens of the `named` group, or else of the `default` group. A tenant
+    /// has only one group, so its keys stay as they are.
+    #[must_use]
+    pub fn for_group(&self, named: Option<GroupId>, default: Option<GroupId>) -> Self {
+        let scope = match (self.scope, named.or(default)) {
+            (Scope::Tenant(_), _) | (_, None) => self.scope,
+            (_, Some(it)) => Scope::Group { id: it.get(), is_default: Some(it) == default },
+        };
+        Self { keys: Arc::clone(&self.keys), scope }
     }
 
     /// Like [`Self::new`], but as in etcd either key suffices, and `private` may be a shared secret.
@@ -94,7 +121,7 @@ impl Jwt {
     ) -> Result<Self, JwtError> {
         let method = Some(Method::new(algorithm, public, private)?);
         let keys = Arc::new(Keys { algorithm: algorithm.to_owned(), method, ttl });
-        let jwt = Self { keys, tenant: None };
+        let jwt = Self { keys, scope: Scope::Cluster };
         if private.is_some() {
             let trial = jwt.sign_for(String::new(), 0, 0..u32::MAX.into());
             jwt.check(&trial.ok_or(JwtError::PrivateKey)?).ok_or(JwtError::NoPair)?;
@@ -115,11 +142,14 @@ impl Jwt {
 
     fn sign_for(&self, username: String, revision: u64, valid: Range<u64>) -> Option<String> {
         let header = json!({ "typ": "JWT", "alg": self.keys.algorithm });
-        let subject = match self.tenant {
-            Some(tenant) => Subject::Tenant { roadstead_tenant: tenant, sub: username },
-            None => Subject::Cluster { username },
+        let (subject, roadstead_group) = match self.scope {
+            Scope::Cluster => (Subject::Cluster { username }, None),
+            Scope::Group { id, is_default: true } => (Subject::Cluster { username }, Some(id)),
+            Scope::Group { id, .. } => (Subject::Group { sub: username }, Some(id)),
+            Scope::Tenant(id) => (Subject::Tenant { roadstead_tenant: id, sub: username }, None),
         };
-        let claims = Claims { subject, revision, exp: valid.end, nbf: valid.start };
+        let claims =
+            Claims { subject, roadstead_group, revision, exp: valid.end, nbf: valid.start };
         let message = format!("{}.{}", encode(&header)?, encode(&claims)?);
         let signature = self.keys.method.as_ref()?.sign(message.as_bytes())?;
         Some(format!("{message}.{signature}"))
@@ -137,14 +167,22 @@ impl Jwt {
         let (header, claims) = (decode(header)?, decode(claims)?);
         // Other issuers omit `nbf`, or give it a fraction.
         let not_before = claims.get("nbf").and_then(Value::as_f64).map_or(0, |it| it as u64);
-        let Claims { subject, revision, exp, .. } = serde_json::from_value(claims).ok()?;
-        let (tenant, user) = match subject {
-            Subject::Tenant { roadstead_tenant, sub } => (Some(roadstead_tenant), sub),
-            Subject::Cluster { username } => (None, username),
+        let Claims { subject, roadstead_group, revision, exp, .. } =
+            serde_json::from_value(claims).ok()?;
+        let (user, is_in_scope) = match (subject, self.scope) {
+            (Subject::Cluster { username }, Scope::Cluster) => (username, true),
+            (Subject::Cluster { username }, Scope::Group { id, is_default }) => {
+                (username, roadstead_group.map_or(is_default, |it| it == id))
+            }
+            (Subject::Group { sub }, Scope::Group { id, .. }) => (sub, roadstead_group == Some(id)),
+            (Subject::Tenant { roadstead_tenant, sub }, Scope::Tenant(id)) => {
+                (sub, roadstead_tenant == id)
+            }
+            _ => return None,
         };
         // As in etcd, there is no leeway, and the audience is not checked.
         let is_valid = header.get("alg")?.as_str()? == self.keys.algorithm
-            && tenant == self.tenant
+            && is_in_scope
             && (not_before..=exp).contains(&jsonwebtoken::get_current_timestamp());
         is_valid.then_some(Asker::Jwt { user, revision })
     }
@@ -166,7 +204,7 @@ impl fmt::Debug for Jwt {
 
 impl PartialEq for Jwt {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.keys, &other.keys) && self.tenant == other.tenant
+        Arc::ptr_eq(&self.keys, &other.keys) && self.scope == other.scope
     }
 }
 
@@ -198,7 +236,13 @@ mod tests {
 
             let past = jsonwebtoken::get_current_timestamp() - 1;
             let subject = Subject::Cluster { username: "root".to_owned() };
-            let claims = Claims { subject, revision: 7, exp: u32::MAX.into(), nbf: 0 };
+            let claims = Claims {
+                subject,
+                roadstead_group: None,
+                revision: 7,
+                exp: u32::MAX.into(),
+                nbf: 0,
+            };
             let public_as_secret = EncodingKey::from_secret(pairs[0].public_key_raw());
             // `{"alg":"none"}`
             let unsigned = format!("eyJhbGciOiJub25lIn0.{}.", token.split('.').nth(1).unwrap());

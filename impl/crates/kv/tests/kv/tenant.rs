@@ -318,12 +318,23 @@ fn groups_that_were_restored_from_one_file_share_no_tokens() {
 fn a_jwt_is_valid_only_where_it_was_issued() {
     use roadstead_kv::jwt::{Jwt, asker};
     let cluster = Jwt::with_keys("HS256", None, Some(b"secret"), Duration::from_secs(600)).unwrap();
-    let all = [cluster.for_tenant(ID), cluster.for_tenant(TenantId::new(8)), cluster];
+    let [one, two, three] = [1, 2, 3].map(roadstead_spec::GroupId::new);
+    let all = [
+        cluster.for_tenant(ID).for_group(None, one),
+        cluster.for_tenant(TenantId::new(8)),
+        cluster.for_group(None, one),
+        cluster.for_group(two, one),
+        // On a node with another default group.
+        cluster.for_group(None, three),
+    ];
+    let of_etcd = cluster.sign("root".to_owned(), 1).unwrap();
+    let accepted = all.each_ref().map(|it| matches!(asker(Some(it), &of_etcd), Asker::Jwt { .. }));
+    assert_eq!(accepted, [false, false, true, false, true]);
     for (issuer, jwt) in all.iter().enumerate() {
         let token = jwt.sign("root".to_owned(), 1).unwrap();
         let accepted =
             all.each_ref().map(|it| matches!(asker(Some(it), &token), Asker::Jwt { .. }));
-        assert_eq!(accepted, [0, 1, 2].map(|it| it == issuer));
+        assert_eq!(accepted, [0, 1, 2, 3, 4].map(|it| it == issuer));
         assert_eq!(all.clone().map(|it| it == *jwt), accepted);
     }
 }

@@ -133,6 +133,11 @@ impl Users {
         }
     }
 
+    /// The keys for the JWTs of a group, or of the default group.
+    fn jwt_of(&self, group: Option<GroupId>) -> Option<Jwt> {
+        self.jwt.as_ref().map(|it| it.for_group(group, self.default_group))
+    }
+
     /// What the default group's users say.
     pub(super) async fn of_default_group(&self, identity: &Identity) -> Standing {
         let own = match self.default_group {
@@ -220,7 +225,7 @@ impl Users {
         let asker = match identity {
             Identity::Nobody => Ok(Err(AuthError::NoUserName)),
             Identity::Token(token) => {
-                Ok(Ok(self.handle.internal().tokens().asker(self.jwt.as_ref(), token)))
+                Ok(Ok(self.handle.internal().tokens().asker(self.jwt_of(None).as_ref(), token)))
             }
             Identity::Certificate(name) => Ok(Ok(Asker::Certificate(name.to_string()))),
             Identity::Password(credentials) => {
@@ -264,8 +269,6 @@ impl Users {
         group: GroupId,
         credentials: &Credentials,
     ) -> Result<LoginAnswer, Rejection> {
-        // A JWT holds in every group, so only a password of the default group may earn it.
-        let group = self.default_group.filter(|_| self.jwt.is_some()).unwrap_or(group);
         let tokens = self.tokens(group, Consistency::Linearizable, credentials).await?;
         Ok(tokens.map(|(own, jwt)| jwt.unwrap_or(own)))
     }
@@ -295,7 +298,7 @@ impl Users {
                 Rejection::Malformed(why.to_owned())
             })
         };
-        Ok(Ok((token, self.jwt.as_ref().map(sign).transpose()?)))
+        Ok(Ok((token, self.jwt_of(Some(group)).as_ref().map(sign).transpose()?)))
     }
 
     /// The group's own token for a password, and the revision of its users.
@@ -339,7 +342,7 @@ impl Users {
     pub(super) fn name(&self, identity: &Identity) -> Option<String> {
         match identity {
             Identity::Nobody => None,
-            Identity::Token(token) => jwt::asker(self.jwt.as_ref(), token).claimed_user(),
+            Identity::Token(token) => jwt::asker(self.jwt_of(None).as_ref(), token).claimed_user(),
             Identity::Password(credentials) => Some(credentials.user.clone()),
             Identity::Certificate(name) => Some(name.to_string()),
         }

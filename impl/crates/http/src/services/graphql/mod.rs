@@ -47,7 +47,8 @@ pub(super) async fn post(
     let (group, schema) = host.group(&id, visitor, |it| Schema::of(&it.service)).await?;
     let body = group.body(body).await?;
     let token = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let token = token.map(|token| host.handle.internal().tokens().asker(host.jwt.as_ref(), token));
+    let jwt = host.jwt.as_ref().map(|it| it.for_group(Some(group.id), host.default_group));
+    let token = token.map(|token| host.handle.internal().tokens().asker(jwt.as_ref(), token));
     let asker = token.or(client.map(|Extension(name)| Asker::Certificate(name.to_string())));
     host.aside(execute(Arc::new(group), schema, asker, body)).await?
 }
