@@ -4,23 +4,24 @@ mod authentication;
 mod tokens;
 
 use crate::{Handle, Internal, NodeOptions};
-use roadstead_base::{
-    catalog::{Catalog, Head},
-    response::Rejection,
-};
+use roadstead_base::catalog::{Catalog, Head};
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
-    port::Port,
+    port::{ClientGuard, Port},
     tls::{Proof, Protection},
 };
+use roadstead_rt::time::Instant;
 use roadstead_spec::{
     GroupId, NodeId,
     access::{self, Action, Caller, Certificate, Cluster, Denial, Group, Membership, Mode, Role},
     cluster::{Intent, Operator},
-    tenant::TENANT,
+    tenant::{TENANT, is_confirmed},
     version::Release,
 };
-use std::sync::Arc;
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 /// The common name of the certificate that comes with a new CA.
 const INITIAL_NAME: &str = "client";
@@ -41,6 +42,8 @@ pub(crate) struct Shared {
     is_exposed: bool,
     authentication: authentication::Local,
     tokens: Arc<Tokens>,
+    /// When [`Internal::confirm_catalog`] last asked the catalog, and whether it responded.
+    confirmation: Mutex<Option<(Instant, bool)>>,
 }
 
 impl Shared {
@@ -55,6 +58,7 @@ impl Shared {
             is_exposed: options.tls.is_some() || !options.listen.ip().is_loopback(),
             authentication: authentication::Local::open(&options.data),
             tokens: Arc::new(Tokens::new(options.etcd.token_ttl)),
+            confirmation: Mutex::default(),
         }
     }
 
@@ -98,20 +102,25 @@ fn intent(copy: Option<&Catalog>) -> Option<&Intent> {
     copy.filter(|it| it.head != Head::default()).map(|it| &it.intent)
 }
 
+struct Guard(Handle);
+
+impl ClientGuard for Guard {
+    fn admits(&self, proof: &Proof, is_local: bool, group: GroupId) -> Option<bool> {
+        let node = self.0.internal();
+        match node.may_use(Some(group), || node.caller(proof, is_local)) {
+            Err(why) if why.is_uncertain() => None,
+            decided => Some(decided.is_ok()),
+        }
+    }
+
+    fn refresh(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
+        Box::pin(self.0.internal().refresh_catalog())
+    }
+}
+
 /// Has the port check native clients, and starts to follow the default group's authentication.
 pub(crate) fn start(handle: &Handle, port: &Port) {
-    let node = handle.clone();
-    port.guard_clients(Box::new(move |proof, is_local, group| {
-        node.internal().may_use(Some(group), || node.internal().caller(proof, is_local)).map_err(|why| {
-            if why.is_uncertain() {
-                return Rejection::NotLeader { leader: None };
-            }
-            Rejection::Malformed(format!(
-                "group {group} is not public, and serves only the certificates of administrators; \
-                 present one, or let all clients in with `roadstead group set {group} --public`"
-            ))
-        })
-    }));
+    port.guard_clients(Box::new(Guard(handle.clone())));
     roadstead_rt::spawn(authentication::follow(handle.clone()));
     let (mut copies, tokens) = (handle.internal().watch_catalog(), handle.internal().tokens());
     let was_older = handle.catalog_version() < Release::CURRENT;
@@ -136,6 +145,22 @@ impl Internal<'_> {
     fn with_copy<T>(self, read: impl Fn(&Shared, Option<&Catalog>) -> T) -> T {
         let shared = &*self.0.access;
         self.with_catalog(|it| read(shared, Some(it))).unwrap_or_else(|| read(shared, None))
+    }
+
+    /// Brings this node's copy of the catalog up to date, if it has one, and returns whether that has
+    /// succeeded. The outcome counts for a few seconds, so that a repair does not wait for each request.
+    pub async fn confirm_catalog(self) -> bool {
+        let last = || self.0.access.confirmation.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = last().filter(|(at, _)| is_confirmed(Some(at.elapsed())));
+        if let Some((_, is_current)) = recent {
+            return is_current;
+        }
+        if self.with_copy(|_, copy| intent(copy).is_none()) {
+            return true;
+        }
+        let is_current = self.refresh_catalog().await;
+        *last() = Some((Instant::now(), is_current));
+        is_current
     }
 
     /// The tokens that this node issues and accepts.

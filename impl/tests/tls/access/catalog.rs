@@ -11,9 +11,10 @@ use roadstead::{
     tls::Demands,
 };
 use roadstead_harness::embedded::until;
+use roadstead_spec::cluster::{Operator, Request};
 use roadstead_tools::free_address;
 use serde_json::{Value, json};
-use std::{fs, time::Duration};
+use std::{fs, net::SocketAddr, path::Path, time::Duration};
 
 pub(super) const NINE: GroupId = GroupId::new(9).unwrap();
 
@@ -102,25 +103,60 @@ async fn a_jwt_is_valid_only_in_the_group_that_issued_it() {
     }
 }
 
-/// Node 1 has the default group and the catalog. Node 2 has group 9, and restarts alone.
+/// Node 1 has the default group and the catalog. Node 2 has group 9.
+async fn start_of_two(
+    node: usize,
+    directory: &Path,
+    addresses: [SocketAddr; 2],
+) -> (Launcher, Caller) {
+    let ([first, second], own, group) = (addresses, addresses[node - 1], [1, 9][node - 1]);
+    let file = directory.join("node.toml");
+    let text = format!(
+        "node = {node}\ncluster = 'test'\ndata = 'd{node}'\n\
+         [listen]\naddr = '{own}'\n[etcd]\ndefault_group = 1\n\
+         [[peer]]\nid = 1\naddr = '{first}'\n[[peer]]\nid = 2\naddr = '{second}'\n\
+         [[group]]\nid = {group}\nmembers = [{node}]\nconsensus_protocol = 'raft'\n"
+    );
+    fs::write(&file, text).unwrap();
+    let options = NodeOptions { timers: Timers::fast(), ..NodeConfig::load(&file).unwrap().into() };
+    let node = Launcher::builder(options).catalog([NodeId(1)]).bind(own).await.unwrap();
+    (node, Caller::connect(own, None).await)
+}
+
+#[tokio::test]
+async fn a_node_that_missed_changes_of_operators_asks_the_catalog() {
+    let (directory, addresses) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
+    let start = async |node| start_of_two(node, directory.path(), addresses).await;
+    let ((second, _), (first, _)) = (start(2).await, start(1).await);
+    let set = async |name: &str, operator: Option<Operator>| {
+        let request = || Request::SetOperator { name: name.into(), operator: operator.clone() };
+        until("the change", || async {
+            first.handle().change_cluster("test", request()).await.ok()
+        })
+        .await;
+    };
+    let password = Operator::Password(bcrypt::hash(PASSWORD, 4).unwrap());
+    set("otto", Some(password.clone())).await;
+    let copy = || fs::read_to_string(directory.path().join("d2/catalog")).ok();
+    until("the record", || async { copy().filter(|it| it.contains("otto")) }).await;
+    second.shutdown(Duration::ZERO).await.unwrap();
+    set("olga", Some(password)).await;
+    set("otto", None).await;
+
+    let (_second, mut there) = start(2).await;
+    there.host = "elsewhere.example".to_owned();
+    for (name, is_served) in [("otto", false), ("olga", true)] {
+        let answer =
+            there.with("authorization", &basic(name, PASSWORD)).ask("DELETE /v1/groups/8").await;
+        assert_eq!(answer.status == 404, is_served, "{answer:?}");
+    }
+}
+
+/// Node 2 restarts alone.
 #[tokio::test]
 async fn a_node_knows_without_any_quorum_whether_private_groups_are_shut() {
     let (directory, addresses) = (tempfile::tempdir().unwrap(), [free_address(), free_address()]);
-    let start = async |node: usize| {
-        let ([first, second], own, group) = (addresses, addresses[node - 1], [1, 9][node - 1]);
-        let file = directory.path().join("node.toml");
-        let text = format!(
-            "node = {node}\ncluster = 'test'\ndata = 'd{node}'\n\
-             [listen]\naddr = '{own}'\n[etcd]\ndefault_group = 1\n\
-             [[peer]]\nid = 1\naddr = '{first}'\n[[peer]]\nid = 2\naddr = '{second}'\n\
-             [[group]]\nid = {group}\nmembers = [{node}]\nconsensus_protocol = 'raft'\n"
-        );
-        fs::write(&file, text).unwrap();
-        let options =
-            NodeOptions { timers: Timers::fast(), ..NodeConfig::load(&file).unwrap().into() };
-        let node = Launcher::builder(options).catalog([NodeId(1)]).bind(own).await.unwrap();
-        (node, Caller::connect(own, None).await)
-    };
+    let start = async |node| start_of_two(node, directory.path(), addresses).await;
     let (second, _) = start(2).await;
     let (first, proxy) = start(1).await;
     until("the proxy", || async {
@@ -138,6 +174,11 @@ async fn a_node_knows_without_any_quorum_whether_private_groups_are_shut() {
     // The node's own machine is an operator while the users are unknown.
     there.host = "elsewhere.example".to_owned();
     assert_eq!(call(&there, NINE, "kv/range").await.status, 503);
+    // The group may have become public, so a native client gets no final refusal either.
+    let options = ClientOptions::of([addresses[1].to_string()]);
+    let client = Client::new(ClientOptions { timeout: Duration::from_secs(2), ..options });
+    let failure = KvClient::new(client.group(NINE)).get("a").await.unwrap_err().to_string();
+    assert!(!failure.contains("is not public"), "{failure}");
 }
 
 #[tokio::test]

@@ -27,8 +27,15 @@ use std::{collections::BTreeMap, pin::Pin};
 pub type LoginHandler = Box<dyn Fn(GroupId, Consistency, Credentials) -> Checking>;
 type Checking = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>>>>;
 
-/// Whether a group serves a client that has proven this, and that is or is not local.
-pub type ClientGuard = Box<dyn Fn(&Proof, bool, GroupId) -> Result<(), Rejection>>;
+/// Admits native clients by the node's copy of the catalog.
+pub trait ClientGuard {
+    /// Whether a group serves a client that has proven this, and that is or is not local. `None`:
+    /// the node cannot tell.
+    fn admits(&self, proof: &Proof, is_local: bool, group: GroupId) -> Option<bool>;
+
+    /// Brings the copy up to date, and returns whether that has succeeded.
+    fn refresh(&self) -> Pin<Box<dyn Future<Output = bool> + '_>>;
+}
 
 /// Why a login is refused where nobody can check a password.
 pub const NO_PASSWORDS: &str =
@@ -41,7 +48,7 @@ impl Port {
     }
 
     /// Has `guard` check each request from now on; a second call does nothing.
-    pub fn guard_clients(&self, guard: ClientGuard) {
+    pub fn guard_clients(&self, guard: Box<dyn ClientGuard>) {
         let _ = self.inner.guard.set(guard);
     }
 
@@ -59,7 +66,8 @@ pub(super) async fn answer(
     (proof, is_local): (&Proof, bool),
     frames: &mut Vec<Frame>,
 ) -> Result<(), CloseReason> {
-    let admit = |group| inner.guard.get().map_or(Ok(()), |guard| guard(proof, is_local, group));
+    let guard = inner.guard.get();
+    let admits = |group| guard.map_or(Some(true), |it| it.admits(proof, is_local, group));
     let mut taken = Vec::new();
     frames.retain(|frame| {
         let (group, kind) = match &frame.header {
@@ -68,22 +76,34 @@ pub(super) async fn answer(
             Header::LegacyResponse(_) => return true,
         };
         let is_request = matches!(kind, MessageType::ClientRequest | MessageType::Login);
-        let admitted = if is_request { admit(group) } else { Ok(()) };
-        let passes = admitted.is_ok() && kind != MessageType::Login;
+        let admitted = if is_request { admits(group) } else { Some(true) };
+        let passes = admitted == Some(true) && kind != MessageType::Login;
         taken.extend((!passes).then(|| (frame.clone(), admitted)));
         passes
     });
+    // A refusal is final, and the group may just have become public.
+    let is_current = match guard {
+        Some(guard) if taken.iter().any(|it| it.1 == Some(false)) => guard.refresh().await,
+        _ => false,
+    };
     for (frame, admitted) in taken {
         // NuRaft's header has no room for a reason.
         let Header::Extended(header) = frame.header else {
             let place = "from a client of a group that is not public";
             return Err(CloseReason::OutOfPlace { what: MessageType::ClientRequest, place });
         };
-        let checked = async {
-            admitted?;
+        let group = header.group;
+        let checked = if admitted == Some(true) {
             check(inner, &header, &frame.body).await
+        } else if is_current && admits(group) == Some(false) {
+            Err(Rejection::Malformed(format!(
+                "group {group} is not public, and serves only the certificates of administrators; \
+                 present one, or let all clients in with `roadstead group set {group} --public`"
+            )))
+        } else {
+            Err(Rejection::NotLeader { leader: None })
         };
-        let response = match checked.await {
+        let response = match checked {
             Ok(answer) => Response::Answered { applied: Index(0), term: Term(0), answer },
             Err(rejection) => Response::Rejected(rejection),
         };

@@ -57,7 +57,7 @@ pub(crate) struct Inner {
     pub(crate) events: Outlets,
     pub(crate) http: Option<HttpHandler>,
     pub(crate) login: OnceCell<super::LoginHandler>,
-    pub(crate) guard: OnceCell<super::ClientGuard>,
+    pub(crate) guard: OnceCell<Box<dyn super::ClientGuard>>,
     pub(crate) tenants: OnceCell<Arc<dyn super::Tenants>>,
     pub(crate) slots: Arc<Slots>,
     pub(crate) peers: RefCell<BTreeMap<NodeId, Rc<Peer>>>,

@@ -34,6 +34,16 @@ impl Claim {
     pub(crate) const fn is_administrative(&self) -> bool {
         !matches!(self.action, Action::Use(_))
     }
+
+    /// Whether it is an operator's request, with credentials that the catalog may have revoked or
+    /// listed since this node last heard from it. A node that joins retries by itself.
+    fn depends_on_catalog(&self) -> bool {
+        let has_credentials =
+            !matches!(self.identity, Identity::Nobody) || !self.proof.nodes.is_empty();
+        has_credentials
+            && !(self.has_token || self.is_local)
+            && !matches!(self.action, Action::Use(_) | Action::Join)
+    }
 }
 
 impl Access {
@@ -95,6 +105,8 @@ impl Access {
         extensions: &mut Extensions,
     ) -> Result<String, Refusal> {
         let node = self.handle.internal();
+        // Without the catalog's quorum the copy still admits, or nobody could repair the cluster.
+        let is_stale = claim.depends_on_catalog() && !node.confirm_catalog().await;
         let mut examined = self.examine(claim).await;
         let is_current = match &examined {
             Err(Refusal::Access(Denial::NoCatalog)) => node.await_catalog().await,
@@ -109,6 +121,11 @@ impl Access {
             Refusal::Access(Denial::Private) if !is_current => Refusal::Access(Denial::NoCatalog),
             Refusal::Access(why) if claim.is_browser && !why.is_uncertain() => {
                 Refusal::Challenge(why)
+            }
+            Refusal::Access(Denial::NotListed | Denial::ReadOnly | Denial::NotMember)
+                if is_stale =>
+            {
+                Refusal::Access(Denial::NoCatalog)
             }
             Refusal::Access(Denial::Anonymous) if claim.is_rebound => Refusal::ForeignHost,
             why => why,
