@@ -16,7 +16,7 @@ mod tenant;
 #[cfg(feature = "etcd")]
 mod turns;
 
-use super::access::{Access, Admission, Remote, Users, share_with, spare_dialog};
+use super::access::{Access, Admission, Remote, Shown, Users, share_with, spare_dialog};
 use axum::{
     Router,
     http::{Method, Request, Response, StatusCode, Version, header},
@@ -100,8 +100,11 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
     let auditor = front.audit.auditor(remote);
     #[cfg(feature = "etcd")]
     let share = front.grpc.share(Arc::clone(&auditor), proof.client.clone());
+    let admitted = Arc::new(admitted::Admitted::new(Arc::clone(&front.access), proof.clone()));
+    let watched = Arc::clone(&admitted);
+    let revoked: services::Revoked = Arc::new(move || Box::pin(Arc::clone(&watched).revoked()));
     let visited = Rc::new(Visited {
-        visitor: Visitor::new(front.memory.account(), slot, leaving.clone()),
+        visitor: Visitor::new(front.memory.account(), slot, leaving.clone(), revoked),
         front,
         remote: Remote { address: remote, proof, selectors, terms },
         auditor,
@@ -112,7 +115,7 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
         #[cfg(feature = "etcd")]
         tenant: Default::default(),
         dismissal: Default::default(),
-        admitted: Default::default(),
+        admitted,
     });
     let service = Connection(Rc::clone(&visited));
     if is_probe {
@@ -159,7 +162,7 @@ async fn serve_connection(front: Front, connection: HttpConnection, timers: Time
     let ended = tokio::select! {
         biased;
         ended = async { if is_http2 { flow.drive(serve, stall).await } else { serve.await } } => ended,
-        () = visited.admitted.revoked(&visited.front.access, &visited.remote) => {
+        () = Arc::clone(&visited.admitted).revoked() => {
             Err(io::Error::other("the client may no longer use its group"))
         }
     };
@@ -203,7 +206,7 @@ struct Visited {
     tenant: tokio::sync::OnceCell<tenant::Binding>,
     /// Closes a connection beyond its tenant's limit, once its calls have ended.
     dismissal: tokio::sync::Notify,
-    admitted: admitted::Admitted,
+    admitted: Arc<admitted::Admitted>,
 }
 
 /// hyper's service for one connection.
@@ -405,7 +408,7 @@ impl Visited {
     ) -> Answering {
         let claim = match self.front.access.admit(&self.remote, &mut request, interface.is_grpc()) {
             Ok(Admission::Granted(group)) => {
-                group.inspect(|it| self.admitted.note(*it));
+                self.admitted.note(group, Shown::NOTHING);
                 return self.handled(interface, request, None);
             }
             Ok(Admission::Claimed(claim)) => claim,
@@ -414,16 +417,17 @@ impl Visited {
         let (call, visited) = (self.front.node.internal().begin_call(), Rc::clone(self));
         Box::pin(async move {
             let _call = call;
-            let name = match visited.front.access.authorize(&claim, request.extensions_mut()).await
-            {
-                Ok(name) => name,
-                Err(refusal) => {
-                    let mut response = interface.refuse(refusal);
-                    spare_dialog(request.headers(), response.headers_mut());
-                    return Ok(response);
-                }
-            };
+            let (shown, name) =
+                match visited.front.access.authorize(&claim, request.extensions_mut()).await {
+                    Ok(admitted) => admitted,
+                    Err(refusal) => {
+                        let mut response = interface.refuse(refusal);
+                        spare_dialog(request.headers(), response.headers_mut());
+                        return Ok(response);
+                    }
+                };
             if !claim.is_administrative() {
+                visited.admitted.note(claim.group, shown);
                 return visited.handled(interface, request, None).await;
             }
             let change = audit::Change::begin(&visited.auditor, &name, &request);

@@ -7,7 +7,7 @@ use super::{
     walk::{answers, methods},
 };
 use roadstead::{
-    GroupId, NodeId,
+    GroupId, GroupOptions, NodeId,
     client::{Client, ClientOptions, KvClient},
     config::Token,
     tls::{ClientTls, Demands},
@@ -20,6 +20,7 @@ use roadstead_spec::{
     version::Release,
 };
 use serde_json::json;
+use std::{net::TcpStream, time::Duration};
 
 impl Site {
     /// `rita` and `rudi` are read-only, the one with a certificate and the other with a password.
@@ -218,6 +219,38 @@ async fn a_watch_ends_when_its_group_becomes_private() {
     site.set_public(GROUP, false).await;
     until("the connection to end", || async { nobody.is_closed().then_some(()) }).await;
     olga.etcd("kv/put", json!({"key": base64("a")})).await;
+}
+
+#[tokio::test]
+async fn a_watch_ends_when_its_operator_is_removed() {
+    let site = Site::closed(None).await;
+    let otto = site.caller(None).await.with("authorization", &basic("otto", PASSWORD));
+    let watch = json!({"create_request": {"key": base64("a")}});
+    assert_eq!(otto.http("POST", "/v3/watch", &watch).await.status, 200);
+    otto.etcd("kv/put", json!({"key": base64("a")})).await;
+    site.change(Request::SetOperator { name: "otto".into(), operator: None }).await;
+    until("the connection to end", || async { otto.is_closed().then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn a_websocket_ends_when_its_cluster_is_closed() {
+    let site = Site::start(None, |_| {}).await.with_operators().await;
+    site.await_version().await;
+    let ledger = GroupOptions::raft(NINE, "ledger", &[NodeId(1)]);
+    site.node.add_group_of_service(ledger).await.unwrap();
+    let stream = TcpStream::connect(site.address).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    let url = format!("ws://{}/v1/groups/9/graphql", site.address);
+    let mut socket = tungstenite::client(url, stream).unwrap().0;
+    let mut is_served = |kind: &str| {
+        let sent = socket.send(json!({"type": kind}).to_string().into());
+        sent.is_ok() && socket.read().is_ok_and(|it| !it.is_close())
+    };
+    assert!(is_served("connection_init") && is_served("ping"));
+    site.change(Request::Close { operators: Vec::new() }).await;
+    roadstead_harness::cluster::until("the WebSocket to end", || {
+        (!is_served("ping")).then_some(())
+    });
 }
 
 #[tokio::test]

@@ -45,13 +45,22 @@ const STACK_BYTES: usize = 32 << 20;
 pub struct Visitor {
     memory: Account,
     leaving: watch::Receiver<bool>,
+    revoked: Revoked,
     _slot: Arc<ConnectionSlot>,
 }
 
+/// Waits until a group that a connection has used no longer admits it.
+pub type Revoked = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+
 impl Visitor {
     /// A connection whose requests are charged to `memory`.
-    pub fn new(memory: Account, slot: ConnectionSlot, leaving: watch::Receiver<bool>) -> Self {
-        Self { memory, leaving, _slot: Arc::new(slot) }
+    pub fn new(
+        memory: Account,
+        slot: ConnectionSlot,
+        leaving: watch::Receiver<bool>,
+        revoked: Revoked,
+    ) -> Self {
+        Self { memory, leaving, revoked, _slot: Arc::new(slot) }
     }
 }
 

@@ -1,4 +1,5 @@
-//! A WebSocket that ends when its client is silent or does not read, and when the node stops.
+//! A WebSocket that ends when its client is silent, does not read or loses its access, and when the
+//! node stops.
 
 use super::group::Group;
 use axum::{
@@ -39,7 +40,13 @@ pub(super) fn accept<F: Future<Output = ()> + Send + 'static>(
         let (host, period) = (Arc::clone(&group.host), group.host.read_timeout);
         let serving = async move {
             let pings = Interval::new(Instant::now() + period, period);
-            serve(Socket { group, socket, pings, unanswered: 0 }).await;
+            let revoked = (group.visitor.revoked)();
+            let served = serve(Socket { group, socket, pings, unanswered: 0 });
+            tokio::select! {
+                biased;
+                () = revoked => {}
+                () = served => {}
+            }
         };
         let _ = host.aside(serving).await;
     }))

@@ -18,7 +18,7 @@ use roadstead_spec::{
 pub(crate) struct Claim {
     pub(super) action: Action,
     /// The group that it uses.
-    group: Option<GroupId>,
+    pub(crate) group: Option<GroupId>,
     proof: Proof,
     has_token: bool,
     is_local: bool,
@@ -27,6 +27,18 @@ pub(crate) struct Claim {
     /// to 127.0.0.1.
     is_rebound: bool,
     is_browser: bool,
+}
+
+/// The credentials by which a request was admitted, to check them again while its stream lasts.
+pub(crate) struct Shown {
+    caller: Caller,
+    /// The operator whose password it had.
+    operator: Option<String>,
+}
+
+impl Shown {
+    /// No more than its connection's certificate.
+    pub(crate) const NOTHING: Self = Self { caller: Caller::ANONYMOUS, operator: None };
 }
 
 impl Claim {
@@ -98,12 +110,24 @@ impl Access {
         decide(&self.caller(claim), claim.action, &self.handle.internal().cluster_access())
     }
 
-    /// Returns the caller's name for the audit log, and gives the request the extension [`Rights`].
+    /// Whether a group that has admitted a request still would.
+    pub(crate) fn still_admits(&self, proof: &Proof, group: GroupId, shown: &Shown) -> bool {
+        let node = self.handle.internal();
+        let caller = || {
+            let Caller { certificate, role, .. } = node.caller(proof, false);
+            let listed = shown.operator.as_deref().and_then(|it| node.operator(it));
+            Caller { certificate, role: listed.as_ref().map(Role::of).or(role), ..shown.caller }
+        };
+        !node.may_use(Some(group), caller).is_err_and(|why| !why.is_uncertain())
+    }
+
+    /// Also returns the caller's name for the audit log, and gives the request the extension
+    /// [`Rights`].
     pub(crate) async fn authorize(
         &self,
         claim: &Claim,
         extensions: &mut Extensions,
-    ) -> Result<String, Refusal> {
+    ) -> Result<(Shown, String), Refusal> {
         let node = self.handle.internal();
         // Without the catalog's quorum the copy still admits, or nobody could repair the cluster.
         let is_stale = claim.depends_on_catalog() && !node.confirm_catalog().await;
@@ -117,7 +141,7 @@ impl Access {
         if is_current {
             examined = self.examine(claim).await;
         }
-        let (caller, name) = examined.map_err(|why| match why {
+        let (shown, name) = examined.map_err(|why| match why {
             Refusal::Access(Denial::Private) if !is_current => Refusal::Access(Denial::NoCatalog),
             Refusal::Access(why) if claim.is_browser && !why.is_uncertain() => {
                 Refusal::Challenge(why)
@@ -133,14 +157,14 @@ impl Access {
         let cluster = node.cluster_access();
         let closed = Cluster { mode: Mode::Closed, ..cluster };
         extensions.insert(Rights {
-            entrust: decide(&caller, Action::Entrust, &cluster),
-            is_listed: decide(&caller, Action::Administer, &closed).is_ok(),
+            entrust: decide(&shown.caller, Action::Entrust, &cluster),
+            is_listed: decide(&shown.caller, Action::Administer, &closed).is_ok(),
         });
-        Ok(name)
+        Ok((shown, name))
     }
 
     /// Looks at the password and then at the users, each only if the request still needs it.
-    async fn examine(&self, claim: &Claim) -> Result<(Caller, String), Refusal> {
+    async fn examine(&self, claim: &Claim) -> Result<(Shown, String), Refusal> {
         let (node, mut caller) = (self.handle.internal(), self.caller(claim));
         let action =
             if claim.is_administrative() { claim.action } else { node.use_of(claim.group) };
@@ -154,11 +178,13 @@ impl Access {
             _ if claim.has_token => "admin token".to_owned(),
             _ => "anonymous".to_owned(),
         };
+        let mut operator = None;
         if verdict(&caller).is_err()
             && let Identity::Password(given) = &claim.identity
-            && let Some(operator) = self.users.operator(given).await?
+            && let Some(listed) = self.users.operator(given).await?
         {
-            (caller.role, name) = (Some(Role::of(&operator)), named("operator"));
+            (caller.role, name) = (Some(Role::of(&listed)), named("operator"));
+            operator = Some(given.user.clone());
         }
         let mut not_root = AuthError::Denied;
         if verdict(&caller).is_err() && verdict(&Caller { login: Login::Root, ..caller }).is_ok() {
@@ -177,7 +203,7 @@ impl Access {
             };
         }
         match verdict(&caller) {
-            Ok(()) => Ok((caller, name)),
+            Ok(()) => Ok((Shown { caller, operator }, name)),
             Err(Denial::NotRoot) => Err(Refusal::NotRoot(not_root)),
             Err(why) => Err(Refusal::Access(why)),
         }

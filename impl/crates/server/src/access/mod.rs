@@ -8,6 +8,7 @@ mod users;
 
 pub(super) use self::{
     browser::{share_with, spare_dialog},
+    claim::Shown,
     users::Users,
 };
 
@@ -141,13 +142,6 @@ impl Access {
             return Ok(Admission::Granted(None));
         }
         Ok(Admission::Claimed(Box::new(claim)))
-    }
-
-    /// Whether a group that has admitted a connection without a look at its requests still does.
-    pub(super) fn still_admits(&self, remote: &Remote, group: GroupId) -> bool {
-        let node = self.handle.internal();
-        let caller = || node.caller(&remote.proof, false);
-        !node.may_use(Some(group), caller).is_err_and(|why| !why.is_uncertain())
     }
 
     /// The request's row, if its address serves it.
