@@ -192,7 +192,7 @@ pub enum Denial {
     /// The group is private.
     Private,
     /// The caller could be a tenant or an application.
-    Stranger,
+    Unidentified,
     /// Authentication is enabled, and the caller is not `root`.
     NotRoot,
     /// The node has an admin token, and the caller has not shown it.
@@ -282,7 +282,7 @@ fn administer(caller: &Caller, entrusts: bool, cluster: &Cluster) -> Result<(), 
         return Ok(());
     }
     if (entrusts || cluster.has_tenants) && !caller.is_insider() {
-        return Err(Denial::Stranger);
+        return Err(Denial::Unidentified);
     }
     by_users(caller, cluster)
 }

@@ -85,11 +85,8 @@ pub enum Rejected {
         /// The size of the response in bytes.
         size: u64,
     },
-    /// The node rejected the request as invalid.
-    #[error(
-        "group {group}: the node rejected the request as invalid ({why}); check that the client \
-         and the nodes run the same release"
-    )]
+    /// The node rejected the request as invalid, or its caller as not admitted.
+    #[error("group {group}: the node rejected the request: {why}")]
     Malformed {
         /// The target group.
         group: GroupId,

@@ -36,6 +36,8 @@ pub enum Refusal {
     NotRoot(AuthError),
     /// The access rule denies it.
     Access(access::Denial),
+    /// The same, for a caller whose name and password are not an operator's.
+    WrongPassword(access::Denial),
     /// Too much waits for the disk, or for the check of passwords.
     Busy,
     /// The request selects no valid tenant.
@@ -109,6 +111,10 @@ impl From<Refusal> for ApiError {
                 let (text, hint) = explain(why);
                 Self::new(code, text).with_hint(hint)
             }
+            Refusal::WrongPassword(why) => {
+                let (text, hint) = explain(why);
+                forbidden(&format!("wrong operator name or password: {text}"), hint)
+            }
             Refusal::Tenant(why) => Self::new(ErrorCode::Forbidden, why.to_string()),
             Refusal::NotForTenants => forbidden(
                 "tenants may not make this request",
@@ -151,7 +157,7 @@ const fn explain(why: access::Denial) -> (&'static str, &'static str) {
             LATER,
         ),
         NotListed => ("this request requires an operator's credentials", CREDENTIALS),
-        Stranger => (
+        Unidentified => (
             "this request requires an operator's credentials, because it manages tenants or \
              operators, or the cluster may have tenants; the root role alone is not sufficient",
             CREDENTIALS,

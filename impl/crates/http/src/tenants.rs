@@ -21,6 +21,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     GroupId,
+    access::Mode,
     cluster::{Intent, TenantChange, TenantRefusal, TenantRequest, TenantSettings},
     tenant::{TenantId, TenantName},
 };
@@ -140,10 +141,13 @@ pub(super) async fn create(
     let open = call.admin.handle.internal().open_groups().await;
     if !open.is_empty() {
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
+        let advice = match call.admin.handle.internal().cluster_access().mode {
+            Mode::Closed => "make them private with `roadstead group set ID --private`",
+            _ => "close them with `roadstead cluster close`, and do not make them public",
+        };
         response.warnings.push(format!(
             "a tenant that omits its certificate can bypass isolation and use the groups that are \
-             open to anonymous clients (group {}{}); close them with `roadstead cluster close`, and do not \
-             make them public",
+             open to anonymous clients (group {}{}); {advice}",
             ids.join(", "),
             if open.len() > GROUPS_SHOWN { ", and more" } else { "" },
         ));

@@ -75,7 +75,13 @@ impl Site {
         let tls = Some(ClientTls::load(&self.certificates.ca(), own).unwrap());
         let options = ClientOptions { tls, ..ClientOptions::of([self.address.to_string()]) };
         let read = KvClient::new(Client::new(options).group(GROUP)).get("a").await;
-        read.inspect_err(|why| assert!(why.to_string().contains("--public"), "{why}")).is_ok()
+        read.inspect_err(|why| {
+            assert!(
+                why.to_string().contains("--public`") && !why.to_string().contains("release"),
+                "{why}"
+            )
+        })
+        .is_ok()
     }
 }
 
@@ -272,6 +278,18 @@ async fn the_root_of_a_public_default_group_is_no_operator_and_locks_none_out() 
     for (caller, expected) in [(root, 403), (olga, 200)] {
         assert_eq!(caller.ask("GET /v1/groups/1/backup").await.status, expected);
     }
+}
+
+#[tokio::test]
+async fn a_wrong_password_is_reported_without_revealing_names() {
+    let site = Site::closed(None).await;
+    let nobody = site.caller(None).await;
+    let ask = async |name| {
+        nobody.with("authorization", &basic(name, "guess")).ask("GET /v1/groups/1/log").await.text
+    };
+    let (listed, unlisted) = (ask("otto").await, ask("mallory").await);
+    assert!(listed.contains("wrong operator name or password"), "{listed}");
+    assert_eq!(listed, unlisted);
 }
 
 #[tokio::test]

@@ -152,6 +152,13 @@ impl Access {
                 Refusal::Access(Denial::NoCatalog)
             }
             Refusal::Access(Denial::Anonymous) if claim.is_rebound => Refusal::ForeignHost,
+            // An operator's password gets none of these.
+            Refusal::Access(
+                why @ (Denial::NotListed
+                | Denial::Unidentified
+                | Denial::NoToken
+                | Denial::Anonymous),
+            ) if matches!(claim.identity, Identity::Password(_)) => Refusal::WrongPassword(why),
             why => why,
         })?;
         let cluster = node.cluster_access();
