@@ -428,8 +428,9 @@ impl<'a> Explainer<'a> {
             ),
             Cause::OpenToTenants => say!(
                 "a tenant that omits its certificate can bypass isolation and use {groups}",
-                "run `roadstead cluster close`, and `roadstead group set ID --private` for public \
-                 groups; or set `clients = \"certificate\"` in [tls] on every node",
+                "run `roadstead group set ID --private` for each public group, and `roadstead cluster \
+                 close` if the cluster is still open; or set `clients = \"certificate\"` in [tls] on \
+                 every node",
             ),
             Cause::Open => say!(
                 "the cluster is open: clients that are not listed as operators can use its \
