@@ -103,7 +103,6 @@ impl From<Outcome> for Response {
 /// What callers get for a reason.
 pub fn public_rejection(reason: Reason) -> Rejection {
     match reason {
-        Reason::AwaitsUsers => Rejection::NotLeader { leader: None },
         Reason::Restoring | Reason::FollowsNuRaft => Rejection::GroupFailed(message(reason).into()),
         _ => Rejection::Busy(message(reason)),
     }

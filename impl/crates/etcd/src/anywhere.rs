@@ -25,7 +25,8 @@ impl Shared {
         group: GroupId,
         request: &Request,
     ) -> Result<Answered, Status> {
-        self.ask_anywhere(asked, group, Operation::Write(encode(asked, request))).await
+        self.ask(&self.anywhere(asked, group), group, Operation::Write(encode(asked, request)))
+            .await
     }
 
     /// Asks a group, wherever it is.
@@ -36,8 +37,7 @@ impl Shared {
         request: &Request,
         serializable: bool,
     ) -> Result<Answered, Status> {
-        self.ask_anywhere(asked, group, query(self.encode_query(asked, request)?, serializable))
-            .await
+        self.query(&self.anywhere(asked, group), group, request, serializable).await
     }
 
     /// A command that only nodes may give, to a group anywhere.
@@ -48,7 +48,7 @@ impl Shared {
         request: &NodeRequest,
     ) -> Result<T, Status> {
         let write = Operation::Write(request.encode());
-        self.ask_anywhere(&asked.by_node(), group, write).await?.decode()
+        self.ask(&self.anywhere(asked, group).by_node(), group, write).await?.decode()
     }
 
     /// The same for a query.
@@ -60,16 +60,11 @@ impl Shared {
         serializable: bool,
     ) -> Result<T, Status> {
         let query = query(request.encode(), serializable);
-        self.ask_anywhere(&asked.by_node(), group, query).await?.decode()
+        self.ask(&self.anywhere(asked, group).by_node(), group, query).await?.decode()
     }
 
-    async fn ask_anywhere(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        operation: Operation,
-    ) -> Result<Answered, Status> {
+    fn anywhere(&self, asked: &Asked, group: GroupId) -> Asked {
         let scope = if self.default_group == Some(group) { Scope::Relay } else { asked.scope };
-        self.ask(&Asked { scope, ..asked.clone() }, group, operation).await
+        Asked { scope, ..asked.clone() }
     }
 }

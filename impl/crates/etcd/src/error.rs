@@ -138,9 +138,7 @@ pub(super) fn of_group(group: GroupId, response: &Response) -> Status {
 pub(super) fn of_reason(group: GroupId, reason: Reason) -> Status {
     let why = outcome::message(reason);
     match reason {
-        Reason::AwaitsUsers | Reason::FollowsNuRaft => {
-            rejected(group, &outcome::public_rejection(reason))
-        }
+        Reason::FollowsNuRaft => rejected(group, &outcome::public_rejection(reason)),
         Reason::Restoring => {
             Cause::Restoring.status(Code::Unavailable, format!("roadstead: group {group}: {why}"))
         }

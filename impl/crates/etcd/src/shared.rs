@@ -185,11 +185,6 @@ impl Shared {
         self.send(asked, group, query(bytes.map_err(error::of_service)?, serializable)).await
     }
 
-    /// The bytes of a query, if it is within this node's limits.
-    pub(super) fn encode_query(&self, asked: &Asked, request: &Request) -> Result<Bytes, Status> {
-        self.limits.query(request, asked.asker.as_deref()).map_err(error::of_service)
-    }
-
     /// The maximum size of a request's gRPC message.
     pub(super) const fn message_bytes_max(&self) -> usize {
         self.limits.request_bytes() + error::GRPC_OVERHEAD_BYTES

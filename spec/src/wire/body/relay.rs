@@ -18,8 +18,7 @@ pub enum Reason {
     CatchingUp = 2,
     /// Members have different histories. That ends when one side elects a leader.
     Disputed = 3,
-    /// The replica has not received the default group's users yet.
-    AwaitsUsers = 4,
+    // Release 0.4 sends 4 with a rejection that says enough: there is no leader.
     /// The whole group is being restored from a backup.
     Restoring = 5,
     /// The whole group follows a NuRaft cluster.
@@ -28,21 +27,15 @@ pub enum Reason {
 
 impl Reason {
     /// All that this release knows.
-    pub const ALL: &[Self] = &[
-        Self::Opening,
-        Self::CatchingUp,
-        Self::Disputed,
-        Self::AwaitsUsers,
-        Self::Restoring,
-        Self::FollowsNuRaft,
-    ];
+    pub const ALL: &[Self] =
+        &[Self::Opening, Self::CatchingUp, Self::Disputed, Self::Restoring, Self::FollowsNuRaft];
 
     /// Its code on the wire.
     pub const fn code(self) -> u8 {
         self as u8
     }
 
-    /// `None` for 0, and for the codes of later releases.
+    /// `None` for 0, and for the codes of other releases.
     pub fn from_code(code: u64) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| u64::from(reason.code()) == code)
     }

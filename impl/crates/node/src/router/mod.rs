@@ -89,7 +89,6 @@ impl Target {
     /// Whether another attempt is safe, and may end differently.
     fn retries(&self, operation: &Operation, outcome: &Outcome) -> bool {
         match outcome {
-            Outcome::Unavailable(Reason::AwaitsUsers) => self.waits_for_leader,
             Outcome::Plain(Response::Rejected(Rejection::NotLeader { leader })) => {
                 // A replica that begins to lag returns its reads, so that they go to the leader.
                 self.waits_for_leader || (leader.is_some() && is_query(operation))
@@ -142,7 +141,7 @@ impl Handle {
     /// Raft replica that does not have the group's data yet.
     fn is_starting(&self, group: GroupId, local: &Outcome) -> bool {
         let is_new = |it: Condition| it.forwards && it.trouble == Some(Trouble::Recovering);
-        let is_unready = matches!(local.reason(), Some(Reason::AwaitsUsers | Reason::CatchingUp))
+        let is_unready = local.reason() == Some(Reason::CatchingUp)
             || local.rejection() == Some(&Rejection::NotLeader { leader: None });
         local.reason() == Some(Reason::Opening)
             || (is_unready && self.internal().condition(group).is_some_and(is_new))

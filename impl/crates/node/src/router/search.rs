@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{Handle, Internal, MemberReport, survey::NoReport};
 use roadstead_base::{
-    outcome::{Outcome, Reason},
+    outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_rt::Wait;
@@ -124,7 +124,6 @@ fn significance(outcome: &Outcome) -> u8 {
         Some(Rejection::NotLeader { leader: Some(_) }) => 3,
         Some(Rejection::Busy(_)) => 4,
         Some(Rejection::NoSpace { .. }) => 5,
-        _ if outcome.reason() == Some(Reason::AwaitsUsers) => 2,
         _ => 1,
     }
 }

@@ -196,7 +196,7 @@ impl Users {
         if Protocol::parse(&status.consensus_protocol) == Some(Protocol::Raft) {
             match self.standing(group, Via::Quorum, identity).await {
                 Ok(standing) => return Some(standing),
-                Err(Unanswered::Unavailable(Reason::AwaitsUsers | Reason::Restoring)) => {
+                Err(Unanswered::Unavailable(Reason::Restoring)) => {
                     may_lack_users |= status.leader.is_some()
                 }
                 Err(_) => {}

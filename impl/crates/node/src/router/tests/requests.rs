@@ -26,7 +26,6 @@ fn retries_depend_on_the_operation_and_on_whether_the_caller_waits() {
         (Target::new(id(1), DEADLINE), query(Consistency::Stale), Operation::Write("".into()));
     let hurries = waits.without_waiting();
     for (outcome, expected) in [
-        (Reason::AwaitsUsers.into(), [true, true, false, false]),
         (not_leader(None), [true, true, false, false]),
         (not_leader(Some(2)), [true, true, true, false]),
         (unknown(), [true, false, true, false]),
@@ -100,13 +99,12 @@ fn a_peer_serves_a_relayed_request_while_a_new_replica_cannot() {
     run(async {
         let (opening, leaderless) = (Outcome::from(Reason::Opening), not_leader(None));
         let (absent, served) = (Outcome::from(Rejection::NoSuchGroup), done());
-        let (gated, copying) = (Reason::AwaitsUsers.into(), Reason::CatchingUp.into());
+        let copying = Outcome::from(Reason::CatchingUp);
         let new = led_by(None, Some(Trouble::Recovering));
         for row @ (condition, local, remote, expected) in [
             (new, &leaderless, &served, &served),
-            (new, &gated, &served, &served),
             (new, &copying, &served, &served),
-            (led_by(Some(2), None), &gated, &served, &gated),
+            (led_by(Some(2), None), &copying, &served, &copying),
             (new, &leaderless, &absent, &leaderless),
             (Condition { forwards: false, ..new }, &opening, &served, &served),
             (Condition { forwards: false, ..new }, &leaderless, &served, &leaderless),
@@ -156,20 +154,18 @@ fn a_probe_finds_a_member_that_reaches_the_leader() {
 #[test]
 fn a_search_returns_the_rejection_that_says_most_about_the_group() {
     run(async {
-        for waiting in [not_leader(None), Reason::AwaitsUsers.into()] {
-            let ascending = [
-                Rejection::NoSuchGroup.into(),
-                Rejection::ShuttingDown.into(),
-                waiting,
-                not_leader(Some(7)),
-            ];
-            for (a, b) in (0..4).flat_map(|a| (0..4).map(move |b| (a, b))) {
-                // A peer that names an unreachable leader is asked again, to forward the request.
-                let script =
-                    [a, b].map(|it| vec![ascending[it].clone(); 1 + usize::from(it == 3)]).concat();
-                let (node, _) = node(Link::Up, script);
-                assert_eq!(search(&node).await, (ascending[a.max(b)].clone(), a.max(b) == 3));
-            }
+        let ascending = [
+            Rejection::NoSuchGroup.into(),
+            Rejection::ShuttingDown.into(),
+            not_leader(None),
+            not_leader(Some(7)),
+        ];
+        for (a, b) in (0..4).flat_map(|a| (0..4).map(move |b| (a, b))) {
+            // A peer that names an unreachable leader is asked again, to forward the request.
+            let script =
+                [a, b].map(|it| vec![ascending[it].clone(); 1 + usize::from(it == 3)]).concat();
+            let (node, _) = node(Link::Up, script);
+            assert_eq!(search(&node).await, (ascending[a.max(b)].clone(), a.max(b) == 3));
         }
     });
 }
