@@ -147,7 +147,7 @@ async fn a_node_that_missed_changes_of_operators_asks_the_catalog() {
     there.host = "elsewhere.example".to_owned();
     for (name, is_served) in [("otto", false), ("olga", true)] {
         let answer =
-            there.with("authorization", &basic(name, PASSWORD)).ask("DELETE /v1/groups/8").await;
+            there.with("authorization", &basic(name, PASSWORD)).ask("GET /v1/groups/8/log").await;
         assert_eq!(answer.status == 404, is_served, "{answer:?}");
     }
 }
