@@ -63,6 +63,10 @@ fn the_default_group_has_a_quota_and_follows_the_clusters_history() {
 
     fixture.does("cluster set --quota 8KiB");
     until("the alarm", || put()["error"].as_str()?.find("database space exceeded"));
+    until("the notice", || {
+        let status = fixture.command("status").output().unwrap().stdout;
+        String::from_utf8_lossy(&status).find("NOSPACE alarm is active in group 1")
+    });
     fixture.does("cluster set --quota unlimited --history 1s");
     until("a write", || {
         call(

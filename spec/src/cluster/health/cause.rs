@@ -118,6 +118,8 @@ pub enum Cause {
     Open,
     /// The group serves anonymous clients, and so any tenant that omits its certificate.
     OpenToTenants,
+    /// The `NOSPACE` alarm of a group that is not a tenant's is active.
+    Quota,
     /// The tenant's group is not known to have committed its latest policy.
     TenantChangePending,
     /// The tenant's own `NOSPACE` alarm is active.
@@ -145,6 +147,7 @@ impl Cause {
             | Self::Overridden(..)
             | Self::Evacuating(_)
             | Self::OpenToTenants
+            | Self::Quota
             | Self::TenantChangePending
             | Self::TenantNoSpace
             | Self::TenantThrottled
@@ -209,6 +212,7 @@ impl Cause {
             Self::Evacuating(_) => "evacuating",
             Self::Open => "open",
             Self::OpenToTenants => "open_to_tenants",
+            Self::Quota => "quota",
             Self::TenantChangePending => "tenant_change_pending",
             Self::TenantNoSpace => "tenant_no_space",
             Self::TenantThrottled => "tenant_throttled",

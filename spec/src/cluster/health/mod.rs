@@ -78,6 +78,11 @@ pub fn health(intent: Option<&Intent>, survey: &Survey) -> Verdict {
         verdict.check_repairs(intent, survey);
         verdict.check_tenants(intent, survey);
     }
+    for id in &survey.no_space {
+        if verdict.groups.contains_key(id) && !verdict.tenants.contains_key(id) {
+            verdict.add(Cause::Quota, [*id]);
+        }
+    }
     verdict.health = verdict.causes.keys().map(|it| it.health()).max().unwrap_or_default();
     verdict
 }

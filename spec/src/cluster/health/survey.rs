@@ -35,6 +35,8 @@ pub struct Survey {
     pub is_open: bool,
     /// In a cluster with tenants, the other groups that admit a client without a certificate.
     pub anonymous: BTreeSet<GroupId>,
+    /// The groups whose own `NOSPACE` alarm is active.
+    pub no_space: BTreeSet<GroupId>,
     /// What the nodes that are up report about each tenant.
     pub tenants: BTreeMap<GroupId, BTreeMap<NodeId, TenantFacts>>,
     /// The time of the survey, to compare with times in the catalog.

@@ -386,6 +386,12 @@ impl<'a> Explainer<'a> {
             None => "",
         };
         Some(match cause {
+            Cause::Quota => say!(
+                "the NOSPACE alarm is active in {groups}, so writes are rejected",
+                "delete keys and compact the history, or raise the quota with `roadstead cluster set \
+                 --quota SIZE` (under `roadstead etcd`, --quota-backend-bytes); then run `etcdctl \
+                 alarm disarm`",
+            ),
             Cause::DefaultGroupsDiffer => say!(
                 "the nodes disagree about the default group, and serve etcd clients from {groups}",
                 "set the same default_group under [etcd] on all nodes",

@@ -86,6 +86,7 @@ impl Diagnostics {
         survey.default_groups.extend(self.default_group.first());
         survey.is_open |= self.is_open;
         survey.anonymous.extend(&self.anonymous);
+        survey.no_space.extend(&self.no_space);
         for (id, facts) in &self.tenants {
             survey.tenants.entry(*id).or_default().insert(node, *facts);
         }
