@@ -284,7 +284,7 @@ impl Teller {
             begin.log = window.part(&member.log);
             window.begin.insert(*id, begin);
         }
-        self.terms.extend(window.messages.iter().filter_map(told));
+        self.terms.extend(window.messages.iter().filter_map(Message::tells));
         self.window = Some(window);
     }
 
