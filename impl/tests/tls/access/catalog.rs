@@ -163,7 +163,9 @@ async fn a_node_knows_without_any_quorum_whether_private_groups_are_shut() {
         (call(&proxy, NINE, "kv/range").await.status == 200).then_some(())
     })
     .await;
-    turn_users_on(&proxy).await;
+    // That connection has used the private group, and ends with its access.
+    turn_users_on(&Caller::connect(addresses[0], None).await).await;
+    until("the end of the connection", || async { proxy.is_closed().then_some(()) }).await;
     let copy = || fs::read_to_string(directory.path().join("d2/catalog")).ok();
     until("the record", || async { copy().filter(|it| it.contains("is_enabled")) }).await;
     for node in [first, second] {
