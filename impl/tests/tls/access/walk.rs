@@ -183,7 +183,7 @@ async fn walk(demands: Option<Demands>) {
             // Nor does it approve: a Byzantine member can make itself root, and omit its certificate.
             let lacks_credentials = who == Who::Root
                 && policy.admin == Protection::Tls
-                && (asked.contains("/v1/tenants") || rule == "owner");
+                && ((asked.contains("/v1/tenants") && rule == "entrust") || rule == "owner");
             let is_welcome =
                 who >= least(&rule, prefix) && !lacks_certificate && !lacks_credentials;
             let shows_secrets =
