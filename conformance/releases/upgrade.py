@@ -108,7 +108,7 @@ class Upgrade:
         if is_held:
             self.restart(last, self.new)
             self.expect_version(OLD_VERSION)
-        # While the version is the old one, a node can go back.
+        # While the version is the old one, a node can go back, as after a lost disk.
         self.restart(first, self.old)
         self.expect_version(OLD_VERSION)
         for node in (first, second if is_held else last):
@@ -134,8 +134,13 @@ class Upgrade:
         cut = [it["id"] for it in groups if release == self.new or it["consensus_protocol"] == "raft"]
         for other, group in product(self.cluster.processes, cut):
             self.cluster.http(other, f"/v1/groups/{group}/snapshot", {})
+        goes_back = release != self.programs[node] and release == self.old
+        if goes_back:
+            shutil.rmtree(self.cluster.home(node) / "data")
         self.cluster.start(node, release)
         self.programs[node] = release
+        if goes_back and any(it["consensus_protocol"] == "pbft" for it in groups):
+            until("the new key", partial(self.cluster.run, "node", "rekey", node))
 
         def has_caught_up() -> bool:
             applied = self.indexes(node, "applied")

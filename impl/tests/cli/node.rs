@@ -282,7 +282,7 @@ fn the_log_has_the_cause_that_only_the_database_knows() {
     terminate(&child);
     child.wait().unwrap();
     assert!(!log(child).contains("database:"), "a database that works says nothing");
-    fs::write(node.config.with_file_name("data/state/keyspaces/1/tables/stray"), "").unwrap();
+    fs::write(node.config.with_file_name("data/state/fjall/keyspaces/1/tables/stray"), "").unwrap();
     let (_, log) = node.refused(&[]);
     assert!(log.contains("ERROR") && log.contains("invalid table file name \"stray\""), "{log}");
 }

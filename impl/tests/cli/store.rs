@@ -49,7 +49,7 @@ fn a_sound_folder_is_reported_with_its_owner() {
         &["check"],
         &data,
         0,
-        &["node 3 of cluster 0x0000000000000000000000000000002a, format 4", "\nsound\n"],
+        &["node 3 of cluster 0x0000000000000000000000000000002a, format 5", "\nsound\n"],
         &[],
     );
     let report: Value =

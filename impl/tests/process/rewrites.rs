@@ -155,7 +155,7 @@ fn the_file_of_a_flush_that_filled_the_disk_does_not_prevent_a_start() {
     site.cluster.node(1).terminate();
     site.disks.leave(&data, 0);
     let filler = site.disks.filler(&data);
-    fs::rename(&filler, filler.with_file_name("state/keyspaces/1/blobs/999")).unwrap();
+    fs::rename(&filler, filler.with_file_name("state/fjall/keyspaces/1/blobs/999")).unwrap();
     site.cluster.node(1).start();
     site.cluster.wait_until_level();
     site.cluster.does("group digest 1");

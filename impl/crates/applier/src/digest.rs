@@ -11,7 +11,7 @@ use super::{
     job::{Done, GroupKey, JobName, Outcome, StateEpoch},
 };
 use roadstead_base::{
-    engine::{Durability, EngineError, Read, Space},
+    engine::{Durability, EngineError, Read, Space, cursor},
     env::batch_size,
     sha256::Sha256,
     state_machine::KEY_BYTES_MAX,
@@ -41,13 +41,17 @@ pub struct SliceDigest {
 
 /// The last entry that is applied in this view, and the digest of all its data.
 pub fn digest(
-    view: &dyn Read,
+    view: Box<dyn Read + Send + Sync>,
     local: Local,
     epoch: StateEpoch,
 ) -> Result<(Index, [u8; 32]), Failure> {
-    let all = slice(view, local, epoch, &[], u64::MAX);
-    let all = all.map_err(|error| Failure::Unreadable(error.to_string()))?;
-    Ok((data::applied(view, local, epoch)?.index, all.hash))
+    let (applied, mut hash) = (data::applied(&*view, local, epoch)?.index, Sha256::new());
+    let prefix = prefix::state_data(local, epoch.0);
+    for item in cursor(view, Space::State, prefix.as_slice()..&crate::data_end(prefix)) {
+        let (key, value) = item.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        hash_item(&mut hash, prefix.strip(&key).unwrap_or(&key), &value);
+    }
+    Ok((applied, hash.finish()))
 }
 
 pub(super) fn hash_item(hash: &mut Sha256, key: &[u8], value: &[u8]) {

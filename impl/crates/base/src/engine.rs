@@ -54,7 +54,7 @@ impl Batch {
 /// The durability that a commit must reach before it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// The batch survives a process crash, but not a power failure.
+    /// A crash may lose the batch, along with all later ones.
     Buffered,
     /// On disk when the call returns (fdatasync).
     Synced,
@@ -138,6 +138,12 @@ pub trait Engine: Read + Debug + Send + Sync + 'static {
     fn tidy(&self, spare: u64) -> Result<Option<u64>, EngineError> {
         let _ = spare;
         Ok(None)
+    }
+    /// Rewrites the files that may hold deleted data, so that none of it can be read from them. It may
+    /// temporarily use up to `spare` bytes, and returns whether it is done. Wrappers must forward this call.
+    fn erase(&self, spare: u64) -> Result<bool, EngineError> {
+        let _ = spare;
+        Ok(true)
     }
     /// A hint: what is being written will not be read soon, and need not stay in memory.
     fn flush_early(&self) {}

@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn each_peer_reserves_its_connections() {
-        assert_eq!([0, 3].map(|peers| room(1024, peers)), [Ok(664), Ok(640)]);
+        assert_eq!([0, 3].map(|peers| room(1024, peers)), [Ok(632), Ok(608)]);
         assert_eq!(connections_max(16, 0), Ok(16));
     }
 

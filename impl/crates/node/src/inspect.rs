@@ -106,7 +106,7 @@ impl ReadHandler<'_> {
                 }
                 None => {
                     let (view, epoch) = state()?;
-                    applier::digest(&*view, local, epoch).map_err(|error| error.to_string())
+                    applier::digest(view, local, epoch).map_err(|error| error.to_string())
                 }
             };
             let (applied, hash) = digest.map_err(|reason| GroupError::Failed { group, reason })?;

@@ -132,5 +132,8 @@ pub fn check(dir: &Path) -> Result<Report, OpenError> {
             log,
         });
     }
+    if let Err(error) = migrate::verify_state(dir, identity) {
+        report.problems.push(error.to_string());
+    }
     Ok(report)
 }

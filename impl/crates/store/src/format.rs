@@ -26,8 +26,8 @@ use std::{
 };
 
 /// Format of the data folder that this program writes. It opens all earlier ones, see
-/// `store::migration`.
-pub const FORMAT: u32 = 4;
+/// `store::migrate`.
+pub const FORMAT: u32 = 5;
 
 /// Whose folder it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

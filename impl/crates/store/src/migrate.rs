@@ -1,58 +1,51 @@
-//! Everything that reads data formats 1 to 3. A start calls [`migrate`], which brings the directory
-//! to [`FORMAT`]. Tools that must leave it as it is call [`examine`] and [`preview`] instead.
+//! Everything that reads data formats 1 to 4. A start calls [`migrate`], which brings the directory
+//! to [`FORMAT`]. Tools that must leave it as it is call [`examine`], [`preview`] and [`read_state`].
 //!
-//! Formats 1 to 3 keep the log database in fjall. Its records are copied to [`segments`] in the
-//! same directory, which may be a link to another disk:
+//! The [`state`] database is copied to fjall, and the log database of formats 1 to 3 to [`segments`].
+//! Each copy is made in the directory of its original, which may be a link to another disk:
 //!
-//! 1. Verify both databases as a start would, and check that the copy fits.
-//! 2. Write the segments, open them again, and compare their contents with the original.
+//! 1. Verify both databases as a start would, and check that the copies fit.
+//! 2. Write the copies, open them again, and compare their contents with the originals.
 //! 3. Replace the identity file.
-//! 4. Delete fjall's files.
+//! 4. Delete the originals.
 //!
 //! Step 3 is the commit point. Until then the earlier release can still use the directory, so an
 //! interrupted copy may be out of date, and is discarded. Afterwards that release refuses the
 //! directory, and every start completes step 4.
-//!
-//! The state database needs no step. Its tables are the same in all formats, and its engine takes
-//! over fjall's journals from [`state`]. They stay valid for the earlier release until the first
-//! commit.
 
+mod copy;
 mod fjall_journal;
 mod fjall_log;
 mod records;
 mod sparse;
-pub(crate) mod state;
+mod state;
+mod trees;
+mod wal;
 
-pub(crate) use {fjall_journal::cut_state, records::preview};
+pub(crate) use records::preview;
 
-use self::fjall_log::FjallLog;
+use self::copy::{Contents, check_free_space, remove};
 use super::{
     format::{self, FORMAT, FormatError, Identity},
     meta::{self, MetaError},
-    open::{self, Engines, Examined, Folder, OpenError},
+    open::{self, Examined, Folder, OpenError},
     segments::{self, SegmentEngine},
-    space::{Disk, Reserve, SpaceError},
+    state_engine,
     witness::{Mark, Witness},
 };
-use bytes::Bytes;
 use roadstead_base::{
-    engine::{Batch, Durability, Engine, EngineError, Read, Space},
+    engine::Engine,
     env::{self, fs},
 };
 use std::{
-    io, mem,
-    ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
 };
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The copy holds one batch of this size in memory, plus one item.
-const BATCH_BYTES: usize = 2 << 20;
-/// An upper bound on what a segment stores per item, besides its key and value.
-const ITEM_OVERHEAD_BYTES: usize = 16;
-/// At least this much must remain free beside the copy.
-const HEADROOM_BYTES: u64 = 16 << 20;
+/// The first format with [`segments`]. Later ones have not changed the log database.
+const SEGMENTS: u32 = 4;
+/// An empty file in the state's directory, from the moment when its original may be deleted.
+const MIGRATED: &str = "migrated";
 
 /// Carries out the steps that are still needed. The caller holds the directory's lock.
 pub(crate) fn migrate(
@@ -61,9 +54,37 @@ pub(crate) fn migrate(
     witness: &Witness,
 ) -> Result<Identity, OpenError> {
     let identity = if found.format == FORMAT { found } else { convert(dir, found, witness)? };
-    remove_fjall_log(dir, identity, witness)?;
-    cut_state(&Folder(dir).state())?;
+    remove_originals(dir, identity, witness)?;
     Ok(identity)
+}
+
+/// The state database of a directory of any format, for reading.
+pub(crate) fn read_state(dir: &Path, identity: Identity) -> Result<Arc<dyn Engine>, OpenError> {
+    let state = Folder(dir).state();
+    if !has_current_state(dir, identity)? {
+        return Ok(Arc::new(state::open(&state)?));
+    }
+    Ok(match env::simulator() {
+        Some(simulator) => simulator.open_database(&state),
+        None => Arc::new(state_engine::open_idle(&state)?),
+    })
+}
+
+/// Reads all of that database, which verifies its checksums.
+pub(crate) fn verify_state(dir: &Path, identity: Identity) -> Result<(), OpenError> {
+    let state = read_state(dir, identity)?;
+    Ok(copy::for_each_item(&*state, copy::STATE, |space, key, _| {
+        // Only a lookup reads the filters, and one of an absent key reads those of every level.
+        state.get(space, &[key, &[0]].concat()).map(drop)
+    })?)
+}
+
+/// The identity file may be one from before a migration, which an operator has put back. An earlier
+/// release then creates an empty database beside the migrated one, so the files cannot tell.
+fn has_current_state(dir: &Path, identity: Identity) -> Result<bool, OpenError> {
+    let marker = Folder(dir).state().join(MIGRATED);
+    Ok(identity.format == FORMAT
+        || fs::exists(&marker).map_err(FormatError::io("read", &marker))?)
 }
 
 /// [`Examined::read`] for a directory of any format.
@@ -73,7 +94,7 @@ pub(crate) fn examine<'a>(
     witness: &Witness,
 ) -> Result<Examined<'a>, OpenError> {
     let (log, witnessed) = (Folder(dir).log(), witness.newest());
-    if identity.format == FORMAT || !fjall_log::exists(&log)? {
+    if identity.format >= SEGMENTS || !fjall_log::exists(&log)? {
         return Examined::read(dir, identity, witness);
     }
     let journal = fjall_journal::scan(&log, witnessed)?;
@@ -81,7 +102,7 @@ pub(crate) fn examine<'a>(
 }
 
 fn open_fjall_log(log: &Path, witnessed: Mark) -> Result<Arc<dyn Engine>, OpenError> {
-    let old = FjallLog::open(log)?;
+    let old = fjall_log::open(log)?;
     // If an operator puts the old identity file back after a migration, an earlier release creates
     // an empty database beside the segments before it refuses to start.
     if matches!(meta::get_identity(&old), Err(MetaError::Missing { .. }))
@@ -95,26 +116,47 @@ fn open_fjall_log(log: &Path, witnessed: Mark) -> Result<Arc<dyn Engine>, OpenEr
 
 /// Steps 1 to 3.
 fn convert(dir: &Path, old: Identity, witness: &Witness) -> Result<Identity, OpenError> {
+    let (log, state) = (Folder(dir).log(), Folder(dir).state());
     let source = examine(dir, old, witness)?.open()?;
-    // Otherwise an operator has put back an identity file from before the migration.
-    if meta::get_identity(&*source)?.format < FORMAT {
-        let source = preview(source)?;
-        open::read_groups(&*source)?;
-        let state = Folder(dir).state();
-        cut_state(&state)?;
-        drop(Engines::default().open_state(&state)?);
-        let (log, contents) = (Folder(dir).log(), Contents::of(&*source)?);
-        discard_copy(&log)?;
-        check_free_space(&log, contents.bytes)?;
-        tracing::warn!(
-            folder = %dir.display(), from = old.format, to = FORMAT, bytes = contents.bytes,
-            "migrating the data directory to a newer format; the release that wrote it cannot \
-             open it afterwards"
-        );
-        let copied = copy(&*source, &log).and_then(|()| verify_copy(&log, contents));
-        // Returns the space. If this fails too, the next attempt repeats it.
-        copied.inspect_err(|_| drop(discard_copy(&log)))?;
-    }
+    // Not by the identity file, which an operator may have put back from before a migration.
+    let has_old_log = meta::get_identity(&*source)?.format < SEGMENTS;
+    let source = preview(source)?;
+    open::read_groups(&*source)?;
+    let old_log = has_old_log.then_some(source);
+    let old_state = (!has_current_state(dir, old)?).then(|| state::open(&state)).transpose()?;
+    let measure = |it: &dyn Engine, spaces| Contents::of(it, spaces).map(Some);
+    let log_contents = old_log.as_ref().map_or(Ok(None), |it| measure(&**it, copy::LOG))?;
+    let state_contents = old_state.as_ref().map_or(Ok(None), |it| measure(it, copy::STATE))?;
+    let discard_copies = || {
+        if old_log.is_some() {
+            remove(&log, &segments::files(&log).map_err(FormatError::io("read", &log))?)?;
+        }
+        let copy = state_engine::directory(&state);
+        let is_partial = old_state.is_some() && fs::kind(&copy).is_ok();
+        if is_partial { remove(&state, &[copy]) } else { Ok(()) }
+    };
+    discard_copies()?;
+    // A large value's key is stored twice.
+    let state_bytes = state_contents.map_or(0, |it| it.bytes + it.bytes / 8);
+    let bytes = log_contents.map_or(0, |it| it.bytes) + state_bytes;
+    // Each for both, because the two directories are usually on one disk.
+    [&log, &state].into_iter().try_for_each(|it| check_free_space(it, bytes))?;
+    tracing::warn!(
+        folder = %dir.display(), from = old.format, to = FORMAT, bytes,
+        "migrating the data directory to a newer format; the release that wrote it cannot open it \
+         afterwards"
+    );
+    let copy_both = || {
+        if let Some((source, contents)) = old_log.as_ref().zip(log_contents) {
+            copy::log(&**source, contents, &log)?;
+        }
+        if let Some((source, contents)) = old_state.as_ref().zip(state_contents) {
+            copy::state(source, contents, &state)?;
+        }
+        Ok::<_, OpenError>(())
+    };
+    // Returns the space. If this fails too, the next attempt repeats it.
+    copy_both().inspect_err(|_| drop(discard_copies()))?;
     let identity = Identity { format: FORMAT, ..old };
     format::write_identity(dir, &identity)?;
     tracing::info!(format = FORMAT, "migrated the data directory");
@@ -122,117 +164,30 @@ fn convert(dir: &Path, old: Identity, witness: &Witness) -> Result<Identity, Ope
 }
 
 /// Step 4.
-fn remove_fjall_log(dir: &Path, identity: Identity, witness: &Witness) -> Result<(), OpenError> {
-    let log = Folder(dir).log();
+fn remove_originals(dir: &Path, identity: Identity, witness: &Witness) -> Result<(), OpenError> {
+    let (log, state) = (Folder(dir).log(), Folder(dir).state());
     // Opening the segments reports a missing directory, with advice.
-    let files = if fs::kind(&log).is_ok() { fjall_log::files(&log)? } else { Vec::new() };
-    if files.is_empty() {
+    let old_log = if fs::kind(&log).is_ok() { originals(&log)? } else { Vec::new() };
+    let old_state = originals(&state)?;
+    if old_log.is_empty() && old_state.is_empty() {
         return Ok(());
     }
-    // The identity file may be that of another copy, and fjall's files the only log.
+    // The identity file may be that of another copy, and these files the only data.
     Examined::read(dir, identity, witness)?.open()?;
+    drop(state_engine::open_idle(&state)?);
     // An earlier process may have died between renaming the identity file and syncing its name.
     format::sync_folder(dir)?;
-    Ok(remove(&log, &files)?)
+    fs::replace(&state, MIGRATED, &[]).map_err(FormatError::io("write to", &state))?;
+    remove(&log, &old_log)?;
+    Ok(remove(&state, &old_state)?)
 }
 
-fn check_free_space(log: &Path, bytes: u64) -> Result<(), FormatError> {
-    let disk = Disk::of(log).map_err(FormatError::io("measure", log))?;
-    // After a crash, the node must be able to start with both copies on the disk.
-    let to_start = Reserve::choose(None, disk).map_or(0, Reserve::to_start);
-    // Rounded up, because the error prints whole MiB.
-    let needed = (bytes + to_start.max(HEADROOM_BYTES)).next_multiple_of(1 << 20);
-    if disk.total == 0 || disk.free >= needed {
-        return Ok(());
-    }
-    let short = SpaceError::CannotStart { free: disk.free, needed };
-    Err(FormatError::io("migrate", log)(io::Error::new(io::ErrorKind::StorageFull, short)))
+/// The entries of a database's directory that belong to an earlier format.
+fn originals(database: &Path) -> Result<Vec<PathBuf>, FormatError> {
+    let mut files = fs::list(database).map_err(FormatError::io("read", database))?;
+    files.retain(|path| {
+        path.extension().is_some_and(|it| it == "jnl" || it == "wal")
+            || ["version", "lock", "keyspaces", "wal.cut"].iter().any(|name| path.ends_with(name))
+    });
+    Ok(files)
 }
-
-fn copy(source: &dyn Read, log: &Path) -> Result<(), OpenError> {
-    let (target, mark_key) = (SegmentEngine::create(log)?, meta::mark_key());
-    let (mut batch, mut bytes) = (Batch::default(), 0);
-    for_each_item(source, |space, key, value| {
-        if space == Space::Meta && key == mark_key {
-            return Ok(());
-        }
-        bytes += stored_size(key, &value);
-        batch.put(space, Bytes::copy_from_slice(key), value);
-        if bytes >= env::batch_size(1 << 10, BATCH_BYTES) {
-            target.commit(mem::take(&mut batch), Durability::Synced)?;
-            bytes = 0;
-        }
-        Ok(())
-    })?;
-    // Last, so that an incomplete copy never opens.
-    meta::put_mark(&mut batch, meta::get_mark(source)?)?;
-    Ok(target.commit(batch, Durability::Synced)?)
-}
-
-fn verify_copy(log: &Path, original: Contents) -> Result<(), OpenError> {
-    let source = match SegmentEngine::open(log) {
-        Ok(copy) if Contents::of(&copy)? == original => return Ok(()),
-        Ok(_) => "the migrated log differs from the original, which is kept; check the disk, then \
-             start again to retry the migration"
-            .into(),
-        Err(error) => error.into(),
-    };
-    Err(EngineError { what: "migration", place: log.display().to_string(), source }.into())
-}
-
-fn discard_copy(log: &Path) -> Result<(), FormatError> {
-    remove(log, &segments::files(log).map_err(FormatError::io("read", log))?)
-}
-
-fn remove(dir: &Path, entries: &[PathBuf]) -> Result<(), FormatError> {
-    for path in entries {
-        let removed = match fs::kind(path) {
-            Ok(fs::Kind::Directory) => fs::remove_dir_all(path),
-            _ => fs::remove_file(path),
-        };
-        removed.map_err(FormatError::io("remove", path))?;
-    }
-    format::sync_folder(dir)
-}
-
-/// The size and checksum of all items in a log database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Contents {
-    bytes: u64,
-    checksum: u64,
-}
-
-impl Contents {
-    fn of(log: &dyn Read) -> Result<Self, EngineError> {
-        let mut contents = Self::default();
-        for_each_item(log, |_, key, value| {
-            contents.bytes += stored_size(key, &value) as u64;
-            contents.checksum =
-                xxh3_64_with_seed(&value, xxh3_64_with_seed(key, contents.checksum));
-            Ok(())
-        })?;
-        Ok(contents)
-    }
-}
-
-fn stored_size(key: &[u8], value: &[u8]) -> usize {
-    key.len() + value.len() + ITEM_OVERHEAD_BYTES
-}
-
-fn for_each_item(
-    log: &dyn Read,
-    mut visit: impl FnMut(Space, &[u8], Bytes) -> Result<(), EngineError>,
-) -> Result<(), EngineError> {
-    [Space::Meta, Space::Log].into_iter().try_for_each(|space| {
-        let mut result = Ok(());
-        // The first byte of every key is a `Purpose`.
-        log.scan(space, &[0]..&[u8::MAX], &mut |key, value| {
-            result = visit(space, key, value);
-            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        result
-    })
-}
-
-#[cfg(test)]
-mod tests;

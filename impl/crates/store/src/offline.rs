@@ -19,7 +19,6 @@ use super::{
 use roadstead_base::{
     engine::{Batch, Durability, Engine},
     env::fs,
-    memory::Databases,
 };
 use roadstead_spec::NodeId;
 use std::{
@@ -227,9 +226,6 @@ impl ReadOnly {
         let lock = FolderLock::take(dir)?;
         let witness = folder.open_witness(identity.store)?;
         let log = migrate::preview(migrate::examine(dir, identity, &witness)?.open()?)?;
-        // The data is read in order, so caches would only take memory.
-        let mut engines = Engines::default();
-        engines.set_sizes(Databases { state_cache: 1 << 20, ..Databases::default() });
         let (records, stored) = meta::get_registry(&*log)?;
         let mut groups = recover::recover(&*log, records)?.opened;
         groups.iter_mut().for_each(|group| group.read_kept(&log));
@@ -239,8 +235,7 @@ impl ReadOnly {
         };
         let known = stored.peers.keys().chain(stored.addresses.keys());
         let peers = known.copied().filter(is_peer).collect();
-        migrate::cut_state(&folder.state())?;
-        let state = engines.open_state(&folder.state())?;
+        let state = migrate::read_state(dir, identity)?;
         Ok(Self { identity, groups, peers, reader: LogReader::new(log), state, _lock: lock })
     }
 

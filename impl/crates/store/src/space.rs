@@ -87,7 +87,8 @@ pub fn free_for_start(folder: &Path) {
         format::read_identity(folder).is_ok_and(|it| it.is_some_and(|it| it.format == FORMAT));
     // Taking the directory's lock would write to the disk. The database has a lock of its own.
     if is_current {
-        let _ = state_engine::discard_unfinished(&Folder(folder).state());
+        // Opening it deletes the journal, and the files that no list of tables names.
+        drop(state_engine::open_idle(&Folder(folder).state()));
     }
 }
 

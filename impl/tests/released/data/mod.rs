@@ -24,7 +24,7 @@ use std::{
 };
 
 /// Each release with its data format. A `-dev` one is from a build before that release.
-const RELEASES: [(&str, u32); 7] = [
+const RELEASES: [(&str, u32); 8] = [
     ("0.1.0", 1),
     ("0.2.0", 2),
     ("0.3.0-dev", 2),
@@ -32,6 +32,7 @@ const RELEASES: [(&str, u32); 7] = [
     ("0.4.0-dev", 3),
     ("0.4.0-dev-segments", 4),
     ("0.4.0", 4),
+    ("0.5.0-dev", 5),
 ];
 
 #[test]
@@ -74,6 +75,12 @@ fn folders_of_format_3_open_whole() {
 #[ignore = "long tier"]
 fn folders_of_format_4_open_whole() {
     opens_whole_with_a_derived_key("0.4.0-dev-segments");
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn folders_of_format_5_open_whole() {
+    opens_whole("0.5.0-dev");
 }
 
 /// Without node 3 the group needs the vote of node 4, which signs with a derived key.

@@ -2,7 +2,7 @@
 
 use crate::support::{FIRST_EPOCH, Node, group, open};
 use roadstead_applier::{Outcome, SliceDigest, Work, digest};
-use roadstead_base::state_machine::KEY_BYTES_MAX;
+use roadstead_base::{engine::Engine, state_machine::KEY_BYTES_MAX};
 use roadstead_spec::{Index, wire::body::DigestRequest};
 use roadstead_store::memory::Survivors;
 use sha2::{Digest, Sha256};
@@ -21,7 +21,7 @@ fn a_digest_covers_keys_and_values_at_the_requested_entry() {
     let mut node = Node::with_groups(&[1]);
     node.applied(group(1), 1, &["put key vv"]);
     let hash: [u8; 32] = Sha256::digest(b"\0\0\0\0\0\0\0\x03key\0\0\0\0\0\0\0\x02vv").into();
-    assert_eq!(digest(&node.engine, group(1).local, FIRST_EPOCH), Ok((Index(1), hash)));
+    assert_eq!(digest(node.engine.snapshot(), group(1).local, FIRST_EPOCH), Ok((Index(1), hash)));
     assert_eq!(slice(&mut node, 1, b"").map(|it| (it.hash, it.cost)), Some((hash, 261)));
     assert_eq!(slice(&mut node, 2, b""), None);
     assert!(slice(&mut node, 1, &vec![0; KEY_BYTES_MAX + 1]).is_some());

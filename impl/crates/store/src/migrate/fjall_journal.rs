@@ -2,7 +2,7 @@
 //! everything after a record that it cannot read.
 //!
 //! The format, from the source of fjall 3.1.13 (`src/journal/entry.rs`, `writer.rs`,
-//! `batch_reader.rs`), to which `Cargo.toml` pins it; little endian:
+//! `batch_reader.rs`), with which those releases wrote it; little endian:
 //!
 //! ```text
 //! batch = start items end
@@ -45,7 +45,7 @@ const MAGIC: &[u8] = b"FJL\x03";
 /// fjall would refuse to open. What is left is cut to the batches before the first bad one: a
 /// consistent earlier state with its applied indices, from which the log goes on. (An applied index
 /// before the beginning of its group's log is noticed by whoever recovers the group.)
-pub(crate) fn cut_state(state: &Path) -> Result<(), JournalError> {
+pub(super) fn cut_state(state: &Path) -> Result<(), JournalError> {
     let Some(damage) = scan(state, Mark::default())?.damage else { return Ok(()) };
     // Older journals were synced when the next one was begun.
     if files(state)?.last() != Some(&damage.file) {

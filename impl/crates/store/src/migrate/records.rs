@@ -7,7 +7,7 @@
 //! | peer | store id | the start in which it was met |
 //! | starts (`Boots`) | none | the directory's own starts |
 //!
-//! Format 3 only adds records and commands, and format 4 only changes the files that hold them.
+//! Format 3 only adds records and commands, and later ones only change the files that hold them.
 
 use crate::{
     format::{FORMAT, Identity},
@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// The log database as it will read after its migration. Nothing is written to `log`.
 pub(crate) fn preview(log: Arc<dyn Engine>) -> Result<Arc<dyn Engine>, OpenError> {
     let (identity, mark) = (meta::get_identity(&*log)?, meta::get_mark(&*log)?);
-    if identity.format == FORMAT {
+    if identity.format >= super::SEGMENTS {
         return Ok(log);
     }
     let mut batch = Batch::default();

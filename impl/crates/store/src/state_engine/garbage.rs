@@ -1,50 +1,46 @@
 //! Frees the disk space and the memory of deleted data.
 //!
-//! Ordinary compactions do so only when much new data comes, and never rewrite a blob file. Here, a
-//! scan of the keys measures what is live. If enough is not, one compaction of all tables moves the
-//! live values out of the emptiest blob files, and a second one drops those files.
+//! fjall's own compactions do so only when much new data comes. Here, a scan of the keys measures
+//! what is live. If enough is not, all tables are merged. The first merge finds the dead blobs, and
+//! the second drops the files that have no others. The remaining blobs are then moved to new files:
+//! all at once if they fit, or else a few files in each further merge.
 
-use super::{
-    Shared, lock,
-    tables::{Items, Pointer, Stored, Tables},
-    view::ALL_KEYS,
+use super::{files::BLOB_BYTES, writer::Writer};
+use fjall::compaction::filter::{
+    CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
-use bytes::Bytes;
-use lsm_tree::AbstractTree;
 use roadstead_base::{
     engine::{Batch, Change},
     env::{Instant, random},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    io,
-    time::Duration,
-};
+use std::{cell::Cell, time::Duration};
 
 /// The time between two measurements of live data that did not fit on the disk.
 const MEASURE_EVERY: Duration = Duration::from_secs(300);
 /// What an item takes in a table besides its key and value, including index and filter.
 const ITEM_OVERHEAD: usize = 16;
+/// What a blob takes in its file besides its key and value.
+const BLOB_OVERHEAD: usize = 40;
 /// A smaller database is not worth a rewrite.
 const WORTHWHILE_BYTES: u64 = 4 << 20;
 /// Bytes per second above which the database is busy.
 const QUIET_RATE: f64 = (1 << 20) as f64;
-/// A busy database is rewritten only to free at least this much.
+/// A busy database is rewritten only to free this much, or as much as the disk can spare.
 const BUSY_FREED_BYTES: u64 = 128 << 20;
-/// The pause after a measurement, in multiples of its duration.
+/// The pause after a measurement and its rewrite, in multiples of their duration.
 const PAUSE_TIMES: u32 = 50;
 /// How many looks in a row a busy database may skip.
 const POSTPONED_MAX: u32 = 30;
-/// The blobs that one compaction moves: enough to pay for rewriting the tables, within these bounds.
-/// Their keys are held in memory, and other compactions wait.
-const MOVED_BYTES_MIN: u64 = 128 << 20;
-const MOVED_BYTES_MAX: u64 = 1 << 30;
+/// Each sync may create a blob file. They are merged when there are so many more than one per MiB.
+const SMALL_FILES_MAX: u64 = 1_000;
+/// How many merges in a row may move a few blob files each.
+const MERGES_MAX: usize = 16;
 
-// A blob file is rewritten if at most this percentage of it is live. Under load, waiting lets more
-// of it die, and bounds the extra writes at half of the original ones.
-const LIVE_WHEN_BUSY: u64 = 33;
-const LIVE_WHEN_QUIET: u64 = 50;
-const LIVE_ON_REQUEST: u64 = 90;
+// The blobs are moved if the dead ones are this percentage of the live ones. Under load, that bounds
+// the extra writes at half of the original ones.
+const DEAD_WHEN_BUSY: u64 = 200;
+const DEAD_WHEN_QUIET: u64 = 100;
+const DEAD_ON_REQUEST: u64 = 5;
 
 /// What was committed.
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +72,8 @@ pub(super) struct Upkeep {
     looked: Instant,
     /// Since the live data was measured.
     unmeasured: Written,
+    /// Bytes that were written since replaced files were last released here.
+    unreleased: u64,
     pause_until: Instant,
     postponed: u32,
     /// The most bytes that were seen since the database last shrank.
@@ -91,6 +89,7 @@ impl Default for Upkeep {
             looked: now,
             // Something may have been deleted before the start.
             unmeasured: Written { deletions: 1, ..Written::default() },
+            unreleased: 0,
             pause_until: now,
             postponed: 0,
             largest: 0,
@@ -101,81 +100,78 @@ impl Default for Upkeep {
 
 impl Upkeep {
     /// See [`Engine::tidy`](roadstead_base::engine::Engine::tidy).
-    pub(super) fn tidy(&mut self, shared: &Shared, spare: u64) -> io::Result<Option<u64>> {
-        shared.start_writing();
-        shared.release();
-        let written = std::mem::take(&mut lock(&shared.writer).written);
-        let is_busy = self.count(written) > QUIET_RATE;
-        let layers = shared.layers();
-        let (before, Tables { blob_bytes, table_bytes, .. }) = (layers.bytes(), &*layers.tables);
-        // Under load, ordinary compactions take care of the tables.
-        let may_gain = !is_busy || *blob_bytes > BUSY_FREED_BYTES.max(*table_bytes);
-        drop(layers);
+    pub(super) fn tidy(&mut self, writer: &Writer, spare: u64) -> fjall::Result<Option<u64>> {
+        let (written, before) = (self.count(writer), writer.bytes());
+        let elapsed = std::mem::replace(&mut self.looked, Instant::now()).elapsed();
+        let is_busy = written.bytes as f64 > QUIET_RATE * elapsed.as_secs_f64();
         // Values that were moved during a mass deletion would be deleted a moment later. And
         // without chance, all members would start at once.
         let is_bad_time = || written.deletions > written.puts || random::seed().is_multiple_of(2);
         let postpones = is_busy && spare > before && is_bad_time();
         self.postponed = if postpones { (self.postponed + 1) % POSTPONED_MAX } else { 0 };
-        if before >= WORTHWHILE_BYTES
-            && may_gain
+        if before >= WORTHWHILE_BYTES.max(freed_min(is_busy, spare))
             && self.postponed == 0
-            && self.is_measure_due(shared.tree.approximate_len() as u64, before)
+            && self.is_measure_due(writer.files.state.approximate_len() as u64, before)
         {
-            self.collect(shared, spare, is_busy)?;
+            self.collect(writer, spare, is_busy)?;
         }
-        let peak = std::mem::take(&mut lock(&shared.writer).peak_bytes);
-        self.largest = self.largest.max(before).max(peak);
-        let after = shared.layers().bytes();
+        // Further writes would do the same.
+        if written.bytes == 0
+            && self.unreleased >= WORTHWHILE_BYTES
+            && writer.files.database.active_compactions() == 0
+        {
+            writer.sync().and_then(|()| writer.release())?;
+            self.unreleased = 0;
+        }
+        self.largest = self.largest.max(writer.take_peak_bytes());
+        let after = writer.bytes();
         Ok((!is_busy && self.has_shrunk(after)).then_some(after))
     }
 
-    fn collect(&mut self, shared: &Shared, spare: u64, is_busy: bool) -> io::Result<()> {
-        let (begun, view) = (Instant::now(), shared.view());
-        let (stored, tables) = (view.layers.bytes(), &view.layers.tables);
-        let (live_max, freed_min) =
-            if is_busy { (LIVE_WHEN_BUSY, BUSY_FREED_BYTES) } else { (LIVE_WHEN_QUIET, 0) };
-        let plan = Plan::new(view.items(ALL_KEYS, false), tables, live_max, spare)?;
-        let freed = (stored - tables.blob_bytes).saturating_sub(plan.inline) + plan.dead_blobs;
-        drop(view);
+    fn collect(&mut self, writer: &Writer, spare: u64, is_busy: bool) -> fjall::Result<()> {
+        let (begun, stored) = (Instant::now(), writer.bytes());
+        let live = Live::measure(writer)?;
+        let dead_percent = if is_busy { DEAD_WHEN_BUSY } else { DEAD_WHEN_QUIET };
+        let dead = stored.saturating_sub(live.inline + live.blobs);
+        let is_worthwhile = dead
+            >= (live.inline * dead_percent / 100).max(stored / 5).max(freed_min(is_busy, spare));
+        if (is_worthwhile || live.is_scattered(writer)) && live.inline <= spare {
+            live.rewrite(writer, dead_percent, spare)?;
+        }
         // What a busy database tolerates is measured again when it has become quiet.
         self.unmeasured = Written { deletions: is_busy.into(), ..Written::default() };
         self.pause_until = Instant::now() + begun.elapsed() * PAUSE_TIMES;
-        let is_worthwhile = freed >= plan.written().max(stored / 5).max(freed_min);
-        if is_worthwhile && plan.written() <= spare && shared.flush(spare)? {
-            plan.run(shared)?;
-        }
         Ok(())
     }
 
     /// See [`Engine::reclaim`](roadstead_base::engine::Engine::reclaim).
-    pub(super) fn reclaim(&mut self, shared: &Shared, spare: u64) -> io::Result<()> {
-        self.largest = self.largest.max(shared.layers().bytes());
-        shared.flush(spare)?;
-        shared.release();
-        let (layers, tree) = (shared.layers(), &shared.tree);
-        let tables = &layers.tables;
+    pub(super) fn reclaim(&mut self, writer: &Writer, spare: u64) -> fjall::Result<()> {
+        self.count(writer);
+        writer.sync().and_then(|()| writer.release())?;
         // Measuring may read all of a large database.
-        if tables.table_bytes > spare
-            && self.did_not_fit.is_some_and(|at| at.elapsed() < MEASURE_EVERY)
+        if self.did_not_fit.is_some_and(|at| at.elapsed() < MEASURE_EVERY)
+            && self.unmeasured.deletions == 0
+            && writer.bytes() > spare
         {
             return Ok(());
         }
-        if tree.tombstone_count() == 0 && tree.stale_blob_bytes() <= tables.bytes() / 10 {
-            return Ok(());
+        let live = Live::measure(writer)?;
+        self.unmeasured = Written::default();
+        self.did_not_fit = (live.inline > spare).then(Instant::now);
+        if live.inline <= spare && writer.bytes() > live.inline + live.blobs {
+            live.rewrite(writer, DEAD_ON_REQUEST, spare)?;
         }
-        let plan = Plan::new(tables.range(ALL_KEYS, false), tables, LIVE_ON_REQUEST, spare)?;
-        let fits = plan.inline.min(tables.table_bytes) <= spare;
-        drop(layers);
-        self.did_not_fit = (!fits).then(Instant::now);
-        if fits { plan.run(shared) } else { Ok(()) }
+        Ok(())
     }
 
-    /// Counts what was written since the last look, and returns its bytes per second.
-    fn count(&mut self, written: Written) -> f64 {
+    /// Counts what was written since the last call.
+    fn count(&mut self, writer: &Writer) -> Written {
+        let written = writer.take_written();
         self.unmeasured.bytes += written.bytes;
         self.unmeasured.deletions += written.deletions;
-        let elapsed = std::mem::replace(&mut self.looked, Instant::now()).elapsed();
-        written.bytes as f64 / elapsed.as_secs_f64().max(f64::MIN_POSITIVE)
+        self.unreleased += written.bytes;
+        self.largest = self.largest.max(writer.bytes());
+        written
     }
 
     /// Whether to measure a database of so many items and bytes. That reads all its tables: many
@@ -197,81 +193,101 @@ impl Upkeep {
     }
 }
 
-/// A rewrite of all tables and some blob files.
+fn freed_min(is_busy: bool, spare: u64) -> u64 {
+    if is_busy { BUSY_FREED_BYTES.min(spare) } else { 0 }
+}
+
+/// What the live data would take in new files.
 #[derive(Default)]
-struct Plan {
-    /// The estimated size of the new tables.
+struct Live {
     inline: u64,
-    /// The blob files to drop, each with its live bytes.
-    files: Vec<(u64, u64)>,
-    /// The dead bytes in those files.
-    dead_blobs: u64,
+    blobs: u64,
 }
 
-impl Plan {
-    /// Chooses the blob files that are at most `live_max` percent live, as far as their values fit
-    /// into `spare` bytes beside the tables. It reads no blob.
-    fn new(items: Items, tables: &Tables, live_max: u64, spare: u64) -> io::Result<Self> {
-        let (mut plan, mut live) = (Self::default(), BTreeMap::<u64, u64>::new());
-        for item in items {
-            let (key, stored) = item?;
-            if let Stored::Blob(pointer) = &stored {
-                let pointer = Pointer::decode(&key, pointer)?;
-                *live.entry(pointer.file).or_default() += pointer.bytes as u64;
-            }
-            if let Stored::Inline(value) | Stored::Blob(value) = stored {
-                plan.inline += (key.len() + value.len() + ITEM_OVERHEAD) as u64;
+impl Live {
+    fn measure(writer: &Writer) -> fjall::Result<Self> {
+        let mut live = Self::default();
+        for sizes in writer.view().into_sizes() {
+            let (key, value) = sizes?;
+            live.inline += (key + ITEM_OVERHEAD) as u64;
+            if value < BLOB_BYTES {
+                live.inline += u64::from(value);
+            } else {
+                live.blobs += u64::from(value) + (key + BLOB_OVERHEAD) as u64;
             }
         }
-        let mut files = Vec::new();
-        for (id, file) in &tables.blobs {
-            let (live, size) = (live.get(id).copied().unwrap_or(0), file.path().metadata()?.len());
-            files.push(((100 * live).div_ceil(size.max(1)), *id, live, size));
-        }
-        files.sort_unstable();
-        let mut room = spare.saturating_sub(plan.inline);
-        for (percent, id, live, size) in files {
-            if percent <= live_max && live <= room {
-                room -= live;
-                plan.dead_blobs += size - live;
-                plan.files.push((id, live));
-            }
-        }
-        Ok(plan)
+        Ok(live)
     }
 
-    fn written(&self) -> u64 {
-        self.inline + self.files.iter().map(|(_, live)| live).sum::<u64>()
+    fn is_scattered(&self, writer: &Writer) -> bool {
+        writer.files.state.blob_file_count() as u64 > SMALL_FILES_MAX + (self.blobs >> 20)
     }
 
-    fn run(mut self, shared: &Shared) -> io::Result<()> {
-        let bytes_max = (8 * self.inline).clamp(MOVED_BYTES_MIN, MOVED_BYTES_MAX);
-        while !self.files.is_empty() {
-            let (mut files, mut bytes) = (BTreeSet::new(), 0);
-            while let Some((id, live)) = self.files.pop_if(|_| bytes < bytes_max) {
-                files.extend((live > 0).then_some(id));
-                bytes += live;
-            }
-            let keys = keys_in(&shared.layers().tables, &files)?;
-            shared.compact_all(keys)?;
+    /// The tables must fit into `spare` bytes. Returns whether no dead blob is left.
+    fn rewrite(&self, writer: &Writer, dead_percent: u64, spare: u64) -> fjall::Result<bool> {
+        // Returns the bytes of dead blobs.
+        let merge = |moves_blobs| {
+            MOVES_BLOBS.set(moves_blobs);
+            let merged = writer.files.state.major_compact();
+            MOVES_BLOBS.set(false);
+            merged.and_then(|()| writer.release())?;
+            fjall::Result::Ok(writer.files.state.fragmented_blob_bytes())
+        };
+        writer.release()?;
+        let mut dead = merge(false)?;
+        if dead > 0 {
+            dead = merge(false)?;
         }
-        // A compaction drops only the blob files that an earlier one has found to be dead.
-        shared.compact_all(VecDeque::new())
+        if dead <= self.blobs * dead_percent / 100 && !self.is_scattered(writer) {
+            return Ok(dead == 0);
+        }
+        if self.inline + self.blobs <= spare {
+            return merge(true).and_then(|_| merge(false)).map(|_| true);
+        }
+        for _ in 0..MERGES_MAX {
+            if std::mem::replace(&mut dead, merge(false)?) <= dead {
+                break;
+            }
+        }
+        Ok(dead == 0)
     }
 }
 
-/// The keys whose values are in these blob files.
-fn keys_in(tables: &Tables, files: &BTreeSet<u64>) -> io::Result<VecDeque<Bytes>> {
-    let mut keys = VecDeque::new();
-    for item in tables.range(ALL_KEYS, false).take_while(|_| !files.is_empty()) {
-        if let (key, Stored::Blob(pointer)) = item?
-            && files.contains(&Pointer::decode(&key, &pointer)?.file)
-        {
-            // The original may keep a whole block alive.
-            keys.push_back(Bytes::copy_from_slice(&key));
-        }
+/// See [`Engine::erase`](roadstead_base::engine::Engine::erase).
+pub(super) fn erase(writer: &Writer, spare: u64) -> fjall::Result<bool> {
+    // Earlier readers keep the deleted data, and those during the rewrite keep the replaced files.
+    if !writer.outlast_readers()? {
+        return Ok(false);
     }
-    Ok(keys)
+    let live = Live::measure(writer)?;
+    Ok(live.inline <= spare && live.rewrite(writer, 0, spare)? && writer.outlast_readers()?)
+}
+
+thread_local! {
+    /// Per thread, so that the compactions of fjall's workers are not affected.
+    static MOVES_BLOBS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// A compaction filter that replaces each blob with itself, which writes it to a new file.
+pub(super) struct Mover;
+
+impl Factory for Mover {
+    fn name(&self) -> &str {
+        "mover"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(Self)
+    }
+}
+
+impl CompactionFilter for Mover {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
+        if !MOVES_BLOBS.get() {
+            return Ok(Verdict::Keep);
+        }
+        Ok(Verdict::ReplaceValue(item.value()?))
+    }
 }
 
 #[cfg(test)]

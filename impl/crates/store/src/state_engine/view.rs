@@ -1,139 +1,88 @@
-//! Consistent reads across memtables and tables.
+//! Consistent reads.
 
-use super::{
-    FLUSHED_KEY, check_space, error,
-    memtable::{Key, Memtable},
-    tables::{Items, Stored, Tables},
-};
+use super::{RESERVED_KEY, check_space, error, files::Files};
 use bytes::Bytes;
+use fjall::{AbstractTree, Keyspace, Readable, Snapshot};
+use lsm_tree::Guard;
 use roadstead_base::engine::{Cursor, EngineError, Read, Space, Visit};
-use std::{
-    cmp::Ordering,
-    ops::Range,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::{ops::Range, path::PathBuf, sync::Arc};
 
-/// Every key that can be committed.
-pub(super) const ALL_KEYS: Range<&[u8]> = &[0]..FLUSHED_KEY;
-
-/// The parts of the database. It is replaced as a whole when one comes or goes.
+/// The database at one moment. While it exists, fjall keeps every later memtable and table.
 #[derive(Clone)]
-pub(super) struct Layers {
-    pub(super) active: Arc<Memtable>,
-    /// Oldest first.
-    pub(super) sealed: Vec<Arc<Memtable>>,
-    pub(super) tables: Arc<Tables>,
+pub(super) struct View(Arc<Inner>);
+
+struct Inner {
+    snapshot: Snapshot,
+    reader: Arc<Reader>,
 }
 
-impl Layers {
-    /// Oldest first, each with the position to read it at. Only the active one changes.
-    fn memtables(&self, at: u64) -> impl DoubleEndedIterator<Item = (&Arc<Memtable>, u64)> {
-        self.sealed.iter().map(|it| (it, u64::MAX)).chain([(&self.active, at)])
-    }
-
-    pub(super) fn get(
-        &self,
-        space: Space,
-        key: &[u8],
-        at: u64,
-    ) -> Result<Option<Bytes>, EngineError> {
-        let wanted = Key::new(key);
-        let change = self.memtables(at).rev().find_map(|(it, at)| it.get(&wanted, at));
-        check_space(space)
-            .and_then(|()| change.map_or_else(|| self.tables.get(key), Ok))
-            .map_err(|source| error("read", &self.tables.files.dir, source))
-    }
-
-    /// Bytes that flushes will add to the disk.
-    pub(super) fn unjournaled_bytes(&self) -> u64 {
-        let unjournaled = self.memtables(0).filter(|(it, _)| it.is_unjournaled.load(Relaxed));
-        unjournaled.map(|(it, _)| it.bytes()).sum()
-    }
-
-    pub(super) fn bytes(&self) -> u64 {
-        self.tables.bytes() + self.memtables(0).map(|(it, _)| it.bytes()).sum::<u64>()
-    }
+/// What views and cursors share. Whoever replaces it can tell when the earlier ones have ended.
+pub(super) struct Reader {
+    /// It holds the database's lock, which must outlast the readers of its files.
+    state: Keyspace,
+    dir: PathBuf,
 }
 
-/// The database at one moment. It keeps no later memtable or table alive.
-pub(super) struct View {
-    pub(super) layers: Arc<Layers>,
-    at: u64,
+impl Reader {
+    pub(super) fn new(files: &Files) -> Arc<Self> {
+        Arc::new(Self { state: files.state.clone(), dir: files.dir.clone() })
+    }
 }
 
 impl View {
-    pub(super) fn new(layers: Arc<Layers>) -> Self {
-        Self { at: layers.active.pin(), layers }
+    /// No commit may be running: a flush or compaction that ends during one makes fjall show the
+    /// part of its batch that is written so far.
+    pub(super) fn new(files: &Files, reader: &Arc<Reader>) -> Self {
+        Self(Arc::new(Inner { snapshot: files.database.snapshot(), reader: Arc::clone(reader) }))
     }
 
-    /// What is stored in a range, without reading blobs.
-    pub(super) fn items(&self, range: Range<&[u8]>, is_reverse: bool) -> Items {
-        let range = range.start..range.end.min(FLUSHED_KEY);
-        if range.is_empty() {
-            return Box::new(std::iter::empty());
-        }
-        let tables = self.layers.tables.range(range.clone(), is_reverse);
-        self.layers.memtables(self.at).fold(tables, |older, (memtable, at)| {
-            merge(Arc::clone(memtable).range(range.clone(), at, is_reverse), older, is_reverse)
-        })
+    /// The items of a range. Unlike an iterator of the snapshot, this keeps only the memtables and
+    /// tables that exist now, so a slow reader does not hold all later writes in memory.
+    fn items(&self, range: Range<&[u8]>) -> impl DoubleEndedIterator<Item: Guard> + Send + use<> {
+        let Inner { snapshot, reader } = &*self.0;
+        let range = range.start..range.end.max(range.start);
+        reader.state.tree.range(range, snapshot.seqno(), None)
     }
 
-    fn cursor(
+    /// The length of every key and of its value. It reads no blob.
+    pub(super) fn into_sizes(self) -> impl Iterator<Item = fjall::Result<(usize, u32)>> {
+        let all = || self.items(&[0]..RESERVED_KEY);
+        // An item yields either its key or its size.
+        all().zip(all()).map(|(key, value)| Ok((key.key()?.len(), value.size()?)))
+    }
+
+    fn visit(
         &self,
         space: Space,
-        range: Range<&[u8]>,
-        is_reverse: bool,
-    ) -> Result<Cursor, EngineError> {
-        let tables = Arc::clone(&self.layers.tables);
-        check_space(space).map_err(|source| error("scan", &tables.files.dir, source))?;
-        Ok(Box::new(self.items(range, is_reverse).filter_map(move |item| {
-            item.and_then(|(key, stored)| Ok(tables.resolve(&key, stored)?.map(|it| (key, it))))
-                .map_err(|source| error("scan", &tables.files.dir, source))
-                .transpose()
-        })))
+        items: impl Iterator<Item = fjall::Guard>,
+        visit: Visit<'_>,
+    ) -> Result<(), EngineError> {
+        let visited = check_space(space).and_then(|()| {
+            for item in items {
+                let (key, value) = item.into_inner()?;
+                if visit(&key, value.into()).is_break() {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        visited.map_err(|source| error("scan", &self.0.reader.dir, source))
     }
-}
 
-/// Merges two sorted streams. If both have a key, `newer` wins.
-fn merge(
-    newer: impl Iterator<Item = (Bytes, Option<Bytes>)> + Send + 'static,
-    older: Items,
-    is_reverse: bool,
-) -> Items {
-    let (mut newer, mut older) = (newer.peekable(), older.peekable());
-    Box::new(std::iter::from_fn(move || {
-        let order = match (newer.peek(), older.peek()) {
-            (Some((new, _)), Some(Ok((old, _)))) if is_reverse => old.cmp(new),
-            (Some((new, _)), Some(Ok((old, _)))) => new.cmp(old),
-            (Some(_), None) => Ordering::Less,
-            (None, _) | (_, Some(Err(_))) => Ordering::Greater,
-        };
-        match order {
-            Ordering::Greater => return older.next(),
-            Ordering::Equal => drop(older.next()),
-            Ordering::Less => {}
-        }
-        newer.next().map(|(key, value)| Ok((key, value.map_or(Stored::Deleted, Stored::Inline))))
-    }))
-}
-
-fn visit_all(cursor: Cursor, visit: Visit<'_>) -> Result<(), EngineError> {
-    for item in cursor {
-        let (key, value) = item?;
-        if visit(&key, value).is_break() {
-            break;
-        }
+    fn range(&self, range: Range<&[u8]>) -> fjall::Iter {
+        self.0.snapshot.range(&self.0.reader.state, range.start..range.end.max(range.start))
     }
-    Ok(())
 }
 
 impl Read for View {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.layers.get(space, key, self.at)
+        let Inner { snapshot, reader } = &*self.0;
+        let value = check_space(space).and_then(|()| snapshot.get(&reader.state, key));
+        Ok(value.map_err(|source| error("read", &reader.dir, source))?.map(Bytes::from))
     }
 
     fn scan(&self, space: Space, range: Range<&[u8]>, visit: Visit<'_>) -> Result<(), EngineError> {
-        visit_all(self.cursor(space, range, false)?, visit)
+        self.visit(space, self.range(range), visit)
     }
 
     fn scan_back(
@@ -142,10 +91,16 @@ impl Read for View {
         range: Range<&[u8]>,
         visit: Visit<'_>,
     ) -> Result<(), EngineError> {
-        visit_all(self.cursor(space, range, true)?, visit)
+        self.visit(space, self.range(range).rev(), visit)
     }
 
     fn detach(&self, space: Space, range: Range<&[u8]>) -> Option<Cursor> {
-        self.cursor(space, range, false).ok()
+        check_space(space).ok()?;
+        let reader = Arc::clone(&self.0.reader);
+        Some(Box::new(self.items(range).map(move |item| {
+            let (key, value) =
+                item.into_inner().map_err(|it| error("scan", &reader.dir, it.into()))?;
+            Ok((key.into(), value.into()))
+        })))
     }
 }

@@ -1,290 +1,242 @@
-//! Commits and syncs, and the decisions when to use the journal and when to seal a memtable.
-//!
-//! The replicated logs can restore every unsynced batch, so a journal is optional. Under light load
-//! it is worth having: a sync is one fdatasync instead of a tiny table, and a killed process loses
-//! nothing. Under heavy load it would double the writes, and flushes are frequent anyway.
+//! Commits and syncs, and decides when a memtable is sealed. fjall's workers flush it.
 
-use super::{Shared, garbage::Written, lock, memtable::Memtable, wal::Wal};
-use lsm_tree::file::fsync_directory;
+use super::{
+    RESERVED_KEY,
+    files::{Files, discard_journals},
+    garbage::Written,
+    lock,
+    view::{Reader, View},
+};
+use fjall::{OwnedWriteBatch, PersistMode};
 use roadstead_base::{
-    engine::Batch,
-    env::{Instant, random},
+    engine::{Batch, Change, Space},
+    env::{Instant, random, worker},
     memory::SEALED_MEMTABLES_MAX,
 };
 use std::{
-    collections::VecDeque,
-    io,
-    sync::{Arc, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
+    sync::{
+        Arc, Mutex, Weak,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
     time::Duration,
 };
 
-/// Commits go to the journal up to this many bytes per second, and in bursts of this size.
-const JOURNAL_RATE: f64 = (2 << 20) as f64;
-pub(super) const JOURNAL_BURST: u64 = 8 << 20;
-/// The load counts as light again once it has left this much of that rate unused.
-const JOURNAL_RESUME: u64 = 1 << 20;
-/// A sync delays its flush by a random part of this, because all members sync at the same entry.
-const SYNC_JITTER: Duration = Duration::from_millis(200);
+/// What a change takes in a memtable besides its key and value.
+const CHANGE_OVERHEAD: u64 = 96;
 /// A smaller memtable is not worth a table of its own.
 const EARLY_FLUSH_BYTES: u64 = 4 << 20;
-
-/// A memtable, with the batches `after + 1 ..= last`.
-#[derive(Clone)]
-pub(super) struct Buffer {
-    pub(super) memtable: Arc<Memtable>,
-    pub(super) after: u64,
-    pub(super) last: u64,
-    pub(super) wal: Option<Arc<Wal>>,
-    /// The last batch in the journal. Once a batch has skipped it, all later ones do.
-    pub(super) journaled: u64,
-}
-
-impl Buffer {
-    pub(super) fn new(after: u64) -> Self {
-        Self { memtable: Arc::default(), after, last: after, wal: None, journaled: after }
-    }
-
-    /// Whether one of its batches up to `batch` exists only in memory.
-    fn needs_flush(&self, batch: u64) -> bool {
-        self.journaled < self.last.min(batch)
-    }
-}
+/// With so many uncompacted tables, a sync waits. It leaves room for full memtables.
+const NEW_TABLES_BEFORE_SYNC: usize = 16;
+/// With so many, a commit waits. At 30, fjall would wait without starting a compaction.
+const NEW_TABLES_BEFORE_COMMIT: usize = 24;
+/// After so many rounds in which nothing was compacting, the strategy has given up.
+const IDLE_ROUNDS_MAX: u32 = 1_000;
+/// Views last milliseconds, and cursors as long as a download.
+const READERS_WAIT: Duration = Duration::from_secs(1);
+/// fjall does not signal the end of a flush.
+const POLL: Duration = Duration::from_millis(1);
 
 pub(super) struct Writer {
-    active: Buffer,
-    /// Waiting for their flush, oldest first.
-    pub(super) sealed: VecDeque<Buffer>,
+    /// The database after the last commit. Readers take it without waiting for the next one.
+    latest: Mutex<View>,
+    pub(super) files: Files,
+    /// Held during a commit.
+    active: Mutex<Active>,
     memtable_bytes_max: u64,
-    /// The size at which the active memtable is sealed.
+    /// What the active memtable takes.
+    active_bytes: AtomicU64,
+    /// Bytes of all batches since the start.
+    committed: AtomicU64,
+    /// Memtables that were sealed since the start.
+    seals: AtomicU64,
+    /// The largest size before a flush, which drops deleted values that no periodic check has seen.
+    peak_bytes: AtomicU64,
+    /// The number of the oldest sealed memtable, and when it was first seen waiting.
+    waiting: Mutex<Option<(u64, Instant)>>,
+}
+
+struct Active {
+    /// The size at which the memtable is sealed.
     seal_bytes: u64,
-    /// When it is sealed for a sync that is waiting.
-    seal_time: Option<Instant>,
-    /// The last batch that a sync has covered.
-    synced: u64,
-    /// The journal's token bucket: its bytes at some time.
-    pub(super) credit: (u64, Instant),
-    /// Since the last look for garbage.
-    pub(super) written: Written,
-    /// The database's largest size before a flush since then. A flush drops deleted values, so
-    /// periodic checks alone would miss them.
-    pub(super) peak_bytes: u64,
-    pub(super) flushing_since: Option<Instant>,
-    /// Set by a flush, and cleared when there is nothing left to compact.
-    pub(super) is_compaction_due: bool,
-    pub(super) phase: Phase,
-    failure: Option<io::Error>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Phase {
-    /// Nothing is flushed yet, so an earlier release can still open its database.
-    Reading,
-    Writing,
-    Stopping,
-}
-
-/// Between 0 and 1.
-fn random_fraction() -> f64 {
-    random::seed() as f64 / u64::MAX as f64
+    written: Written,
+    reader: Arc<Reader>,
+    /// The earlier ones that may still be in use.
+    former_readers: Vec<Weak<Reader>>,
 }
 
 /// Members apply the same entries, so with a fixed size they would all flush at once.
 fn seal_bytes(max: u64) -> u64 {
-    max - (random_fraction() * (max / 2) as f64) as u64
+    max - random::seed() % (max / 2 + 1)
 }
 
 impl Writer {
-    /// The buffers must be durable.
-    pub(super) fn new(sealed: VecDeque<Buffer>, active: Buffer, memtable_bytes_max: u64) -> Self {
-        Self {
-            synced: active.last,
-            active,
-            sealed,
-            memtable_bytes_max,
+    pub(super) fn new(files: Files, memtable_bytes_max: u64) -> Self {
+        let active = Active {
             seal_bytes: seal_bytes(memtable_bytes_max),
-            seal_time: None,
-            credit: (JOURNAL_BURST, Instant::now()),
             written: Written::default(),
-            peak_bytes: 0,
-            flushing_since: None,
-            is_compaction_due: false,
-            phase: Phase::Reading,
-            failure: None,
-        }
-    }
-
-    fn buffers(&self) -> impl Iterator<Item = &Buffer> {
-        self.sealed.iter().chain([&self.active])
-    }
-
-    pub(super) fn journal_bytes(&self) -> io::Result<u64> {
-        self.buffers().flat_map(|it| &it.wal).map(|wal| Ok(wal.file.metadata()?.len())).sum()
-    }
-
-    fn credit(&self, now: Instant) -> u64 {
-        let (bytes, at) = self.credit;
-        let earned = now.saturating_duration_since(at).as_secs_f64() * JOURNAL_RATE;
-        JOURNAL_BURST.min(bytes + earned as u64)
-    }
-
-    /// Whether a batch goes to the journal. It uses up credit either way.
-    fn admit(&mut self, bytes: u64) -> bool {
-        let now = Instant::now();
-        let credit = self.credit(now);
-        self.credit = (credit.saturating_sub(bytes), now);
-        let needed = if self.active.wal.is_some() { bytes } else { bytes.max(JOURNAL_RESUME) };
-        credit >= needed && !self.active.needs_flush(u64::MAX)
-    }
-
-    /// How long until the active memtable is sealed, for a sync or to resume the journal.
-    pub(super) fn time_to_seal(&self) -> Option<Duration> {
-        self.active.needs_flush(u64::MAX).then(|| {
-            let now = Instant::now();
-            let missing = JOURNAL_RESUME.saturating_sub(self.credit(now));
-            let resume = Duration::from_secs_f64(missing as f64 / JOURNAL_RATE);
-            self.seal_time.map_or(resume, |it| resume.min(it.saturating_duration_since(now)))
-        })
-    }
-
-    pub(super) fn check(&self) -> io::Result<()> {
-        let Some(cause) = &self.failure else { return Ok(()) };
-        let text = format!(
-            "an earlier background write failed: {cause}; check that the disk works and has free \
-             space (nothing acknowledged is lost)"
-        );
-        Err(io::Error::new(cause.kind(), text))
-    }
-}
-
-type Locked<'a> = MutexGuard<'a, Writer>;
-
-impl Shared {
-    /// Locks the writer once the condition is false. Returns an error if any write has failed.
-    pub(super) fn wait_while(&self, waits: impl Fn(&Writer) -> bool) -> io::Result<Locked<'_>> {
-        let writer =
-            self.changed.wait_while(lock(&self.writer), |it| it.failure.is_none() && waits(it));
-        let writer = writer.unwrap_or_else(PoisonError::into_inner);
-        writer.check().map(|()| writer)
-    }
-
-    /// Rejects all further commits and syncs, since the contents of the disk are unknown.
-    pub(super) fn fail(&self, writer: &mut Writer, cause: &io::Error) {
-        writer.failure.get_or_insert_with(|| io::Error::new(cause.kind(), cause.to_string()));
-        self.changed.notify_all();
-    }
-
-    pub(super) fn start_writing(&self) {
-        let mut writer = lock(&self.writer);
-        if writer.phase == Phase::Reading {
-            writer.phase = Phase::Writing;
-            writer.peak_bytes = self.layers().bytes();
-            self.changed.notify_all();
-        }
-    }
-
-    pub(super) fn commit(&self, batch: Batch) -> io::Result<()> {
-        self.start_writing();
-        let is_full = |it: &Writer| it.active.memtable.bytes() > it.seal_bytes;
-        let mut writer =
-            self.wait_while(|it| is_full(it) && it.sealed.len() >= SEALED_MEMTABLES_MAX)?;
-        if batch.changes.is_empty() {
-            return Ok(());
-        }
-        if is_full(&writer) {
-            self.seal(&mut writer);
-        }
-        let bytes = writer.written.add(&batch);
-        if writer.admit(bytes) {
-            let appended = self.append(&mut writer.active, &batch, bytes);
-            appended.inspect_err(|cause| self.fail(&mut writer, cause))?;
-        } else if !writer.active.needs_flush(u64::MAX) {
-            writer.active.memtable.is_unjournaled.store(true, Relaxed);
-            self.changed.notify_all(); // `time_to_seal` starts to run
-        }
-        writer.active.last += 1;
-        writer.active.memtable.apply(batch.changes);
-        Ok(())
-    }
-
-    fn append(&self, active: &mut Buffer, batch: &Batch, bytes: u64) -> io::Result<()> {
-        let number = active.last + 1;
-        let wal = match &active.wal {
-            Some(wal) => wal,
-            None => active.wal.insert(Arc::new(Wal::create(&self.files.dir, number)?)),
+            reader: Reader::new(&files),
+            former_readers: Vec::new(),
         };
-        wal.append(number, &batch.changes, bytes)?;
-        active.journaled = number;
+        Self {
+            latest: Mutex::new(View::new(&files, &active.reader)),
+            files,
+            active: Mutex::new(active),
+            memtable_bytes_max,
+            active_bytes: AtomicU64::new(0),
+            committed: AtomicU64::new(0),
+            seals: AtomicU64::new(0),
+            peak_bytes: AtomicU64::new(0),
+            waiting: Mutex::default(),
+        }
+    }
+
+    pub(super) fn view(&self) -> View {
+        lock(&self.latest).clone()
+    }
+
+    pub(super) fn commit(&self, batch: Batch) -> fjall::Result<()> {
+        let mut active = lock(&self.active);
+        if self.active_bytes.load(SeqCst) > active.seal_bytes {
+            self.await_compactions(NEW_TABLES_BEFORE_COMMIT)?;
+            self.seal(&mut active)?;
+        }
+        let bytes = active.written.add(&batch);
+        self.write(&active, batch, bytes)?;
+        self.committed.fetch_add(bytes, SeqCst);
         Ok(())
     }
 
-    /// Hands the active memtable to the flush thread. No batch spans two memtables.
-    pub(super) fn seal(&self, writer: &mut Writer) {
-        let next = Buffer::new(writer.active.last);
-        let mut layers = lock(&self.layers);
-        let layers = Arc::make_mut(&mut layers);
-        writer.peak_bytes = writer.peak_bytes.max(layers.bytes());
-        layers.sealed.push(std::mem::replace(&mut layers.active, Arc::clone(&next.memtable)));
-        writer.sealed.push_back(std::mem::replace(&mut writer.active, next));
-        (writer.seal_bytes, writer.seal_time) = (seal_bytes(writer.memtable_bytes_max), None);
-        self.hooks.set_backlog(layers);
-        self.changed.notify_all();
+    fn write(&self, active: &Active, batch: Batch, bytes: u64) -> fjall::Result<()> {
+        let (Files { database, state, .. }, count) = (&self.files, batch.changes.len());
+        let mut write = OwnedWriteBatch::with_capacity(database.clone(), count);
+        for change in batch.changes {
+            match change {
+                Change::Put(_, key, value) => write.insert(state, key, value),
+                Change::Delete(_, key) => write.remove(state, key),
+            }
+        }
+        write.commit()?;
+        self.active_bytes.fetch_add(bytes + count as u64 * CHANGE_OVERHEAD, SeqCst);
+        let view = View::new(&self.files, &active.reader);
+        drop(std::mem::replace(&mut *lock(&self.latest), view));
+        Ok(())
     }
 
-    pub(super) fn sync(&self) -> io::Result<()> {
-        let mut writer = lock(&self.writer);
-        let last = writer.active.last;
-        if writer.active.needs_flush(last) && writer.seal_time.is_none() {
-            writer.seal_time = Some(Instant::now() + SYNC_JITTER.mul_f64(random_fraction()));
-            self.changed.notify_all();
+    /// No batch spans two memtables, so the tables always hold a prefix of the batches.
+    fn seal(&self, active: &mut Active) -> fjall::Result<()> {
+        let state = &self.files.state;
+        self.wait_until(|| state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
+        self.peak_bytes.fetch_max(self.bytes(), SeqCst);
+        // Before the flush, which begins by syncing the journal.
+        discard_journals(&self.files.dir)?;
+        if state.rotate_memtable()? {
+            self.seals.fetch_add(1, SeqCst);
         }
-        drop(writer);
-        let writer = self.wait_while(|it| it.buffers().any(|it| it.needs_flush(last)))?;
-        let synced = writer.synced;
-        let unsynced = writer.buffers().filter(|it| it.last > synced && it.after < last);
-        let journals =
-            Vec::from_iter(unsynced.filter_map(|it| Some((it.wal.clone()?, it.after >= synced))));
-        drop(writer);
-        let result = journals.into_iter().try_for_each(|(wal, is_new)| {
-            wal.file.sync_data()?;
-            if is_new { fsync_directory(&self.files.dir) } else { Ok(()) }
-        });
-        let mut writer = lock(&self.writer);
-        result.inspect_err(|cause| self.fail(&mut writer, cause))?;
-        writer.synced = writer.synced.max(last);
-        writer.check()
+        self.active_bytes.store(0, SeqCst);
+        active.seal_bytes = seal_bytes(self.memtable_bytes_max);
+        Ok(())
     }
 
-    /// Flushes the sealed memtables, and the active one if it has at most `bytes_max` bytes.
-    /// Returns whether it had.
-    pub(super) fn flush(&self, bytes_max: u64) -> io::Result<bool> {
-        self.start_writing();
-        let mut writer = self.wait_while(|it| it.sealed.len() >= SEALED_MEMTABLES_MAX)?;
-        let bytes = writer.active.memtable.bytes();
-        if (1..=bytes_max).contains(&bytes) {
-            self.seal(&mut writer);
+    pub(super) fn sync(&self) -> fjall::Result<()> {
+        if self.active_bytes.load(SeqCst) > 0 {
+            // Without the lock, so that commits go on meanwhile.
+            self.await_compactions(NEW_TABLES_BEFORE_SYNC)?;
+            self.wait_until(|| self.files.state.sealed_memtable_count() < SEALED_MEMTABLES_MAX)?;
+            self.seal(&mut lock(&self.active))?;
         }
-        let last = writer.active.after;
-        drop(writer);
-        drop(self.wait_while(|it| it.sealed.front().is_some_and(|it| it.last <= last))?);
-        Ok(bytes <= bytes_max)
+        let sealed = self.seals.load(SeqCst);
+        self.wait_until(|| self.flushes() >= sealed)
     }
 
-    pub(super) fn flush_early(&self) {
-        let mut writer = lock(&self.writer);
-        if writer.sealed.is_empty() && writer.active.memtable.bytes() > EARLY_FLUSH_BYTES {
-            self.seal(&mut writer);
+    /// Syncs, and deletes the memtables and files that were replaced before and have no reader.
+    /// fjall does that when it seals a memtable, for what is older than the last commit.
+    pub(super) fn release(&self) -> fjall::Result<()> {
+        let mut batch = Batch::default();
+        batch.delete(Space::State, RESERVED_KEY);
+        self.write(&lock(&self.active), batch, 0)?;
+        self.sync()
+    }
+
+    /// Waits a moment for the views and cursors that exist now to end. Returns whether they have,
+    /// in which case the files that they kept are deleted.
+    pub(super) fn outlast_readers(&self) -> fjall::Result<bool> {
+        let mut active = lock(&self.active);
+        let former =
+            Arc::downgrade(&std::mem::replace(&mut active.reader, Reader::new(&self.files)));
+        active.former_readers.retain(|it| it.strong_count() > 0);
+        active.former_readers.push(former);
+        self.write(&active, Batch::default(), 0)?;
+        let (readers, begun) = (active.former_readers.clone(), Instant::now());
+        drop(active);
+        let have_ended = || readers.iter().all(|it| it.strong_count() == 0);
+        self.wait_until(|| have_ended() || begun.elapsed() >= READERS_WAIT)?;
+        let have_ended = have_ended();
+        self.release().map(|()| have_ended)
+    }
+
+    pub(super) fn flush_early(&self) -> fjall::Result<()> {
+        let (mut active, state) = (lock(&self.active), &self.files.state);
+        let is_worthwhile = self.active_bytes.load(SeqCst) > EARLY_FLUSH_BYTES
+            && state.sealed_memtable_count() == 0
+            && state.l0_table_count() < NEW_TABLES_BEFORE_SYNC;
+        if is_worthwhile { self.seal(&mut active) } else { Ok(()) }
+    }
+
+    /// Memtables that were flushed since the start. During a seal it may be too low.
+    fn flushes(&self) -> u64 {
+        let seals = self.seals.load(SeqCst);
+        seals.saturating_sub(self.files.state.sealed_memtable_count() as u64)
+    }
+
+    pub(super) fn flush_wait(&self) -> Duration {
+        let oldest = Some(self.flushes()).filter(|it| *it < self.seals.load(SeqCst));
+        let mut waiting = lock(&self.waiting);
+        let since = waiting.filter(|it| Some(it.0) == oldest).map_or_else(Instant::now, |it| it.1);
+        *waiting = oldest.map(|number| (number, since));
+        waiting.map_or(Duration::ZERO, |(_, since)| since.elapsed())
+    }
+
+    /// The bytes of all batches, and those that flushes will add to the disk. The active memtable
+    /// only replaces its journal.
+    pub(super) fn written(&self) -> (u64, u64) {
+        let committed = self.committed.load(SeqCst);
+        let in_memory = self.files.database.write_buffer_size();
+        (committed, in_memory.saturating_sub(self.active_bytes.load(SeqCst)))
+    }
+
+    /// What was committed since the last call.
+    pub(super) fn take_written(&self) -> Written {
+        std::mem::take(&mut lock(&self.active).written)
+    }
+
+    pub(super) fn take_peak_bytes(&self) -> u64 {
+        self.peak_bytes.swap(0, SeqCst)
+    }
+
+    /// The size of tables, blob files and memtables.
+    pub(super) fn bytes(&self) -> u64 {
+        self.files.state.disk_space() + self.files.database.write_buffer_size()
+    }
+
+    /// Fails if a flush or compaction has, since the contents of the disk are then unknown.
+    fn wait_until(&self, is_done: impl Fn() -> bool) -> fjall::Result<()> {
+        loop {
+            self.files.database.persist(PersistMode::Buffer)?;
+            if is_done() {
+                return Ok(());
+            }
+            worker::sleep(POLL);
         }
     }
 
-    /// Flushes what is in no journal, and tells the threads to end.
-    pub(super) fn stop(&self) {
-        if lock(&self.writer).buffers().any(|it| it.needs_flush(u64::MAX)) {
-            let _ = self.flush(u64::MAX); // the flush thread logs a failure
+    /// fjall looks for a compaction only after a flush, so whoever holds up the next one must.
+    fn await_compactions(&self, new_tables_max: usize) -> fjall::Result<()> {
+        let (Files { database, state, .. }, mut idle_rounds) = (&self.files, 0);
+        while state.l0_table_count() >= new_tables_max {
+            database.persist(PersistMode::Buffer)?;
+            idle_rounds = if database.active_compactions() == 0 { idle_rounds + 1 } else { 0 };
+            if idle_rounds < IDLE_ROUNDS_MAX { state.compact()? } else { state.major_compact()? }
         }
-        lock(&self.writer).phase = Phase::Stopping;
-        self.changed.notify_all();
+        Ok(())
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,4 +1,4 @@
-//! Bits flipped, tails torn and files lost in the log database: what was synced is never silently
+//! Bits flipped, tails torn and files lost in the databases: what was synced is never silently
 //! forgotten, and what was not may be cut off.
 
 use crate::{fixture::*, support::*};
@@ -13,7 +13,10 @@ use roadstead_store::{
     repair::{RepairError, repair},
     segments::{self, SegmentEngine},
 };
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 /// Asserts that a start and all tools refuse the directory for the same reason, and change nothing.
 #[track_caller]
@@ -198,4 +201,41 @@ fn a_damaged_witness_is_noticed() {
         let error = Store::open(fixture.dir.path(), EXPECTED).unwrap_err();
         assert!(matches!(error, OpenError::Witness(_)), "{error}");
     }
+}
+
+fn files_below(path: &Path) -> Vec<PathBuf> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|it| files_below(&it.unwrap().path())).collect(),
+        Err(_) => vec![path.to_owned()],
+    }
+}
+
+#[test]
+fn check_finds_each_flipped_bit_of_the_state_that_a_node_would_meet() {
+    let Fixture { dir, .. } = Fixture::new(0);
+    let items = Vec::from_iter((1..=40).map(|it| (vec![0x20, it], vec![it; 50 * usize::from(it)])));
+    for half in items.chunks(20) {
+        let (store, mut batch) = (Store::open(dir.path(), EXPECTED).unwrap(), Batch::default());
+        half.iter().for_each(|(key, value)| batch.put(Space::State, key.clone(), value.clone()));
+        store.state.commit(batch, Durability::Synced).unwrap();
+    }
+    let mut found = 0;
+    for file in files_below(&dir.path().join("state")) {
+        let (name, good) = (file.strip_prefix(dir.path()).unwrap(), fs::read(&file).unwrap());
+        for place in (0..good.len()).step_by(good.len() / 8 + 1) {
+            let (copy, mut bytes) = (copy_of(dir.path()), good.clone());
+            bytes[place] ^= 4;
+            fs::write(copy.path().join(name), bytes).unwrap();
+            if !check(copy.path()).unwrap().problems.is_empty() {
+                found += 1;
+                continue;
+            }
+            let store = Store::open(copy.path(), EXPECTED).unwrap();
+            for (key, value) in &items {
+                let read = store.state.get(Space::State, key).unwrap();
+                assert!(read.is_some_and(|it| it == value), "{name:?} at {place}");
+            }
+        }
+    }
+    assert!(found > 20, "{found}");
 }

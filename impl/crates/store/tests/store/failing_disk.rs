@@ -1,7 +1,7 @@
 //! The real file system, for a process that dies at a chosen write.
 //!
 //! It also tracks what a power cut could still undo, and asserts that no step of a migration depends
-//! on that. fjall does not go through it, and the state database is in memory.
+//! on that. fjall does not go through it, and a started node's state database is in memory.
 
 use roadstead_base::env::{
     self, Instant, Simulator,
@@ -74,7 +74,8 @@ impl FailingDisk {
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.change_name(path)?;
         let state = self.state.lock().unwrap();
-        if !path.file_name().unwrap().to_str().unwrap().contains("seg") {
+        let is_copy = |name: &str| name.contains("seg") || name == "fjall";
+        if !is_copy(path.file_name().unwrap().to_str().unwrap()) {
             let dir = path.ancestors().nth(2).unwrap();
             assert!(!state.dirty.contains(dir), "{path:?} goes before the new identity is durable");
         }

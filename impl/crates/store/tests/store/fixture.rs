@@ -68,7 +68,11 @@ impl Fixture {
     pub(crate) fn into_format_3(self) -> Self {
         let (dir, bytes, records) = (self.dir.path(), self.bytes(), self.batches());
         let identity = Identity { format: 3, ..read_identity(dir).unwrap().unwrap() };
-        fs::remove_dir_all(dir.join("log")).unwrap();
+        ["log", "state"].into_iter().for_each(|it| fs::remove_dir_all(dir.join(it)).unwrap());
+        for key in ["first", "second"] {
+            let database = fjall::Database::builder(dir.join("state")).open().unwrap();
+            database.keyspace("state", Default::default).unwrap().insert(key, "value").unwrap();
+        }
         // Once it is opened again, the journal is no longer 64 MiB of zeros, and copies are cheap.
         drop(open_fjall_log(dir));
         let (database, keyspaces) = open_fjall_log(dir);

@@ -6,7 +6,7 @@ use roadstead_spec::{GroupId, Index, NodeId};
 use roadstead_store::{
     Expected, OpenError, Store,
     check::{LogReport, check},
-    engine::Space,
+    engine::{Space, cursor},
     format::{FORMAT, read_identity},
     journal::JournalError,
     offline::{self, ReadOnly},
@@ -14,14 +14,19 @@ use roadstead_store::{
     repair::{repair, reset_group},
     segments,
 };
-use std::{fs, ops::ControlFlow, path::Path, process::Command};
+use std::{
+    fs,
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+    process::Command,
+};
 use tempfile::TempDir;
 
 /// The directory of node 2 in a release's fixture.
 fn released(release: &str) -> TempDir {
     let dir = unpacked(release, "./n2/data");
     // This cuts the zeros off the journals, so that copies are cheap.
-    for name in ["log", "state"] {
+    for name in ["log", "state"].iter().filter(|it| dir.path().join(it).join("0.jnl").exists()) {
         drop(fjall::Database::builder(dir.path().join(name)).open().unwrap());
     }
     dir
@@ -71,6 +76,12 @@ fn new_items(store: &Store) -> Vec<(Bytes, Bytes)> {
     items
 }
 
+/// The state of a directory of any format, through the reader of offline backups.
+fn state_items(dir: &Path) -> Vec<(Bytes, Bytes)> {
+    let view = ReadOnly::open(dir).unwrap().state().snapshot();
+    cursor(view, Space::State, &[0]..&[0xff]).map(Result::unwrap).collect()
+}
+
 /// Drops the records that a migration from `format`, or any start, rewrites.
 fn lasting(mut items: Vec<(Bytes, Bytes)>, format: u32) -> Vec<(Bytes, Bytes)> {
     let extended = [prefix::Purpose::HardState as u8, prefix::Purpose::Peers as u8];
@@ -83,7 +94,9 @@ fn lasting(mut items: Vec<(Bytes, Bytes)>, format: u32) -> Vec<(Bytes, Bytes)> {
 
 /// Kills the first start at each of its steps, and the second start at the same step.
 fn interrupt_everywhere(original: &Path, has_small_batches: bool) {
-    let ((format, logs), items) = (sound(original), old_items(original));
+    let ((format, logs), state) = (sound(original), state_items(original));
+    let items = (format < 4).then(|| old_items(original));
+    assert!(!state.is_empty());
     let witness = fs::read(original.join("witness")).unwrap();
     let (mut discarded, mut finished) = (0, 0);
     for steps in 0.. {
@@ -96,14 +109,18 @@ fn interrupt_everywhere(original: &Path, has_small_batches: bool) {
         let found = sound(dir);
         assert_eq!(found.1, logs);
         if found.0 == format {
-            assert!(old_items(dir) == items && fs::read(dir.join("witness")).unwrap() == witness);
-            discarded += usize::from(has_segments(dir));
+            assert!(items.as_ref().is_none_or(|it| *it == old_items(dir)));
+            assert_eq!(fs::read(dir.join("witness")).unwrap(), witness);
+            discarded += usize::from(dir.join("state/fjall").exists());
         } else {
-            finished += usize::from(dir.join("log/keyspaces").exists());
+            finished += usize::from(dir.join("state/keyspaces").exists());
         }
+        assert!(state_items(dir) == state);
         let _ = disk.run(steps, || open(dir).map(drop));
         let migrated = disk.run(usize::MAX, || new_items(&open(dir).unwrap()));
-        assert!(lasting(migrated, format) == lasting(items.clone(), format));
+        assert!(items.clone().is_none_or(|it| lasting(it, format) == lasting(migrated, format)));
+        assert!(state_items(dir) == state);
+        assert_eq!(fs::read_dir(dir.join("state")).unwrap().count(), 2, "the copy and its marker");
         assert_eq!(sound(dir), (FORMAT, logs.clone()));
         let log = dir.join("log");
         assert_eq!(fs::read_dir(&log).unwrap().count(), segments::files(&log).unwrap().len());
@@ -116,6 +133,31 @@ fn a_migration_survives_a_crash_at_every_step() {
     let fixture = Fixture::new(0);
     fixture.append(13, vec![7; 8 << 10]); // fills the first segment of the copy
     interrupt_everywhere(fixture.into_format_3().dir.path(), true);
+}
+
+#[test]
+fn a_migration_of_format_4_survives_a_crash_at_every_step() {
+    interrupt_everywhere(released("0.4.0").path(), false);
+}
+
+#[test]
+fn format_4_keeps_the_batches_of_its_journal_before_a_gap_or_damage() {
+    let dir = released("0.4.0");
+    let (state, all) = (dir.path().join("state"), state_items(dir.path()));
+    let is_journal = |it: &PathBuf| it.extension().is_some_and(|it| it == "wal");
+    let journal = fs::read_dir(&state).unwrap().map(|it| it.unwrap().path()).find(is_journal);
+    let (journal, later) = (journal.unwrap(), state.join("999999.wal"));
+    let mut bytes = fs::read(&journal).unwrap();
+    let middle = bytes.len() / 2;
+    fs::write(&journal, &bytes[..middle]).unwrap();
+    let half = state_items(dir.path());
+    bytes[middle] ^= 1;
+    fs::write(&journal, &bytes).unwrap();
+    assert!(state_items(dir.path()) == half && half != all);
+    fs::rename(&journal, &later).unwrap();
+    let after_gap = state_items(dir.path());
+    fs::remove_file(later).unwrap();
+    assert!(after_gap == state_items(dir.path()) && after_gap != half);
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn a_lost_identity_is_refused_and_an_interrupted_creation_is_not() {
 
     for edited in [
         text.replace("node = 1", "node = 2"),
-        text.replace("format = 4", "format = 5"),
+        text.replace("format = ", "format = 1"),
         text[..40].to_owned(),
         "\u{fe}".to_owned(),
     ] {

@@ -1,4 +1,5 @@
 use super::*;
+use crate::witness::Mark;
 
 /// A log database with a mark, which the copy needs.
 fn source(dir: &Path) -> SegmentEngine {
@@ -10,18 +11,19 @@ fn source(dir: &Path) -> SegmentEngine {
 
 #[test]
 fn a_copy_that_differs_from_its_original_is_refused() {
-    let (dir, log) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
     let source = source(dir.path());
     let contents_with = |value: &'static str| {
         let mut batch = Batch::default();
         batch.put(Space::Meta, "key", value);
         source.commit(batch, Durability::Buffered).unwrap();
-        Contents::of(&source).unwrap()
+        Contents::of(&source, LOG).unwrap()
     };
+    let copies = |original| log(&source, original, tempfile::tempdir().unwrap().path()).is_ok();
     let original = contents_with("one");
-    copy(&source, log.path()).unwrap();
-    verify_copy(log.path(), original).unwrap();
-    assert!(verify_copy(log.path(), contents_with("two")).is_err());
+    assert!(copies(original));
+    contents_with("two");
+    assert!(!copies(original));
 }
 
 #[test]
@@ -39,14 +41,14 @@ fn a_copy_needs_free_space_with_headroom_unless_the_disk_reports_no_size() {
 
 #[test]
 fn a_copy_is_written_in_bounded_batches() {
-    let (dir, log) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, target) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     crate::test_env::install();
     let (source, mut batch) = (source(dir.path()), Batch::default());
-    let before = Contents::of(&source).unwrap().bytes;
+    let before = Contents::of(&source, LOG).unwrap().bytes;
     let value = Bytes::from(vec![0; BATCH_BYTES / 2 - 3 - ITEM_OVERHEAD_BYTES]);
     ["one", "two", "six"].into_iter().for_each(|key| batch.put(Space::Meta, key, value.clone()));
     source.commit(batch, Durability::Synced).unwrap();
-    assert_eq!(Contents::of(&source).unwrap().bytes - before, 3 << 20);
-    copy(&source, log.path()).unwrap();
-    assert_eq!(SegmentEngine::open(log.path()).unwrap().loaded().records, 2);
+    assert_eq!(Contents::of(&source, LOG).unwrap().bytes - before, 3 << 20);
+    log(&source, Contents::of(&source, LOG).unwrap(), target.path()).unwrap();
+    assert_eq!(SegmentEngine::open(target.path()).unwrap().loaded().records, 2);
 }
