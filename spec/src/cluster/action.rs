@@ -89,9 +89,10 @@ pub enum Wait {
     #[error("too few of its voters are running to keep a quorum during a move; start them")]
     NoQuorum,
     #[error(
-        "no node can take another replica of it; add a node, or lower its replica count with \
-         `roadstead group set ID --replicas N`; a node that still has a replica from before a \
-         `group recover` is used only after `roadstead group members ID add NODE`"
+        "no node can take another replica of it, or none has the disk space; add a node, free disk \
+         space, or lower its replica count with `roadstead group set ID --replicas N`; a node that \
+         still has a replica from before a `group recover` is used only after `roadstead group \
+         members ID add NODE`"
     )]
     NoNode,
     #[error("moves are paused; run `roadstead cluster resume`")]

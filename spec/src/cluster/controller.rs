@@ -36,6 +36,8 @@ const SLOT_MS: u64 = 60_000;
 const STABLE_MS: u64 = 30_000;
 /// Balancing waits for so much calm, so that nodes that join together cause one round of moves.
 const CALM_MS: u64 = 3_000;
+/// How long a nearly full node has to free the space of a deleted replica, before more move away.
+const RECLAIM_MS: u64 = 60_000;
 
 /// The controller's pending work for a group that differs from its desired state in the catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +81,12 @@ pub struct Controller {
     /// Raft leaders are balanced only after moves. Otherwise the controller would undo what an
     /// operator has chosen, or what a leader with a slow disk has handed over.
     has_moved: bool,
+    /// Free space, a size or the copies in flight have changed since [`Self::watch_disks`] looked.
+    have_disks_changed: bool,
+    /// When it may look again.
+    disks_ms: u64,
+    /// See [`Observed::reclaiming`]. The next step sets the time.
+    reclaiming_since: BTreeMap<NodeId, Option<u64>>,
 }
 
 impl Controller {
@@ -104,7 +112,11 @@ impl Controller {
 
     /// See [`Observed::set_node`].
     pub fn set_node(&mut self, node: NodeId, report: Option<NodeReport>) {
-        self.are_all_due |= self.observed.nodes().get(&node) != report.as_ref();
+        // Free space changes often, and matters to few groups.
+        let space = self.observed.space(node);
+        self.have_disks_changed |= report.as_ref().is_some_and(|it| it.space != space);
+        let rest = report.clone().map(|it| NodeReport { space, ..it });
+        self.are_all_due |= self.observed.nodes().get(&node) != rest.as_ref();
         self.observed.set_node(node, report);
     }
 
@@ -117,6 +129,11 @@ impl Controller {
             && !self.tasks.contains_key(&group)
         {
             self.balance_ms.get_or_insert(0);
+        }
+        let bytes = |it: Option<&Replica>| it.map_or(0, |it| it.bytes);
+        self.have_disks_changed |= bytes(before) != bytes(replica.as_ref());
+        if before.is_some() && replica.is_none() && self.observed.is_nearly_full(node) {
+            self.reclaiming_since.entry(node).or_default();
         }
         self.due.insert(group);
         self.observed.set_replica(group, node, replica);
@@ -131,6 +148,7 @@ impl Controller {
                     self.are_all_due |= self.observed.followed() == Some(*id);
                     self.transfers.remove(id);
                     let before = intent.groups().get(id).filter(|it| it.is_listed());
+                    self.have_disks_changed |= before.is_some_and(|it| it.target.is_some());
                     if before
                         .is_some_and(|it| !group.is_pinned && (it.is_pinned || it.target.is_some()))
                     {
@@ -165,6 +183,7 @@ impl Controller {
     /// are tasks.
     pub fn step(&mut self, now: u64, intent: &Intent) -> Plan {
         self.watch_nodes(now, intent);
+        self.watch_disks(now);
         let abandoned = self.give_up(now, intent);
         if !abandoned.is_empty() {
             return Plan { records: abandoned, ..Plan::default() };
@@ -232,6 +251,25 @@ impl Controller {
         observed.unstable = self.back_since.keys().copied().collect();
         let overdue = self.down_since.iter().filter(|(_, since)| now - **since >= replace_after);
         observed.overdue = overdue.map(|(node, _)| *node).collect();
+    }
+
+    /// Looks again at what depends on free space: groups for which no node was found, moves that
+    /// have not started, and nearly full nodes.
+    fn watch_disks(&mut self, now: u64) {
+        self.reclaiming_since.retain(|_, since| now - *since.get_or_insert(now) < RECLAIM_MS);
+        self.have_disks_changed |= self.observed.reclaiming.len() != self.reclaiming_since.len();
+        self.observed.reclaiming = self.reclaiming_since.keys().copied().collect();
+        if now < self.disks_ms || !take(&mut self.have_disks_changed) {
+            return;
+        }
+        self.disks_ms = now + CALM_MS;
+        let waiting = self.tasks.iter().filter(|(_, it)| {
+            it.wait == Wait::NoNode || (it.wait == Wait::Moving && it.started_ms.is_none())
+        });
+        self.due.extend(waiting.map(|it| *it.0));
+        if self.observed.nodes_to_relieve().next().is_some() {
+            self.balance_ms.get_or_insert(0);
+        }
     }
 
     /// A node that joins is recorded before it starts, which is no sign of flapping.

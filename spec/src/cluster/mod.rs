@@ -14,6 +14,7 @@
 mod action;
 mod adoption;
 mod controller;
+mod disks;
 pub mod health;
 mod intent;
 mod leaders;
@@ -32,6 +33,7 @@ mod tests;
 pub use action::{Action, Operation, Plan, Wait};
 pub use adoption::{CatalogState, Hold, adopter, former_members, is_catalog_lost, may_adopt};
 pub use controller::{Controller, Task};
+pub use disks::{DiskSpace, round_size};
 pub use intent::{
     AUDIT_MAX, AuditEntry, Authentication, CATALOG, Group, GroupState, Intent, Node, NodeState,
     Operator, Record, Settings,

@@ -1,6 +1,8 @@
 //! What the nodes have reported. Any of it may be stale.
 
-use super::{CATALOG, CatalogState, Group, GroupState, SharedSettings, placement::Counts};
+use super::{
+    CATALOG, CatalogState, DiskSpace, Group, GroupState, SharedSettings, placement::Counts,
+};
 use crate::{
     GroupId, Incarnation, Index, NodeId, Term,
     pbft::{self, Rules},
@@ -30,6 +32,8 @@ pub struct NodeReport {
     pub is_full: bool,
     /// Its disk is full or stalled, so a replica that is joining will not catch up.
     pub has_bad_disk: bool,
+    /// The space on its disk. Release 0.4 reports none, nor does a node in memory.
+    pub space: Option<DiskSpace>,
     /// It has lost data, and cannot yet tell a new group from a forgotten one.
     pub awaits_census: bool,
     /// The nodes whose signing keys it knows, including itself if it has one.
@@ -81,6 +85,8 @@ pub struct Replica {
     pub goal: Goal,
     /// The goal is not reached, or not known to be committed.
     pub is_changing: bool,
+    /// The bytes of its state and its log, [rounded](super::round_size); 0 if they are not known.
+    pub bytes: u64,
 }
 
 /// Whether a replica takes part in its group.
@@ -129,6 +135,8 @@ pub struct Observed {
     pub unstable: BTreeSet<NodeId>,
     /// Nodes that were invited to a group, and did not join it.
     pub refused: BTreeSet<(GroupId, NodeId)>,
+    /// Nearly full nodes that deleted a replica so recently that its space may not be free yet.
+    pub reclaiming: BTreeSet<NodeId>,
 }
 
 impl Observed {
@@ -179,6 +187,20 @@ impl Observed {
 
     pub(super) fn links_to(&self, node: NodeId) -> usize {
         self.nodes.values().filter(|it| it.connected.contains(node)).count()
+    }
+
+    pub(super) fn space(&self, node: NodeId) -> Option<DiskSpace> {
+        self.nodes.get(&node)?.space
+    }
+
+    pub(super) fn is_nearly_full(&self, node: NodeId) -> bool {
+        self.space(node).is_some_and(DiskSpace::is_nearly_full)
+    }
+
+    /// The nodes from which replicas should move away.
+    pub(super) fn nodes_to_relieve(&self) -> impl Iterator<Item = (NodeId, DiskSpace)> {
+        let all = self.nodes.iter().filter_map(|(node, it)| Some((*node, it.space?)));
+        all.filter(move |(node, space)| space.is_nearly_full() && !self.reclaiming.contains(node))
     }
 
     /// The address at which most nodes dial one, preferring those that succeed.

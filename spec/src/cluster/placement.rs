@@ -4,10 +4,11 @@
 //! 2. All nodes have the same number of replicas.
 //!
 //! Each is measured by a sum of squares. Every move lowers the first sum, or keeps it and lowers
-//! the second, so balancing ends.
+//! the second, so balancing ends. A node is chosen only if the replica fits on its disk.
 
 use super::{
     Group, Intent, NodeState, Observed, Production, Rules,
+    disks::{Disks, Margin},
     intent::{members, without},
 };
 use crate::{
@@ -15,6 +16,7 @@ use crate::{
     raft::{Goal, NodeSet},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
+use core::cmp::Reverse;
 
 /// A number per node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -49,6 +51,8 @@ pub(super) struct Draft {
     pub(super) goal: Goal,
     /// The nodes that may become its voters.
     pub(super) allowed: Vec<NodeId>,
+    /// What a replica needs on disk. `None` fits anywhere, as a new group does.
+    pub(super) bytes: Option<u64>,
 }
 
 pub(super) struct Planner<'a> {
@@ -57,6 +61,16 @@ pub(super) struct Planner<'a> {
     /// The nodes that may get replicas.
     pub(super) targets: Vec<NodeId>,
     pub(super) load: Counts,
+    disks: Disks<'a>,
+    /// What a new replica must leave free.
+    pub(super) margin: Margin,
+}
+
+impl Draft {
+    /// The nodes that could become another voter, if they have the space.
+    pub(super) fn candidates(&self) -> impl Iterator<Item = NodeId> {
+        self.allowed.iter().copied().filter(move |node| members(&self.goal).all(|it| it != *node))
+    }
 }
 
 impl<'a> Planner<'a> {
@@ -72,6 +86,8 @@ impl<'a> Planner<'a> {
             zones: nodes().filter_map(|it| Some((it, R::zone(intent, observed, it)?))).collect(),
             targets: nodes().filter(is_target).collect(),
             load: intent.load.clone(),
+            disks: Disks::new::<R>(intent, observed),
+            margin: Margin::Repair,
         }
     }
 
@@ -83,7 +99,8 @@ impl<'a> Planner<'a> {
                 && !observed.refused.contains(&(id, *node))
                 && observed.replica(id, *node).is_none_or(|it| it.incarnation == record.incarnation)
         };
-        Draft { id, goal, allowed: self.targets.iter().copied().filter(may_join).collect() }
+        let allowed = self.targets.iter().copied().filter(may_join).collect();
+        Draft { id, goal, allowed, bytes: self.disks.size(id, record) }
     }
 
     /// The nodes that may found a group together. PBFT's founders must know each other's keys.
@@ -132,6 +149,46 @@ impl<'a> Planner<'a> {
         true
     }
 
+    /// Counts a group's replica against a node's disk. False if it does not fit.
+    pub(super) fn admit(&mut self, group: &Draft, node: NodeId) -> bool {
+        let fits = self.fits(group, node);
+        if fits {
+            self.promise(group, node);
+        }
+        fits
+    }
+
+    /// Whether the copies that are on their way to a node would take it into its reserve.
+    pub(super) fn is_overcommitted(&self, node: NodeId) -> bool {
+        !self.disks.fits(node, 0, Margin::Recorded)
+    }
+
+    /// Moves the largest voters off each nearly full node, if they `may_leave` it. No group gives up
+    /// a zone for that.
+    pub(super) fn relieve(
+        &mut self,
+        groups: &mut [Draft],
+        may_leave: impl Fn(GroupId, NodeId) -> bool,
+    ) {
+        for (from, mut excess) in self.disks.excess() {
+            let held = groups.iter_mut().filter(|it| it.goal.voters.contains(from));
+            let mut held = Vec::from_iter(held.filter(|it| may_leave(it.id, from)));
+            held.sort_by_cached_key(|it| Reverse(self.disks.stored(it.id, from)));
+            for group in held {
+                let bytes = self.disks.stored(group.id, from);
+                if excess == 0 || bytes == 0 {
+                    break;
+                }
+                let crowd = |node| self.crowd(node, group, Some(from));
+                let to = self.best_target(group, Some(from)).filter(|it| crowd(*it) <= crowd(from));
+                if to.is_some() {
+                    self.swap(group, Some(from), to);
+                    excess = excess.saturating_sub(bytes);
+                }
+            }
+        }
+    }
+
     /// Moves voters for as long as that gains something.
     pub(super) fn balance(&mut self, groups: &mut [Draft]) {
         for gap in self.load.gaps() {
@@ -163,10 +220,24 @@ impl<'a> Planner<'a> {
     fn best_target(&self, group: &Draft, leaving: Option<NodeId>) -> Option<NodeId> {
         let rank = |&node: &NodeId| {
             let hash = Incarnation::of(0, group.id, node.0.into(), &[]);
-            (self.crowd(node, group, leaving), self.load.of(node), hash)
+            let is_nearly_full = self.observed.is_nearly_full(node);
+            (self.crowd(node, group, leaving), is_nearly_full, self.load.of(node), hash)
         };
-        let is_free = |node: &NodeId| members(&group.goal).all(|it| it != *node);
-        group.allowed.iter().copied().filter(is_free).min_by_key(rank)
+        group.candidates().filter(|it| self.fits(group, *it)).min_by_key(rank)
+    }
+
+    fn fits(&self, group: &Draft, node: NodeId) -> bool {
+        self.missing(group, node).is_none_or(|bytes| self.disks.fits(node, bytes, self.margin))
+    }
+
+    fn promise(&mut self, group: &Draft, node: NodeId) {
+        let bytes = self.missing(group, node).unwrap_or(0);
+        self.disks.promise(node, bytes);
+    }
+
+    /// The bytes of a group that a node does not have yet.
+    fn missing(&self, group: &Draft, node: NodeId) -> Option<u64> {
+        Some(group.bytes?.saturating_sub(self.disks.stored(group.id, node)))
     }
 
     /// How many of the voters that stay are in a node's zone.
@@ -179,6 +250,9 @@ impl<'a> Planner<'a> {
     fn swap(&mut self, group: &mut Draft, from: Option<NodeId>, to: Option<NodeId>) {
         self.load.add(from, -1);
         self.load.add(to, 1);
+        if let Some(to) = to {
+            self.promise(group, to);
+        }
         let voters = &mut group.goal.voters;
         from.into_iter().for_each(|from| *voters = without(voters, from));
         to.into_iter().for_each(|to| _ = voters.insert(to));
@@ -205,7 +279,8 @@ pub(super) fn catalog_replicas(intent: &Intent) -> usize {
 /// The first voters of a new catalog, as far as there are nodes that can found one.
 pub fn catalog_founders(intent: &Intent, observed: &Observed, id: GroupId) -> NodeSet {
     let mut planner = Planner::new::<Production>(intent, observed);
-    let mut draft = Draft { id, goal: Goal::default(), allowed: planner.founders(false) };
+    let mut draft =
+        Draft { id, goal: Goal::default(), allowed: planner.founders(false), bytes: None };
     planner.grow(&mut draft, catalog_replicas(intent));
     draft.goal.voters
 }

@@ -321,11 +321,17 @@ impl<R: Rules> Pass<'_, R> {
             let has_failed = observed.presence(node) == Presence::Down
                 || observed.refused.contains(&(id, node))
                 || observed.nodes().get(&node).is_some_and(|it| it.has_bad_disk);
+            // Data may have grown while the move was queued.
+            let no_longer_fits = || {
+                record.is_listed()
+                    && !leader.goal.voters.contains(node)
+                    && self.planner.is_overcommitted(node)
+            };
             // An operator may add a member before starting it.
             intent.is_leaving(node)
                 || is_dead(node)
                 || (is_move && has_died(node))
-                || (record.target.is_some() && has_failed)
+                || (record.target.is_some() && (has_failed || no_longer_fits()))
         };
         let mut goal = planned.clone();
         // The count may have been raised since the target was recorded.

@@ -47,6 +47,12 @@ pub enum Refusal {
          `replicas` with `Request::SetGroups`)"
     )]
     NoReplacement { id: GroupId, voters: usize, node: NodeId },
+    #[error(
+        "no node that could take over group {id} from node {node} has enough free disk space for \
+         it, besides the other replicas that would move; nothing has moved; add a node, or free \
+         disk space"
+    )]
+    NoSpace { id: GroupId, node: NodeId },
     #[error("node {0} is the last node of the cluster; add another one first")]
     LastNode(NodeId),
     #[error("node {new} is a voter of group {id} already; name another node, or remove node {old}")]
@@ -176,6 +182,7 @@ impl Refusal {
                 | Self::NodeDown(_)
                 | Self::TooFewNodes { .. }
                 | Self::NoReplacement { .. }
+                | Self::NoSpace { .. }
         )
     }
 }

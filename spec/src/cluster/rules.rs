@@ -2,7 +2,7 @@
 
 use super::{
     Action, Group, GroupState, Intent, Observed, Operation, Presence, Replica, ReplicaState,
-    Tenant, TenantRefusal, tenant::unlisted,
+    Tenant, TenantRefusal, intent::members, tenant::unlisted,
 };
 use crate::{
     GroupId, Index, NodeId,
@@ -56,6 +56,24 @@ pub trait Rules {
     /// A node's zone. It keeps that while it is down.
     fn zone<'a>(intent: &'a Intent, _observed: &'a Observed, node: NodeId) -> Option<&'a str> {
         intent.nodes().get(&node)?.zone.as_deref()
+    }
+
+    /// The bytes that a new replica of a group needs: as many as its largest one has.
+    fn size(observed: &Observed, group: GroupId, record: &Group) -> u64 {
+        let current = observed.replicas(group).filter(|it| it.1.incarnation == record.incarnation);
+        current.map(|it| it.1.bytes).max().unwrap_or(0)
+    }
+
+    /// The nodes that are still to receive a group's data: new members, whether recorded or added
+    /// by hand, and members that do not keep up.
+    fn receivers(observed: &Observed, group: GroupId, record: &Group) -> NodeSet {
+        let newest = observed.newest(group, Some(record));
+        let joining = newest.into_iter().flat_map(|it| members(&it.1.goal));
+        let has_data = |node: NodeId| {
+            members(&record.members).any(|it| it == node)
+                && observed.runs(group, record.incarnation, node)
+        };
+        members(record.planned()).chain(joining).filter(|it| !has_data(*it)).collect()
     }
 
     /// Whether a tenant's next version may be recorded. Several unconfirmed versions could overtake

@@ -2,6 +2,7 @@
 
 mod adoption;
 mod controller;
+mod disks;
 mod fake;
 mod placement;
 mod requests;

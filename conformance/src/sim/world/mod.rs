@@ -29,9 +29,10 @@ use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 /// Counts the processes of all machines.
 pub(super) type Pid = u64;
 
-/// Free space on a healthy disk, and the reserve that nodes are configured with.
-pub(super) const FREE_BYTES: u64 = RESERVE_BYTES * 5 / 4;
-pub(super) const RESERVE_BYTES: u64 = 1 << 30;
+/// Free space on a healthy disk, and the reserve that nodes are configured with. The controller
+/// balances replicas only onto nodes that keep one and a half reserves free.
+pub(super) const FREE_BYTES: u64 = RESERVE_BYTES * 2;
+pub(super) const RESERVE_BYTES: u64 = 1 << 28;
 
 /// What faults change about a machine. It outlasts processes.
 #[derive(Debug, Default)]

@@ -84,7 +84,7 @@ impl Cluster<'_> {
                 return Err(Refusal::Deleted { id, generation: before.generation });
             }
             let goal = Goal { voters: new.members.clone(), ..Goal::default() };
-            let mut draft = Draft { id, goal, allowed: founders.clone() };
+            let mut draft = Draft { id, goal, allowed: founders.clone(), bytes: None };
             let has_all = planner.grow(&mut draft, replicas);
             // A minority that is down must not stop provisioning. It votes from the start, or the
             // group would depend on every other founder even after its return.

@@ -68,7 +68,13 @@ impl Cluster<'_> {
             }
             let mut draft = planner.draft(id, group, goal);
             draft.allowed.retain(|it| successor.is_none_or(|new| new == *it));
+            if learns && successor.is_some_and(|new| !planner.admit(&draft, new)) {
+                return Err(Refusal::NoSpace { id, node });
+            }
             if votes && !planner.evacuate(&mut draft, node) {
+                if draft.candidates().next().is_some() {
+                    return Err(Refusal::NoSpace { id, node });
+                }
                 let voters = draft.goal.voters.len();
                 return Err(taken.unwrap_or(Refusal::NoReplacement { id, voters, node }));
             }

@@ -4,8 +4,8 @@ use super::{id, set};
 use crate::{
     GroupId, NodeId, Term,
     cluster::{
-        Action, Controller, Intent, NewGroups, NodeReport, Operation, Production, Record, Refusal,
-        Replica, Request, Rules, Wait, decide,
+        Action, Controller, DiskSpace, Intent, NewGroups, NodeReport, Operation, Production,
+        Record, Refusal, Replica, Request, Rules, Wait, decide,
     },
     raft::{Config, NodeSet, Part},
 };
@@ -17,6 +17,7 @@ use alloc::{
 
 pub(super) const TICK_MS: u64 = 250;
 pub(super) const REPLACE_AFTER_MS: u64 = 60_000;
+const RESERVE_BYTES: u64 = 64;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Raft {
@@ -73,6 +74,10 @@ pub(super) struct Fake {
     /// They ignore invitations.
     pub(super) declining: NodeSet,
     pub(super) forgotten: BTreeSet<(NodeId, NodeId)>,
+    /// The bytes that a node would have free without replicas, if it reports its space.
+    pub(super) disks: BTreeMap<NodeId, u64>,
+    /// Free space does not follow the replicas, as before a compaction.
+    pub(super) is_space_fixed: bool,
     /// All that the controller has sent, and how many records were committed.
     pub(super) sent: Vec<Action>,
     pub(super) records: usize,
@@ -133,6 +138,16 @@ impl Fake {
         self.intent.extend(records);
     }
 
+    pub(super) fn set_free(&mut self, node: u32, bytes: u64) {
+        let used = self.used(NodeId(node));
+        self.disks.insert(NodeId(node), bytes + used);
+    }
+
+    fn used(&self, node: NodeId) -> u64 {
+        let hosted = self.groups.values().filter(|it| it.hosts.contains(&node));
+        if self.is_space_fixed { 0 } else { hosted.map(|it| it.common.bytes).sum() }
+    }
+
     /// Reports only the replicas that have changed, as nodes do.
     fn poll(&mut self) {
         for node in self.nodes.iter() {
@@ -143,7 +158,9 @@ impl Fake {
             let peers = || {
                 self.nodes.iter().filter(|it| *it != node && !self.forgotten.contains(&(node, *it)))
             };
+            let free = self.disks.get(&node).map(|it| it - self.used(node));
             let report = NodeReport {
+                space: free.map(|it| DiskSpace::new(it, RESERVE_BYTES)),
                 peers: peers().map(|it| (it, format!("node{it}:1"))).collect(),
                 connected: peers().filter(|it| !self.down.contains(*it)).collect(),
                 ..NodeReport::default()
