@@ -188,6 +188,7 @@ impl Node {
             progress: Vec::new(),
             queues: Queues::default(),
             idle_seconds: 0.0,
+            stored_bytes: None,
             unavailable: None,
             equivocations: Vec::new(),
             configuration: has_configuration.then(|| Configuration {

@@ -187,6 +187,10 @@ pub struct GroupStatus {
     pub applied: u64,
     /// The last index that the latest snapshot covers, or 0 if there is no snapshot.
     pub snapshot: u64,
+    /// An estimate of the bytes that the replica stores, if it is running: its Raft log, and its
+    /// state if the service reports that size. Release 0.4 reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
     /// The replication progress of the other members. Only the leader reports it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub progress: Vec<MemberProgress>,

@@ -121,6 +121,7 @@ impl From<&GroupStatus> for Replica {
         (it.leads, it.term) = (status.role == Role::Leader, Term(status.epoch));
         it.voters = status.members.iter().copied().map(NodeId).collect();
         it.goal.voters = it.voters.clone();
+        it.bytes = status.stored_bytes.map_or(0, roadstead_spec::cluster::round_size);
         if let Some(configuration) = &status.configuration {
             (it.index, it.goal) = (Index(configuration.index), configuration.goal());
             it.is_changing = !status.is_settled();

@@ -237,6 +237,9 @@ impl EventLoop {
             let text = || format!("changed the members of group {group} to {members}");
             self.surveyed.events.note_group(now, super::events::Kind::Members, group, text);
         }
+        for group in self.shard.take_resized() {
+            self.router.handle().cluster.journal.note(Some(group));
+        }
         if now.0 >= self.surveyed.looked + LOOK_MS {
             self.look(now);
         }

@@ -296,6 +296,11 @@ impl Shard {
         std::mem::take(&mut self.ctx.reports.changed_members)
     }
 
+    /// The groups whose size, as the controller sees it, has changed since the last call.
+    pub fn take_resized(&mut self) -> BTreeSet<GroupId> {
+        std::mem::take(&mut self.ctx.reports.resized)
+    }
+
     /// The last records of the process, which ends in order.
     pub fn end_trace(&mut self) -> Vec<u8> {
         self.ctx.records.end();

@@ -20,7 +20,7 @@ use roadstead_base::{
     response::Rejection,
     state_machine::{SizeGauge, StateMachine},
 };
-use roadstead_spec::{EntryId, NodeId, raft::HardState};
+use roadstead_spec::{EntryId, NodeId, cluster::round_size, raft::HardState};
 use roadstead_store::{GroupRecord, LogSize, Protocol, Recovered};
 
 /// What a group is opened with.
@@ -155,6 +155,8 @@ pub(crate) struct Slot {
     pub(crate) has_database: bool,
     /// The condition that was reported last.
     pub(crate) reported: Option<Condition>,
+    /// The same for its rounded size.
+    reported_bytes: u64,
 }
 
 impl Slot {
@@ -189,6 +191,7 @@ impl Slot {
             size: gauge,
             has_database,
             reported: None,
+            reported_bytes: 0,
         };
         slot.report(ctx);
         slot
@@ -253,6 +256,20 @@ impl Slot {
             // A group that failed or goes away still gets answers to what it asked before.
             (Phase::Opening(..) | Phase::Failed(_) | Phase::Removing, _) => {}
         }
+        let bytes = self.stored_bytes().map_or(0, round_size);
+        if std::mem::replace(&mut self.reported_bytes, bytes) != bytes {
+            ctx.reports.resized.insert(self.record.group);
+        }
+    }
+
+    /// See [`roadstead_base::api_types::GroupStatus::stored_bytes`].
+    pub(crate) fn stored_bytes(&self) -> Option<u64> {
+        let log = match &self.phase {
+            Phase::Running(Running::Raft(replica)) => replica.log_length().bytes,
+            Phase::Running(Running::Pbft(_)) => 0,
+            Phase::Opening(_) | Phase::Failed(_) | Phase::Removing => return None,
+        };
+        Some(log.saturating_add(self.size.as_ref().map_or(0, SizeGauge::bytes)))
     }
 
     fn start(&mut self, ctx: &mut Context, applied: EntryId) {

@@ -112,6 +112,7 @@ impl Shard {
             commit: 0,
             applied: 0,
             snapshot: 0,
+            stored_bytes: slot.stored_bytes(),
             progress: Vec::new(),
             queues: Queues::default(),
             idle_seconds: idle_ms as f64 / 1000.0,

@@ -3,7 +3,10 @@
 use super::{Counters, Latencies};
 use crate::condition::Condition;
 use roadstead_spec::GroupId;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 #[derive(Default)]
 pub(crate) struct Reports {
@@ -13,6 +16,8 @@ pub(crate) struct Reports {
     pub(crate) conditions: BTreeMap<GroupId, Option<Condition>>,
     /// The same for changes of members.
     pub(crate) changed_members: BTreeMap<GroupId, String>,
+    /// The same for the rounded sizes of replicas.
+    pub(crate) resized: BTreeSet<GroupId>,
     pub(crate) counters: Counters,
     pub(crate) latencies: Arc<Latencies>,
 }
