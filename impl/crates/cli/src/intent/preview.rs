@@ -9,7 +9,7 @@ use crate::{
 use roadstead_base::api_types::{Approvals, PeerState};
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{Intent, NodeReport, Observed, Record, Request, decide},
+    cluster::{DiskSpace, Intent, NodeReport, Observed, Record, Request, decide},
 };
 
 /// The intent with the request, and the groups whose records that changes.
@@ -46,7 +46,11 @@ async fn observe(nodes: &Nodes) -> Observed {
         report.zone.clone_from(&status.zone);
         report.peers = status.peers.iter().map(|it| (NodeId(it.id), it.addr.clone())).collect();
         report.connected = connected.map(|it| NodeId(it.id)).collect();
-        report.is_full = !status.alarms.is_empty();
+        report.has_bad_disk = !status.alarms.is_empty();
+        // A node of release 0.4 shows its space here, but does not report it to the controller.
+        let disk = &status.storage;
+        report.space = (status.max_cluster_version.is_some() && disk.disk_bytes > 0)
+            .then(|| DiskSpace::new(disk.disk_free_bytes, disk.reserve_bytes));
         report.signers = signers.copied().map(NodeId).collect();
         report.priority = status.priority;
         report.group_priorities = status.group_priorities.iter().filter_map(priority).collect();

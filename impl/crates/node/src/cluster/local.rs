@@ -14,8 +14,8 @@ use roadstead_shard::ReplyTo;
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
-        Action, CATALOG, CatalogState, Group, NodeReport, NodeState, Operation, Production,
-        Replica, ReplicaState, Rules, may_adopt,
+        Action, CATALOG, CatalogState, DiskSpace, Group, NodeReport, NodeState, Operation,
+        Production, Replica, ReplicaState, Rules, may_adopt,
     },
     priority,
     wire::body::Address,
@@ -209,6 +209,8 @@ impl StatusView<'_> {
         node.settings.clone_from(&shared.settings);
         node.connected = connected.map(|it| it.node).collect();
         node.has_bad_disk = self.data_dir.short_since.is_some() || self.shard.has_slow_disk();
+        let watch = self.data_dir.space.as_ref().filter(|it| it.disk().total > 0);
+        node.space = watch.map(|it| DiskSpace::new(it.disk().free, it.reserve().bytes()));
         node.is_full = self.registry.groups().len() >= options.limits.max_groups;
         node.awaits_census = self.registry.boots().has_lost_data() && !self.registry.has_census();
         node.signers = options.keys.iter().flat_map(|it| it.nodes.keys().copied()).collect();
