@@ -10,7 +10,7 @@ use roadstead_spec::{
     cluster::{
         Action, Group, Intent, NewGroups, Observed, Operation, Production, Replica, Request, Rules,
     },
-    raft::Goal,
+    raft::{Goal, NodeSet},
 };
 
 const G1: GroupId = GROUPS[0];
@@ -52,6 +52,7 @@ fn system(members: &[u32], requests: &[Request], budget: Budget) -> Controllers 
         setup,
         requests: requests.to_vec(),
         budget,
+        disks: None,
     }
 }
 
@@ -106,6 +107,16 @@ pub fn register(catalog: &mut Catalog) {
     let it = three(std::slice::from_ref(&balance), Budget { delays: 1, deposed: 1, ..NONE });
     search("controller-balance", Tier::Ci, bounds, it, (2_105, 18));
 
+    // Both groups are on nodes 1 to 3, and node 4 has space for one of them.
+    let mut space = three(&[], Budget { crashes: 1, ..NONE });
+    space.setup[2] = add(G2, 1, &[1, 2, 3]);
+    space.setup.push(resize(G2, 3));
+    space.disks = Some([14, 14, 14, 10]);
+    model.search("controller-space", Tier::Quick, "space for 1 replica; 1 crash", space.clone());
+    let it = Controllers { budget: Budget { crashes: 1, stalls: 1, ..NONE }, ..space.clone() };
+    let bounds = "space for 1 replica; 1 crash, stale reports";
+    model.search("controller-space-stale", Tier::Ci, bounds, it);
+
     let requests = [resize(G1, 2), remove(G2), add(G2, 2, &[]), resize(G1, 3), balance, drain(1)];
     let all =
         Budget { crashes: 3, silences: 1, wipes: 1, stalls: 2, delays: 3, restores: 1, deposed: 3 };
@@ -152,6 +163,16 @@ pub fn register(catalog: &mut Catalog) {
     mutant!("B-CT.zone", "I-P7", "a silent node has no zone", zones, {
         fn zone<'a>(_: &'a Intent, observed: &'a Observed, node: NodeId) -> Option<&'a str> {
             observed.nodes().get(&node)?.zone.as_deref()
+        }
+    });
+    mutant!("B-CT.size", "I-P12", "a replica is placed whatever its size", space, {
+        fn size(_: &Observed, _: GroupId, _: &Group) -> u64 {
+            0
+        }
+    });
+    mutant!("B-CT.inflight", "I-P12", "copies in flight take no space", space, {
+        fn receivers(_: &Observed, _: GroupId, _: &Group) -> NodeSet {
+            NodeSet::new()
         }
     });
     mutant!("B-CT.quorum", "I-P1", "a change ignores which voters run", shrink, {

@@ -1,14 +1,20 @@
 //! The nodes and their Raft groups. A group has one log, of which only the configurations are kept.
 
+use crate::pbft::check::holds;
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId, Term,
-    cluster::{Group, NodeReport, Observed, Replica},
+    cluster::{DiskSpace, Group, NodeReport, Observed, Replica},
+    invariants::Broken,
     raft::{Config, Goal, NodeSet, Part},
 };
 use serde::{Deserialize, Serialize};
 
 pub(super) const NODES: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 pub(super) const GROUPS: [GroupId; 2] = [GroupId::new(1).unwrap(), GroupId::new(2).unwrap()];
+
+/// The bytes of each replica, and each node's reserve, in searches that have disks.
+const SIZE: u8 = 4;
+const RESERVE: u8 = 4;
 
 pub(super) const fn position(node: NodeId) -> usize {
     node.0 as usize - 1
@@ -108,6 +114,8 @@ pub(super) struct Cluster {
     pub(super) down: NodeSet,
     /// They run, and do not answer the controllers.
     pub(super) silent: NodeSet,
+    /// The capacity of each node. Without it, nodes report no sizes.
+    pub(super) disks: Option<[u8; 4]>,
 }
 
 impl Cluster {
@@ -123,6 +131,24 @@ impl Cluster {
         self.groups.iter().position(|it| it.incarnation == incarnation)
     }
 
+    fn free(&self, node: NodeId) -> Option<u8> {
+        let replicas = self.groups.iter().filter(|it| it.hosts.contains(node)).count() as u8;
+        Some(self.disks?[position(node)].saturating_sub(SIZE * replicas))
+    }
+
+    /// Whether another replica would leave a node the margin that balancing needs.
+    pub(super) fn has_space(&self, node: NodeId) -> bool {
+        self.free(node).is_none_or(|it| it >= SIZE + RESERVE + RESERVE / 2)
+    }
+
+    /// Only the controller adds replicas, and none grows.
+    pub(super) fn check_disks(&self) -> Result<(), Broken> {
+        NODES.into_iter().try_for_each(|node| {
+            let keeps_reserve = self.free(node).is_none_or(|it| it >= RESERVE);
+            holds("I-P12", keeps_reserve, || format!("N{node} has less than its reserve free"))
+        })
+    }
+
     /// Adds a node's report. There is no clock, so a node that is down may be declared dead at once.
     pub(super) fn report(&self, node: NodeId, observed: &mut Observed) {
         if !self.reports(node) {
@@ -132,9 +158,12 @@ impl Cluster {
         report.zone = Some(zone(node).to_owned());
         report.connected =
             NODES.into_iter().filter(|it| *it != node && !self.down.contains(*it)).collect();
+        report.space = self.free(node).map(|it| DiskSpace::new(it.into(), RESERVE.into()));
         observed.set_node(node, Some(report));
         for group in self.groups.iter().filter(|it| it.hosts.contains(node)) {
-            observed.set_replica(group.id, node, Some(group.replica(node)));
+            let mut replica = group.replica(node);
+            replica.bytes = self.disks.map_or(0, |_| SIZE.into());
+            observed.set_replica(group.id, node, Some(replica));
         }
     }
 

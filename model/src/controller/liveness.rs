@@ -29,6 +29,7 @@ impl State {
                     self.cluster.progress(at, progress);
                 }
             }
+            self.cluster.check_disks()?;
             let observed = self.observe();
             let mut plan = (decisions.reconcile)(&self.catalog.intent, &observed, &GROUPS);
             if plan.records.is_empty() && plan.actions.is_empty() {
@@ -86,7 +87,11 @@ impl State {
             let hosted = self.cluster.hosted(id, *node).map(|at| &self.cluster.groups[at]);
             !down.contains(*node) && hosted.is_none_or(|it| it == group)
         };
-        let fit = Vec::from_iter(active.iter().copied().filter(is_fit));
+        let has_space =
+            |node: &NodeId| group.hosts.contains(*node) || self.cluster.has_space(*node);
+        let (fit, full): (Vec<NodeId>, Vec<NodeId>) =
+            active.iter().copied().filter(is_fit).partition(has_space);
+        seen.note_if(Reach::NoSpace as usize, fit.len() < count && !full.is_empty());
         // A restore has lost the tombstone of a replica that is in the way.
         let is_blocked = group.config.voters().any(|it| !down.contains(it) && !is_fit(&it));
         if is_blocked || fit.len() < count || 3 * down.len() > active.len() {

@@ -63,6 +63,10 @@ const INVARIANTS: &[Invariant] = &[
         "once faults stop, the controller becomes idle, and each group with a quorum and enough \
          nodes matches the intent",
     ),
+    invariant(
+        "I-P12",
+        "the controller never fills a node: no replica that it places takes a disk into its reserve",
+    ),
 ];
 
 const SOMETIMES: &[Sometimes] = &[
@@ -75,6 +79,7 @@ const SOMETIMES: &[Sometimes] = &[
     Sometimes { name: "a deposed controller loses a compare-and-swap", twin_of: &["I-P5"] },
     Sometimes { name: "a voter is chosen while another is silent", twin_of: &["I-P7"] },
     Sometimes { name: "a group converges while a node is down", twin_of: &["I-P8"] },
+    Sometimes { name: "a group lacks a replica because none fits", twin_of: &["I-P12"] },
 ];
 
 /// In the order of [`SOMETIMES`].
@@ -88,6 +93,7 @@ enum Reach {
     Conflict,
     BesideSilent,
     Converged,
+    NoSpace,
 }
 
 const RESUME: Request =
@@ -136,6 +142,8 @@ struct Controllers {
     /// Made in this order, at any time.
     requests: Vec<Request>,
     budget: Budget,
+    /// The capacity of each node from the end of the setup on, if sizes matter.
+    disks: Option<[u8; 4]>,
 }
 
 /// The plan of one controller for one group.
@@ -261,7 +269,7 @@ impl Controllers {
             }
         }
         state.cluster.check_leaders();
-        Ok(())
+        state.cluster.check_disks()
     }
 }
 
@@ -293,6 +301,7 @@ impl Model for Controllers {
             let settled = state.settle(Decisions::of::<Production>(), false, &mut Seen::default());
             settled.expect("the setup has no faults");
         }
+        state.cluster.disks = self.disks;
         state
     }
 

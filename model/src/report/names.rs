@@ -142,6 +142,7 @@ const NAMES: &[(&str, &str)] = &[
     ("I-P9", "One writable group per tenant"),
     ("I-P10", "Durable revocation"),
     ("I-P11", "Tenant isolation"),
+    ("I-P12", "Placement within capacity"),
     ("DUTY-1", "Persistence before responding"),
     ("DUTY-3", "Accurate fsync reports"),
     ("DUTY-5", "Atomic apply"),
