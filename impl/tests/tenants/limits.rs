@@ -93,6 +93,35 @@ async fn the_rate_rejects_requests_but_no_renewal_watch_or_neighbour() {
 }
 
 #[tokio::test]
+async fn a_transaction_that_costs_more_than_the_rate_allows_changes_nothing() {
+    let fixture = Fixture::start(1);
+    let mut kv = fixture.create("acme", "").kv(1);
+    kv.put(put("large", &"v".repeat(1 << 20))).await.unwrap();
+    let txn = |compares| {
+        let compare = pb::Compare {
+            key: "large".into(),
+            result: pb::compare::CompareResult::NotEqual as i32,
+            target: pb::compare::CompareTarget::Value as i32,
+            target_union: Some(pb::compare::TargetUnion::Value("other".into())),
+            ..Default::default()
+        };
+        let request = Some(pb::request_op::Request::RequestPut(put("k", "v")));
+        let success = vec![pb::RequestOp { request }];
+        pb::TxnRequest { compare: vec![compare; compares], success, failure: Vec::new() }
+    };
+    fixture.does("tenant set acme --rate 100");
+    eventually("it is rejected in advance", async || {
+        kv.txn(txn(128)).await.unwrap_err().message() == "etcdserver: request is too large"
+    })
+    .await;
+    assert_eq!(kv.range(get("k")).await.unwrap().into_inner().count, 0);
+
+    // Each comparison reads 1 MiB, so together they use up ten seconds.
+    assert!(kv.txn(txn(90)).await.unwrap().into_inner().succeeded);
+    assert_eq!(kv.range(get("k")).await.unwrap_err().message(), TOO_MANY);
+}
+
+#[tokio::test]
 async fn connections_and_watches_count_until_they_close() {
     let fixture = Fixture::start(1);
     let acme = fixture.create("acme", "--connections 2 --watches 1");

@@ -97,7 +97,7 @@ impl Etcd {
         serializable: bool,
     ) -> Result<(KeyResponse, Option<Arc<Permit>>), Status> {
         let group = self.0.admitted_group(asked)?;
-        let work = Work::begin(asked, request).await?;
+        let work = Work::begin(&self.0, asked, group, request).await?;
         let answered = if request.is_read_only() {
             self.0.query(asked, group, request, serializable).await
         } else {

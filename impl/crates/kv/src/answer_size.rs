@@ -18,16 +18,17 @@ impl View<'_> {
     /// A lower bound of the answer's size, if that exceeds `bytes_max`. `None` also for a request
     /// that fails for another reason.
     pub(super) fn oversized(&self, request: &Request<&[u8]>, bytes_max: u64) -> Option<u64> {
-        let limited = Budget::QUERY.within(bytes_max);
+        let budget = Budget::of_query(request);
+        let limited = budget.within(bytes_max);
         let size = match request {
             Request::Range(range) if self.index.bytes() > bytes_max => {
                 Cost::new(*self, limited).range(range).err()?;
-                Cost::new(*self, Budget::QUERY).range(range).ok()?;
+                Cost::new(*self, budget).range(range).ok()?;
                 self.range_bytes(range)
             }
             Request::Txn(txn) if txn.is_read_only() => {
                 Plan::of(txn, *self, limited).err()?;
-                let branches = Plan::of(txn, *self, Budget::QUERY).ok()?;
+                let branches = Plan::of(txn, *self, budget).ok()?;
                 self.txn_bytes(txn, &mut branches.into_iter())
             }
             _ => return None,

@@ -29,7 +29,7 @@ pub const COMMAND_ANSWER_BYTES_MAX: u64 = 32 << 20;
 pub const ANSWER_BYTES_MAX: usize = 512 << 20;
 
 /// Steps for a key whose item is read or written; looking at a key in the index is one.
-const TOUCH: u64 = 16;
+pub(super) const TOUCH: u64 = 16;
 /// Memory of a key with its value beside their bytes, and of an operation's answer beside its keys;
 /// generous.
 const PAIR_BYTES: u64 = 128;
@@ -60,7 +60,11 @@ impl Budget {
     /// a second at most.
     const COMMAND: Self = Self::exact(COMMAND_KEYS_MAX * TOUCH, COMMAND_ANSWER_BYTES_MAX);
     /// One member answers a query, and only its group waits: some seconds at most.
-    pub(super) const QUERY: Self = Self::exact(100 * Self::COMMAND.steps, ANSWER_BYTES_MAX as u64);
+    const QUERY: Self = Self::exact(100 * Self::COMMAND.steps, ANSWER_BYTES_MAX as u64);
+    /// A range reads each key once, but a transaction can read the same keys thousands of times.
+    const TRANSACTION: Self = Self::exact(10 * Self::COMMAND.steps, ANSWER_BYTES_MAX as u64);
+    /// Where an [estimate](super::estimate) stops counting.
+    pub(super) const ESTIMATE: Self = Self::exact(Self::TRANSACTION.steps, u64::MAX);
     /// Everything, once.
     const HASH: Self = Self::exact(u64::MAX, u64::MAX);
     /// Nobody notices: about a millisecond.
@@ -75,7 +79,16 @@ impl Budget {
     }
 
     pub(super) fn of_query(request: &Request<&[u8]>) -> Self {
-        if let Request::HashKv(_) = request { Self::HASH } else { Self::QUERY }
+        match request {
+            Request::HashKv(_) => Self::HASH,
+            Request::Txn(_) => Self::TRANSACTION,
+            _ => Self::QUERY,
+        }
+    }
+
+    /// The keys that it may touch.
+    pub(super) const fn keys(self) -> u64 {
+        self.steps / TOUCH
     }
 
     /// Whether it suffices to read one key, however large that is.
@@ -125,11 +138,25 @@ pub(super) struct Cost<'a> {
     puts: BTreeMap<&'a [u8], u32>,
     /// Not yet in `puts`, so that a transaction with one put allocates no map.
     last_put: Option<(&'a [u8], u32)>,
+    /// Steps that were taken for keys which the index counts without a walk.
+    counted: u64,
 }
 
 impl<'a> Cost<'a> {
     pub(super) fn new(view: View<'a>, budget: Budget) -> Self {
-        Self { view, left: budget, puts: BTreeMap::new(), last_put: None }
+        Self { view, left: budget, puts: BTreeMap::new(), last_put: None, counted: 0 }
+    }
+
+    /// The steps of real work that an operation takes. An invalid operation takes none.
+    pub(super) fn measure(
+        &mut self,
+        operation: impl FnOnce(&mut Self) -> Result<(), KvError>,
+    ) -> Result<u64, KvError> {
+        let before = self.left.steps + self.counted;
+        match operation(self) {
+            Err(why @ (KvError::TooManyKeys | KvError::AnswerTooLarge)) => Err(why),
+            _ => Ok(before.saturating_sub(self.left.steps + self.counted)),
+        }
     }
 
     pub(super) fn range(&mut self, request: &RangeRequest<&'a [u8]>) -> Result<(), KvError> {
@@ -143,7 +170,9 @@ impl<'a> Cost<'a> {
             if wanted == 0 {
                 // The rest is counted without a walk. It costs a step per key all the same, since
                 // a replayed log must refuse the same commands.
-                return self.left.work((self.view.index.count_at(span, at).keys - seen) as u64);
+                let rest = (self.view.index.count_at(span, at).keys - seen) as u64;
+                self.counted += rest;
+                return self.left.work(rest);
             }
             self.left.work(1)?;
             if let Some(size) = size {

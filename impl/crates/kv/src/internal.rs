@@ -56,6 +56,8 @@ pub enum NodeRequest<B = Bytes> {
     Policy,
     /// Command: gives a restored tenant a random key for tokens, unless it has one. Answers `()`.
     SetTokenKey([u8; 32]),
+    /// Query: an estimate of the keys that this encoded request would touch, as a `u64`.
+    Cost(B),
 }
 
 impl NodeRequest {

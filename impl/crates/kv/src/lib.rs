@@ -28,6 +28,7 @@ mod compaction;
 mod copy;
 mod cost;
 mod describe;
+mod estimate;
 pub mod export;
 mod fetch;
 mod index;

@@ -240,7 +240,7 @@ pub enum KvError {
     )]
     AnswerTooLarge,
     /// A command that touches more than [`super::COMMAND_KEYS_MAX`] keys, or a query that touches
-    /// more than 100 times as many.
+    /// more than 100 times as many. A read-only transaction may touch 10 times as many.
     #[error("roadstead: the request touches too many keys at once; split it into several ranges")]
     TooManyKeys,
     /// The lease id is 0 or already in use.

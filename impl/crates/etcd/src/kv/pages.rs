@@ -175,7 +175,7 @@ impl Pages {
         if let Some(share) = asked.share.as_mut().filter(|_| self.can_shrink(rest)) {
             share.answer_bytes_max = GROWTH * PAGE_BYTES;
         }
-        let work = Work::begin(&asked, &request).await?;
+        let work = Work::begin(&self.etcd.0, &asked, self.group, &request).await?;
         let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await;
         work.finish(answered, |it, response| match response {
             kv::Response::Range(range) => Some(answer::range(it.from, range, &it.bytes)),

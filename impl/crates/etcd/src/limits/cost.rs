@@ -1,8 +1,8 @@
 //! What a tenant's requests cost. The unit is that of the rate limit: one small request.
 
 use roadstead_kv::{
-    RangeRequest, RangeResponse, Request, RequestOp, Response, ResponseOp, SortOrder, TxnRequest,
-    TxnResponse,
+    COMMAND_KEYS_MAX, CompareTarget, RangeRequest, RangeResponse, Request, RequestOp, Response,
+    ResponseOp, SortOrder, TxnRequest, TxnResponse,
 };
 use roadstead_spec::wire::SMALL_BYTES_MAX;
 
@@ -21,6 +21,8 @@ const READS_PER_WRITE: u64 = 8;
 pub(super) const PASSWORD: u64 = 10;
 /// The most that work of unknown size costs.
 const UNKNOWN_MAX: u64 = 1_000;
+/// One transaction may cost this many seconds of the rate. The bucket would forgive further debt.
+const TRANSACTION_SECONDS: u64 = 10;
 
 /// What is known when a request has arrived.
 pub(super) fn of_request(method: &str, bytes: usize, rate: Option<u64>) -> u64 {
@@ -44,6 +46,38 @@ pub(super) fn of_unknown_work(rate: Option<u64>) -> u64 {
 
 pub(super) const fn of_response(bytes: usize) -> u64 {
     (bytes / RESPONSE_BYTES) as u64
+}
+
+pub(super) const fn of_keys(keys: u64) -> u64 {
+    keys / READ_KEYS
+}
+
+/// The most that one transaction may cost. However low the rate, it may touch as many keys as a
+/// write.
+pub(super) fn transaction_max(rate: u64) -> u64 {
+    rate.saturating_mul(TRANSACTION_SECONDS).max(of_keys(COMMAND_KEYS_MAX))
+}
+
+/// Whether a request can do much more work than it and its response show.
+pub(super) fn hides_work(request: &Request) -> bool {
+    match request {
+        Request::Range(range) => range.keys_only || Reach::of_range(range) == Reach::Range,
+        Request::Put(put) => put.ignore_value,
+        Request::Txn(txn) => Reach::of_txn(txn) != Reach::Keys || hides_values(txn),
+        _ => false,
+    }
+}
+
+/// Whether a transaction reads values that it does not return.
+fn hides_values(txn: &TxnRequest) -> bool {
+    let mut compares = txn.compare.iter();
+    compares.any(|it| matches!(it.target, CompareTarget::Value(_) | CompareTarget::Lease(_)))
+        || txn.success.iter().chain(&txn.failure).any(|it| match it {
+            RequestOp::Range(range) => range.keys_only,
+            RequestOp::Put(put) => put.ignore_value,
+            RequestOp::DeleteRange(_) => false,
+            RequestOp::Txn(txn) => hides_values(txn),
+        })
 }
 
 /// How many keys a request reads.
@@ -75,7 +109,7 @@ impl Reach {
             Response::Txn(txn) => self.txn_reads(txn),
             _ => 0,
         };
-        reads / READ_KEYS
+        of_keys(reads)
     }
 
     const fn until(range_end: &[u8]) -> Self {

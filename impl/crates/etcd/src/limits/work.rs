@@ -4,8 +4,14 @@ use super::{
     Limiter,
     cost::{self, Reach},
 };
-use crate::{asked::Asked, error::Cause, shared::Answered};
-use roadstead_kv::{KvError, Request, Response};
+use crate::{
+    asked::Asked,
+    error::{self, Cause},
+    shared::{Answered, Shared, query},
+};
+use roadstead_kv::{KvError, NodeRequest, Request, Response};
+use roadstead_node::tenants::Limit;
+use roadstead_spec::{GroupId, version::Release};
 use tokio::sync::SemaphorePermit;
 use tonic::Status;
 
@@ -17,6 +23,8 @@ struct Charged<'a> {
     reach: Reach,
     /// Charged on drop. The group completes a scan even if its caller has gone.
     cost: u64,
+    /// The cost of its keys, if the group was asked for it in advance.
+    estimate: u64,
     scan: Option<Scan<'a>>,
 }
 
@@ -26,14 +34,38 @@ struct Scan<'a> {
 }
 
 impl<'a> Work<'a> {
-    /// A scan waits until the earlier ones are paid for.
-    pub(crate) async fn begin(asked: &'a Asked, request: &Request) -> Result<Self, Status> {
+    /// A scan waits until the earlier ones are paid for. A transaction that costs more than the
+    /// rate allows is rejected before it runs.
+    pub(crate) async fn begin(
+        shared: &Shared,
+        asked: &'a Asked,
+        group: GroupId,
+        request: &Request,
+    ) -> Result<Self, Status> {
+        let mut work = Self::admit(asked, request).await?;
+        if let Some(charged) = &mut work.0
+            && let Some(rate) = charged.limiter.allowance.rate()
+            && cost::hides_work(request)
+            && let Some(keys) = Box::pin(shared.estimate_keys(asked, group, request)).await
+        {
+            charged.estimate = cost::of_keys(keys);
+            if matches!(request, Request::Txn(_)) && charged.estimate > cost::transaction_max(rate)
+            {
+                charged.limiter.allowance.reject(Limit::Rate);
+                return Err(error::of_service(KvError::TooLarge));
+            }
+            charged.cost = charged.cost.max(charged.estimate);
+        }
+        Ok(work)
+    }
+
+    async fn admit(asked: &'a Asked, request: &Request) -> Result<Self, Status> {
         let Some(limiter) = asked.share.as_ref().and_then(|it| it.charged()) else {
             return Ok(Self(None));
         };
         let (allowance, reach) = (&limiter.allowance, Reach::of(request));
         if reach == Reach::Keys || allowance.rate().is_none() {
-            return Ok(Self(Some(Charged { limiter, reach, cost: 0, scan: None })));
+            return Ok(Self(Some(Charged { limiter, reach, cost: 0, estimate: 0, scan: None })));
         }
         let cost = cost::of_unknown_work(allowance.rate());
         let admission = async {
@@ -41,7 +73,7 @@ impl<'a> Work<'a> {
             Scan { prepaid: allowance.begin_scan(cost).await, _permit }
         };
         let scan = Box::pin(limiter.wait(Some(asked.left()), admission)).await?;
-        Ok(Self(Some(Charged { limiter, reach, cost, scan: Some(scan) })))
+        Ok(Self(Some(Charged { limiter, reach, cost, estimate: 0, scan: Some(scan) })))
     }
 
     /// Decodes the group's response. `translate` returns `None` for that of another request.
@@ -60,6 +92,20 @@ impl<'a> Work<'a> {
     }
 }
 
+impl Shared {
+    /// Asks the nearest replica how many keys a request touches. An error is left to the request
+    /// itself, which then costs what its response shows.
+    async fn estimate_keys(&self, asked: &Asked, group: GroupId, request: &Request) -> Option<u64> {
+        let version = self.handle.internal().with_catalog(|it| it.intent.version())?;
+        if version < Release::CURRENT {
+            return None;
+        }
+        let request = self.limits.query(request, asked.asker.as_deref()).ok()?;
+        let estimate = query(NodeRequest::Cost(request).encode(), true);
+        self.ask(asked, group, estimate).await.ok()?.decode().ok()
+    }
+}
+
 type Translate<T> = fn(&Answered, Response<&[u8]>) -> Option<T>;
 
 impl Charged<'_> {
@@ -69,10 +115,10 @@ impl Charged<'_> {
         translate: Translate<T>,
     ) -> Result<(Answered, T), Status> {
         let answered = answered.inspect_err(|why| self.failed(why))?;
-        let (bytes, reach) = (answered.bytes.len(), self.reach);
+        let (bytes, reach, estimate) = (answered.bytes.len(), self.reach, self.estimate);
         let decode = move || {
             let response = answered.response()?;
-            let cost = reach.cost(&response) + cost::of_response(bytes);
+            let cost = reach.cost(&response).max(estimate) + cost::of_response(bytes);
             let message = translate(&answered, response).ok_or_else(|| answered.foreign())?;
             Ok((cost, (answered, message)))
         };

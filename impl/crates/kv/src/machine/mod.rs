@@ -19,6 +19,7 @@ use super::{
     command::Request,
     compaction::{Compaction, Sweeps},
     cost::{Budget, Cost},
+    estimate,
     index::{Generation, Index},
     internal::{self, NodeRequest},
     item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
@@ -236,6 +237,11 @@ impl StateMachine for Kv {
     fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
         if codec::is_get(query) {
             return false;
+        }
+        if let Some(Ok(NodeRequest::Cost(bytes))) = NodeRequest::decode(query) {
+            return codec::decode_request(bytes).is_ok_and(|(_, request)| {
+                estimate::keys(self.view(state), &request, Budget::SHORT).is_none()
+            });
         }
         match codec::decode_request(query).map(|(_, request)| request) {
             Ok(Request::Range(request)) => {

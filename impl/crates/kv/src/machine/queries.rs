@@ -3,14 +3,16 @@
 use super::{Kv, done};
 use crate::{
     alarms::{AlarmRequest, AlarmResponse},
-    auth::{AuthResponse, UsersVersion},
+    auth::{AuthResponse, Rules, UsersVersion},
     changes::Search,
     codec,
     command::{HashKvRequest, Request},
     cost::{Budget, Cost},
+    estimate,
     internal::NodeRequest,
     item::{ITEMS_END, ITEMS_START, Item, Revision},
     leases::{LeaseRequest, LeaseResponse},
+    limits::RequestLimits,
     members,
     response::{HashKvResponse, KvError, Response},
     txn::{Target, txn},
@@ -93,6 +95,13 @@ impl Kv {
             NodeRequest::Members => done(members::all(state)?),
             NodeRequest::PeerUrls => done(members::peer_urls(state)?),
             NodeRequest::Size => done(self.index.bytes()),
+            NodeRequest::Cost(bytes) => {
+                let (asker, request) =
+                    codec::decode_request(bytes).map_err(|_| KvError::Malformed)?;
+                self.check(asker, &request, RequestLimits::of(bytes), Rules::Strict)?;
+                let keys = estimate::keys(self.view(state), &request, Budget::ESTIMATE);
+                done(keys.unwrap_or(Budget::ESTIMATE.keys()))
+            }
             NodeRequest::Policy | NodeRequest::Leases(_) | NodeRequest::BorrowedLeases => {
                 return Err(KvError::Malformed.into());
             }

@@ -360,6 +360,7 @@ const fn is_allowed(request: &NodeRequest<&[u8]>, has_caller: bool) -> bool {
         NodeRequest::Leases(_)
         | NodeRequest::Members
         | NodeRequest::PeerUrls
+        | NodeRequest::Cost(_)
         | NodeRequest::SetTokenKey(_) => has_caller,
         NodeRequest::SetPolicy(_) | NodeRequest::Restored(_) => !has_caller,
         // A tenant shares neither users nor leases, and has no members of its own.

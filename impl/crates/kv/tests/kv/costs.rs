@@ -4,8 +4,8 @@
 use crate::member::Member;
 use roadstead_kv::{
     ANSWER_BYTES_MAX, Answer, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX, Compare, CompareResult,
-    CompareTarget, DeleteRangeRequest, KvError, LeaseRequest, PutRequest, RangeRequest, Request,
-    RequestOp, Response, TxnRequest, decode,
+    CompareTarget, DeleteRangeRequest, KvError, LeaseRequest, NodeRequest, PutRequest,
+    RangeRequest, Request, RequestOp, Response, TxnRequest, decode,
 };
 
 const MIB: usize = 1 << 20;
@@ -121,6 +121,8 @@ fn keys_that_a_command_touches_are_bounded() {
         ),
         16
     );
+    let counts = Request::Txn(txn(vec![RequestOp::Txn(txn(vec![count.clone(); 100])); 2]));
+    assert_eq!(member.query(&counts), Err(KvError::TooManyKeys));
     assert_eq!(
         counted(member.query(&Request::Txn(txn(vec![count; 100])))),
         100,
@@ -176,6 +178,33 @@ fn counting_many_keys_takes_long() {
     assert!(!member.takes_long(&Request::Range(count("k0"))));
     assert!(member.takes_long(&Request::Range(count("k"))));
     assert!(member.takes_long(&Request::Txn(txn(vec![RequestOp::Range(count("k0")); 10]))));
+}
+
+#[test]
+fn an_estimate_counts_the_work_that_no_response_shows() {
+    let mut member = with_large_values(2);
+    (0..160).for_each(|number| put(&mut member, format!("k{number:03}"), 0));
+    let keys = |request: Request| member.node_query::<u64>(&NodeRequest::Cost(request.encode()));
+    let compares = |target: CompareTarget| {
+        let (key, range_end) = ("k".into(), "l".into());
+        let compare = Compare { key, range_end, result: CompareResult::Equal, target };
+        Request::Txn(TxnRequest { compare: vec![compare; 3], ..txn(vec![]) })
+    };
+    assert_eq!(keys(compares(CompareTarget::Value("v".into()))), 3 * 160);
+    assert_eq!(keys(compares(CompareTarget::Version(1))), 3 * 10);
+
+    let names = RangeRequest { keys_only: true, ..RangeRequest::prefix("large/") };
+    assert_eq!(keys(Request::Range(names)), 2 * 1_025);
+    let count = RangeRequest { count_only: true, ..RangeRequest::prefix("k") };
+    assert_eq!(keys(Request::Range(count)), 0);
+    let copy = PutRequest { ignore_value: true, ..PutRequest::new("large/000", "") };
+    assert!(keys(Request::Put(copy)) > 16_000);
+
+    // An invalid operation does not hide the cost of the other branch.
+    let future = RangeRequest { revision: i64::MAX, ..RangeRequest::key("k") };
+    let failure = vec![range("k"), range("k")];
+    let branches = TxnRequest { failure, ..txn(vec![range("k"), RequestOp::Range(future)]) };
+    assert_eq!(keys(Request::Txn(branches)), 2 * 160);
 }
 
 /// A restart finds the sizes again: what was refused is refused, what was allowed is allowed.
