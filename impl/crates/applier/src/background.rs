@@ -25,6 +25,8 @@ use roadstead_spec::EntryId;
 use roadstead_store::prefix::Local;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+/// Threads for long queries. A group is on one at a time, so it cannot keep the others waiting.
+pub(super) const READER_THREADS: usize = 2;
 /// Queries that a slow group answers before it applies again.
 const QUERIES_MAX: usize = 16;
 /// How long a slow group answers, and then applies, before others get its thread. A query or a
@@ -52,6 +54,8 @@ pub(super) struct Background {
     pub(super) has_threads: bool,
     /// Threads of [`Pool::Machines`]. Without any, the applier does their work.
     pub(super) machine_threads: usize,
+    /// Threads of [`Pool::LongQueries`].
+    reader_threads: usize,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
     held: BTreeMap<Local, Held>,
@@ -123,9 +127,14 @@ impl Background {
         self.has_threads && group.is_slow
     }
 
-    /// Whether the thread for long queries of other groups has nothing to do.
+    /// Whether a thread for long queries of other groups has nothing to do.
     pub(super) fn is_reader_free(&self) -> bool {
-        self.lent_to(Pool::LongQueries) == 0
+        self.lent_to(Pool::LongQueries) < self.reader_threads
+    }
+
+    /// Whether a group is on one of those threads.
+    pub(super) fn is_reading(&self, local: Local) -> bool {
+        self.away.get(&local).is_some_and(|away| away.pool == Pool::LongQueries)
     }
 
     fn lent_to(&self, pool: Pool) -> usize {
@@ -195,6 +204,7 @@ impl Applier {
     pub(super) fn lending(mut self, machine_threads: usize) -> Self {
         self.background.has_threads = true;
         self.background.machine_threads = machine_threads;
+        self.background.reader_threads = READER_THREADS;
         self
     }
 

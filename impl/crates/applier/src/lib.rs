@@ -45,6 +45,7 @@ mod machine;
 mod nuraft;
 mod overlay;
 mod queries;
+mod query_time;
 mod recent;
 mod replacement;
 mod restore;

@@ -1,5 +1,5 @@
-//! Answers queries, round robin among groups: short ones between applies, long ones as
-//! [background jobs](super::background).
+//! Answers queries: short ones between applies, round robin among groups, and long ones as
+//! [background jobs](super::background), by [the time that each group has used](super::query_time).
 
 use bytes::Bytes;
 use roadstead_spec::Index;
@@ -10,6 +10,7 @@ use super::{
     group::Group,
     host::Applier,
     job::{Done, GroupKey, JobName, Outcome, QueryId},
+    query_time::QueryTime,
 };
 use roadstead_base::{engine::Read, env::batch_size, flow::FairQueue};
 use roadstead_store::prefix::Local;
@@ -35,15 +36,21 @@ pub(super) struct Query {
 /// All queries without an answer. The shard bounds those of each group.
 pub(super) struct Queries {
     waiting: FairQueue<Local, Query>,
-    /// Those that take long; one after the other.
+    /// Those that take long.
     long: FairQueue<Local, Query>,
+    time: QueryTime,
     /// Bytes of answers that may still be given; an answer may go beyond it.
     pub(super) answer_room: usize,
 }
 
 impl Default for Queries {
     fn default() -> Self {
-        Self { waiting: FairQueue::default(), long: FairQueue::default(), answer_room: usize::MAX }
+        Self {
+            waiting: FairQueue::default(),
+            long: FairQueue::default(),
+            time: QueryTime::default(),
+            answer_room: usize::MAX,
+        }
     }
 }
 
@@ -82,7 +89,7 @@ impl Applier {
         }
         waiting.resume();
         self.queries.waiting = waiting;
-        self.lend_reader();
+        self.lend_readers();
         self.lend_slow();
         self.lend_loaded();
     }
@@ -100,34 +107,41 @@ impl Applier {
         group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
     }
 
-    /// Starts the next long query, if none runs.
-    fn lend_reader(&mut self) {
-        if !self.background.is_reader_free() || self.queries.answer_room == 0 {
-            return;
-        }
-        // Entries go first, and so do the chunks of a snapshot. A group that applies on other
-        // threads may never be here without entries, so it takes them along.
-        let may_go = |applier: &Self, query: &Query| {
-            let (local, background) = (query.group.local, &applier.background);
-            let may_leave = |group: &Group| {
-                (!group.is_busy() || background.machine_threads > 0) && group.staging.is_none()
-            };
-            !background.away.contains_key(&local)
-                && applier.groups.get(&local).is_none_or(|group| may_leave(group))
-        };
-        let mut long = take(&mut self.queries.long);
-        while let Some(query) = long.pop_if(|query| may_go(self, query)) {
+    /// Starts long queries while threads are free.
+    fn lend_readers(&mut self) {
+        self.queries.time.settle(self.now, |local| self.background.is_reading(local));
+        while self.background.is_reader_free()
+            && self.queries.answer_room > 0
+            && let Some(query) = self.next_long()
+        {
             let Query { group: key, id, since, .. } = query;
             match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
                 Some(group) => self.answer(key, Outcome::Behind { id, applied: group.applied }),
                 None => {
+                    self.queries.time.begin(key.local, self.now);
                     self.lend(key.local, Pool::LongQueries, Some(query));
-                    break;
                 }
             }
         }
+    }
+
+    /// Among groups that have used the same time, it is round robin.
+    fn next_long(&mut self) -> Option<Query> {
+        // Entries go first, and so do the chunks of a snapshot. A group that applies on other
+        // threads may never be here without entries, so it takes them along.
+        let background = &self.background;
+        let may_leave = |group: &Group| {
+            (!group.is_busy() || background.machine_threads > 0) && group.staging.is_none()
+        };
+        let Queries { long, time, .. } = &mut self.queries;
+        let waiting = long.order().iter().copied().filter(|&local| {
+            !background.away.contains_key(&local)
+                && self.groups.get(&local).is_none_or(|group| may_leave(group))
+        });
+        let next = waiting.min_by_key(|local| time.start_of(*local))?;
+        let query = long.pop_if(|query| query.group.local == next);
         long.resume();
-        self.queries.long = long;
+        query
     }
 
     /// Answers a query here and now.

@@ -15,7 +15,7 @@ use std::{io, time::Duration};
 
 use super::{
     SLOW_THREADS,
-    background::{BackgroundJob, Pool, Returned, SLICE},
+    background::{BackgroundJob, Pool, READER_THREADS, Returned, SLICE},
     database::{self, Watchdog},
     digest::Reading,
     host::Applier,
@@ -91,7 +91,8 @@ impl ApplierThread {
         let (to_syncer, syncer) = Worker::serve("state-sync", 1, move |ticket: SyncTicket| {
             let _ = synced.send(ticket.sync().map_or_else(Input::SyncFailed, Input::Synced));
         })?;
-        let (to_reader, readers) = background_threads("long-queries", 1, || (), &inbox)?;
+        let (to_reader, readers) =
+            background_threads("long-queries", READER_THREADS, || (), &inbox)?;
         let (to_slow, slow) =
             background_threads("slow-machines", SLOW_THREADS, lower_priority, &inbox)?;
         let (to_machines, machines) =

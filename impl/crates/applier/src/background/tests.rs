@@ -133,6 +133,8 @@ struct Node(Applier);
 impl Node {
     fn new() -> Self {
         let mut node = Self(Applier::new(Arc::new(MemoryEngine::new())).lending(MACHINE_THREADS));
+        // With one thread, the order of long queries shows.
+        node.0.background.reader_threads = 1;
         for local in 0..=SLOW_THREADS {
             node.ask(local, [open()]);
         }
@@ -242,6 +244,38 @@ fn long_queries_of_groups_take_turns_and_are_bounded_in_age() {
     assert_eq!(node.slices(4), ["=a", "=a", "=b", "=a"]);
     node.0.now = QUERY_AGE_MAX;
     assert_eq!(node.slices(2), ["=b", "Behind", "Behind", "Behind"]);
+}
+
+/// Opens a group with three long queries, which are answered with `word`.
+fn echoes(node: &mut Node, local: usize, word: &'static str) {
+    let open = Work::Open { machine: Box::new(Echo), epoch: StateEpoch(1), log_base: Index(0) };
+    let query = |_| Work::Query {
+        id: QueryId(0),
+        bytes_max: None,
+        min_applied: Index(0),
+        query: word.into(),
+    };
+    node.ask(local, [open].into_iter().chain((0..3).map(query)));
+}
+
+#[test]
+fn the_group_that_has_used_less_query_time_goes_first() {
+    let mut node = Node::new();
+    echoes(&mut node, 0, "slow");
+    echoes(&mut node, 1, "fast");
+    node.0.now += Duration::from_secs(1);
+    assert_eq!(node.slices(6), ["=slow", "=fast", "=fast", "=fast", "=slow", "=slow"]);
+}
+
+#[test]
+fn one_group_leaves_a_thread_for_the_long_queries_of_others() {
+    let mut node = Node::new();
+    node.0.background.reader_threads = READER_THREADS;
+    echoes(&mut node, 0, "slow");
+    let _running = node.0.background_job().unwrap();
+    assert!(node.0.background_job().is_none());
+    echoes(&mut node, 1, "fast");
+    assert_eq!(node.slices(3), ["=fast"; 3]);
 }
 
 #[test]
