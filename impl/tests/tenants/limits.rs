@@ -148,6 +148,25 @@ async fn connections_and_watches_count_until_they_close() {
 }
 
 #[tokio::test]
+async fn tenants_within_their_limits_leave_connections_for_another() {
+    let fixture = Fixture::with(1, "[limits]\nmax_connections = 128");
+    let tenants = ["one", "two", "three", "four", "five"].map(|name| fixture.create(name, ""));
+    let mut held = Vec::new();
+    for tenant in &tenants {
+        let before = held.len();
+        let rejection = loop {
+            let channel = tenant.channel(1);
+            match read(&channel).await {
+                Ok(_) => held.push(channel),
+                Err(why) => break why,
+            }
+        };
+        assert!(rejection.message().contains("the tenant has too many connections"), "{rejection}");
+        assert!((4..=48).contains(&(held.len() - before)), "{before} of {}", held.len());
+    }
+}
+
+#[tokio::test]
 async fn a_server_name_uses_the_allowance_only_with_a_valid_token() {
     let fixture = Fixture::start(1);
     let (root, guest) = (fixture.create("acme", "--public"), fixture.anonymous().named("acme"));

@@ -2,6 +2,7 @@
 //! leaves. A database that cannot open a file fails, and the node with it; a client without a
 //! connection tries again.
 
+use roadstead_base::settings::Limits;
 use roadstead_store::{segments, state_engine};
 use rustix::process::{Resource, getrlimit};
 
@@ -14,6 +15,8 @@ const DATABASES: u64 = (segments::FILES_MAX + state_engine::FILES_MAX) as u64;
 const PER_PEER: u64 = 8;
 /// With fewer connections than this a node is of no use.
 const CONNECTIONS_MIN: u64 = 16;
+/// By default the open file limit decides, and only fewer connections than this cause a warning.
+const CONNECTIONS_USUAL: usize = 4_096;
 
 /// The process's open file limit is too low to serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +38,9 @@ pub struct TooFewFiles {
 pub(super) fn connections_max(asked: usize, peers: usize) -> Result<usize, TooFewFiles> {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return Ok(asked) };
     let room = room(limit, peers)?;
-    if room < asked {
+    let is_default = asked == Limits::default().max_connections;
+    let expected = if is_default { CONNECTIONS_USUAL } else { asked };
+    if room < expected {
         tracing::warn!(
             "limits.max_connections is {asked}, but the open file limit ({limit}) allows only \
              {room} connections; raise the open file limit to accept more"

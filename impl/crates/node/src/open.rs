@@ -180,6 +180,7 @@ pub async fn open_probed(
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
     port.set_version(handle.catalog_version());
     port.report_rejection(handle.rejection.clone());
+    handle.tenants.divide(port.spare_connections());
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
         port.detect_rollbacks(watermarks.clone());
     }

@@ -211,8 +211,8 @@ parameters! {
         /// `peer_queue_bytes`.
         snapshot_window_bytes: usize = "snapshot_window_bytes",
             MIB, fast MIB, 16 * KIB => 256 * MIB;
-        /// Maximum open connections; further ones are closed immediately and counted.
-        max_connections: usize = "max_connections", 4_096, fast 4_096, 16 => 1_000_000;
+        /// Maximum open connections, if the open file limit allows; further ones are closed.
+        max_connections: usize = "max_connections", 65_536, fast 65_536, 16 => 1_000_000;
         /// Maximum pending requests per client connection; at the limit, the node stops reading
         /// from it.
         connection_requests: usize = "connection_requests", 4_096, fast 4_096, 1 => 1_048_576;

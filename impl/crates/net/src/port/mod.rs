@@ -63,7 +63,7 @@ pub use status::{ConnectionCounts, LinkState, PeerStatus, PortStatus};
 pub(crate) use stream::Leaving;
 pub use stream::Stream;
 pub use stream::{Cipher, ReadHalf, WriteHalf};
-pub use tenants::Tenants;
+pub use tenants::{SpareConnections, Tenants};
 
 use crate::tls::{NodeTls, Proof, Selectors};
 use bytes::Bytes;

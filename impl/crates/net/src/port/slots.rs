@@ -72,6 +72,20 @@ impl Slots {
         self.of(class).load(Relaxed)
     }
 
+    /// The slots that clients can still get, less a reserve of an eighth for tenants that have few.
+    pub(crate) fn spare(&self) -> usize {
+        let shared = self.clients_max();
+        (shared - shared / 8).saturating_sub(self.clients())
+    }
+
+    fn clients(&self) -> usize {
+        self.count(Class::Client) + self.count(Class::Http)
+    }
+
+    fn clients_max(&self) -> usize {
+        self.max.saturating_sub(self.unidentified_max())
+    }
+
     fn take(self: &Arc<Self>, class: Class, local: bool) -> ConnectionSlot {
         self.of(class).fetch_add(1, Relaxed);
         ConnectionSlot {
@@ -129,8 +143,7 @@ impl ConnectionSlot {
     }
 
     fn fits(&self, class: Class) -> bool {
-        let others = self.slots.count(Class::Client) + self.slots.count(Class::Http);
-        let shared = self.slots.max - self.slots.unidentified_max().min(self.slots.max);
+        let (others, shared) = (self.slots.clients(), self.slots.clients_max());
         match class {
             Class::Peer => true,
             Class::Probe => self.slots.count(class) < PROBE_SLOTS,

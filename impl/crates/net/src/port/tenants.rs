@@ -1,6 +1,6 @@
 //! Keeps tenants away from the port's frames. They may speak only HTTP.
 
-use super::{Port, inner::Inner};
+use super::{Port, inner::Inner, slots::Slots};
 use crate::tls::{Proof, Protection, Selectors, Tenancy};
 use std::sync::Arc;
 
@@ -13,7 +13,23 @@ pub trait Tenants {
     fn is_tenant_host(&self, host: &str, has_certificate: bool) -> bool;
 }
 
+/// Shows other threads how many connections the port can spare.
+#[derive(Debug)]
+pub struct SpareConnections(Arc<Slots>);
+
+impl SpareConnections {
+    /// The connections that clients can still open, without those reserved for tenants with few.
+    pub fn count(&self) -> usize {
+        self.0.spare()
+    }
+}
+
 impl Port {
+    /// What tenants divide among themselves.
+    pub fn spare_connections(&self) -> SpareConnections {
+        SpareConnections(Arc::clone(&self.inner.slots))
+    }
+
     /// Without this, the port rejects tenant certificates. A second call does nothing.
     pub fn serve_tenants(&self, tenants: Arc<dyn Tenants>) {
         let _ = self.inner.tenants.set(tenants);

@@ -6,11 +6,12 @@ use roadstead_base::{
     env::Instant,
     flow::{Account, AtomicQuota},
 };
+use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Fingerprint, Policy, TenantId, TenantName, TenantState};
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -21,6 +22,8 @@ use tokio::sync::{Semaphore, watch};
 const SCANS_MAX: usize = 4;
 /// Passwords in one [`LoginQueue`].
 const LOGINS_MAX: usize = 64;
+/// Connections that a tenant gets even from the port's reserve.
+const CONNECTIONS_MIN: u64 = 4;
 
 /// One tenant's usage of this node, and its limits.
 #[derive(Debug)]
@@ -43,6 +46,7 @@ pub struct Allowance {
     requests: Throttle,
     last_scan_cost: AtomicU64,
     open: Mutex<Open>,
+    spare: Arc<OnceLock<SpareConnections>>,
     counters: Mutex<Counters>,
 }
 
@@ -131,6 +135,7 @@ impl Allowance {
         policy: &Policy,
         catalog: watch::Receiver<Option<Catalog>>,
         memory: Memory,
+        spare: Arc<OnceLock<SpareConnections>>,
     ) -> Self {
         Self {
             name: policy.name.clone(),
@@ -145,6 +150,7 @@ impl Allowance {
             requests: Throttle::default(),
             last_scan_cost: AtomicU64::new(0),
             open: Mutex::default(),
+            spare,
             counters: Mutex::new(Counters::new(Instant::now())),
         }
     }
@@ -189,7 +195,7 @@ impl Allowance {
         }
     }
 
-    /// Counts a connection, unless the tenant is at its limit.
+    /// Counts a connection, unless the tenant is at its limit, or has its share of the node's.
     pub fn open_connection(self: &Arc<Self>, certificate: Option<Fingerprint>) -> Option<Slot> {
         self.open(Kind::Connection(certificate))
     }
@@ -243,11 +249,17 @@ impl Allowance {
 
     fn open(self: &Arc<Self>, kind: Kind) -> Option<Slot> {
         let mut open = lock(&self.open);
-        if self.exceeds(&open, kind, 1) {
+        if self.exceeds(&open, kind, 1) || (kind != Kind::Watch && self.has_its_share(&open)) {
             return None;
         }
         *open.0.entry(kind).or_default() += 1;
         Some(Slot(Arc::clone(self), kind))
+    }
+
+    /// As with memory, a tenant may hold as many connections as stay free.
+    fn has_its_share(&self, open: &Open) -> bool {
+        let held = self.with_policy(|it| open.connections(it)).unwrap_or(0);
+        self.spare.get().is_some_and(|spare| held >= CONNECTIONS_MIN.max(spare.count() as u64))
     }
 
     fn exceeds(&self, open: &Open, kind: Kind, more: u64) -> bool {

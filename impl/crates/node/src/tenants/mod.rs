@@ -14,10 +14,11 @@ pub use usage::{Limit, Usage};
 
 use crate::Internal;
 use roadstead_base::env::Instant;
+use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Policy, TenantId};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -35,6 +36,8 @@ pub struct Tenants {
     entries: Mutex<Entries>,
     /// The threads that convert large messages for all tenants.
     pub conversions: Arc<Semaphore>,
+    /// Set once the port is open.
+    spare: Arc<OnceLock<SpareConnections>>,
 }
 
 #[derive(Debug, Default)]
@@ -45,11 +48,20 @@ struct Entries {
 
 impl Default for Tenants {
     fn default() -> Self {
-        Self { entries: Mutex::default(), conversions: Arc::new(Semaphore::new(CONVERSIONS_MAX)) }
+        Self {
+            entries: Mutex::default(),
+            conversions: Arc::new(Semaphore::new(CONVERSIONS_MAX)),
+            spare: Arc::default(),
+        }
     }
 }
 
 impl Tenants {
+    /// From now on, a tenant may hold only as many connections as it leaves to others.
+    pub(crate) fn divide(&self, spare: SpareConnections) {
+        let _ = self.spare.set(spare);
+    }
+
     /// The usage of the tenants that had clients recently. All others use nothing.
     pub fn usage(&self) -> Vec<Usage> {
         let (mut entries, now) = (lock(&self.entries), Instant::now());
@@ -84,7 +96,10 @@ impl<'a> Internal<'a> {
         if entries.swept.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
             entries.sweep(now);
         }
-        let open = || Arc::new(Allowance::new(policy, self.watch_catalog(), memory()));
+        let open = || {
+            let spare = Arc::clone(&self.0.tenants.spare);
+            Arc::new(Allowance::new(policy, self.watch_catalog(), memory(), spare))
+        };
         Arc::clone(entries.by_id.entry(policy.id).or_insert_with(open))
     }
 }

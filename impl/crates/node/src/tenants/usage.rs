@@ -52,6 +52,10 @@ impl Limit {
                  repeatedly"
                     .to_owned()
             }
+            Self::Connections => format!(
+                "to raise the limit, run `roadstead tenant set {tenant} --connections N`; if the \
+                 tenant is below it, raise the node's open file limit and `limits.max_connections`"
+            ),
             _ => format!(
                 "to raise the limit, run `roadstead tenant set {tenant} --{} N`",
                 self.as_str()
