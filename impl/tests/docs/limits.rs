@@ -30,6 +30,7 @@ const ROWS: &[(&str, &str)] = &[
     ("keys that a write touches", "kv::COMMAND_KEYS_MAX"),
     ("write response size", "kv::COMMAND_ANSWER_BYTES_MAX"),
     ("read response size", "kv::ANSWER_BYTES_MAX"),
+    ("previous values of one revision, for a watch", "kv::PREVIOUS_BYTES_MAX"),
     ("minimum lease TTL, in seconds", "kv::LEASE_TTL_MIN"),
     ("maximum lease TTL, in seconds", "kv::LEASE_TTL_MAX"),
     ("users and roles of a group", "kv::USERS_BYTES_MAX"),

@@ -13,8 +13,8 @@ use super::{
     command::ChangesRequest,
     index::{Bounds, Span},
     item::{Change, ITEMS_END, Item, Revision, key_value},
-    response::{ChangesResponse, KeyChange, KeyValue},
-    view::View,
+    response::{ChangesResponse, KeyChange, KeyValue, KvError},
+    view::{Failure, View},
 };
 use roadstead_base::state_machine::StateMachineError;
 
@@ -22,8 +22,8 @@ use roadstead_base::state_machine::StateMachineError;
 const ITEMS_MAX: usize = 1024;
 /// Bytes that one answer brings, and the rest of the last revision.
 const CHANGES_BYTES_MAX: usize = 512 << 10;
-/// Bytes of previous values in one answer. One revision may delete a hundred thousand keys, and
-/// what they held is left out beyond this, as if it were compacted.
+/// Bytes of previous values in one answer. One revision may delete a hundred thousand keys. If they
+/// held more, a query fails. A command leaves the rest out, as its stored answers do.
 const PREVIOUS_BYTES_MAX: usize = 64 << 20;
 /// Keys of a range up to which the index is asked: a look at all of them takes about as long as a
 /// page of the store.
@@ -72,15 +72,18 @@ impl View<'_> {
         &self,
         request: &ChangesRequest<&[u8]>,
         search: Search,
-    ) -> Result<ChangesResponse, StateMachineError> {
+    ) -> Result<ChangesResponse, Failure> {
         let (revision, from) = (self.current, request.from.max(1));
         if from < self.compacted {
             let compact_revision = self.compacted;
             return Ok(ChangesResponse { revision, compact_revision, ..Default::default() });
         }
-        let Page { mut changes, through, .. } =
+        let Page { mut changes, mut through, .. } =
             self.page(Span::new(request.key, request.range_end), from, search)?;
         if request.prev_kv {
+            if search == Search::Cheapest {
+                through = self.fit_previous(&mut changes)?.or(through);
+            }
             self.add_previous(&mut changes, PREVIOUS_BYTES_MAX)?;
         }
         let through = through.unwrap_or(revision);
@@ -156,6 +159,29 @@ impl View<'_> {
             page.changes.push(change(revision, &item, stored)?);
         }
         Ok(())
+    }
+
+    /// Drops the last revisions if their previous values would overfill the page, and then returns
+    /// the revision at which it ends. Fails if those of the first revision alone do not fit.
+    fn fit_previous(&self, changes: &mut Vec<KeyChange>) -> Result<Option<i64>, KvError> {
+        let size = |change: &KeyChange| {
+            let (span, before) = (Span::new(&change.kv.key, &[]), change.kv.mod_revision - 1);
+            self.index.sizes_at(span, before).flatten().next().map_or(0, |it| it.value as usize)
+        };
+        let (mut kept, mut bytes) = (0, 0);
+        for revision in changes.chunk_by(|a, b| a.kv.mod_revision == b.kv.mod_revision) {
+            let more: usize = revision.iter().map(size).sum();
+            if bytes >= CHANGES_BYTES_MAX || bytes + more > PREVIOUS_BYTES_MAX {
+                break;
+            }
+            (kept, bytes) = (kept + revision.len(), bytes + more);
+        }
+        let Some(next) = changes.get(kept).map(|it| it.kv.mod_revision) else { return Ok(None) };
+        if kept == 0 {
+            return Err(KvError::AnswerTooLarge);
+        }
+        changes.truncate(kept);
+        Ok(Some(next - 1))
     }
 
     /// Returns whether all previous values fit into `room` bytes.

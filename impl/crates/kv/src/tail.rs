@@ -9,7 +9,7 @@ use crate::{
     codec,
     command::ChangesRequest,
     response::{ChangesResponse, KeyChange},
-    view::View,
+    view::{Failure, View},
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::StateMachineError;
@@ -50,7 +50,7 @@ impl Tail {
         &self,
         view: View<'_>,
         request: &ChangesRequest<&[u8]>,
-    ) -> Result<ChangesResponse, StateMachineError> {
+    ) -> Result<ChangesResponse, Failure> {
         self.page(view.current, request).map_or_else(|| view.changes(request, Search::Cheapest), Ok)
     }
 

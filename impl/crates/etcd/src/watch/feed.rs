@@ -1,7 +1,10 @@
 //! A cache of a group's recent changes, read from the store once for all watches on this node.
 
 use super::{
-    super::{Etcd, answer::Answerer, asked::Asked, monitor::outlast_election, shared::Answered},
+    super::{
+        Etcd, answer::Answerer, asked::Asked, error::Cause, monitor::outlast_election,
+        shared::Answered,
+    },
     changes::{Changes, read},
     cursors::{CursorId, Cursors, Waker, Wanted},
     message::Events,
@@ -9,7 +12,7 @@ use super::{
     scan::Scans,
 };
 use roadstead_base::env::batch_size;
-use roadstead_kv::{ChangesRequest, NodeRequest};
+use roadstead_kv::{ChangesRequest, KvError, NodeRequest};
 use roadstead_node::router::Scope;
 use roadstead_spec::{
     GroupId,
@@ -231,7 +234,15 @@ impl Feed {
             (state.window.through, state.ahead.is_none())
         };
         let fetch = || self.fetch(etcd, request.clone(), serializable);
-        let changes = outlast_election(&self.asked, fetch).await?;
+        let changes = match outlast_election(&self.asked, fetch).await {
+            Err(why) if prev_kv && is_too_large(&why) => {
+                return Err(Status::resource_exhausted(
+                    "roadstead: the previous values of one revision are too large to send; watch \
+                     fewer keys, or without prev_kv",
+                ));
+            }
+            changes => changes?,
+        };
         // A new replica has answered, so the feed is about to end. Its answer would move the watch
         // back to events that the client has seen.
         if changes.revision < through {
@@ -269,8 +280,13 @@ impl Feed {
     /// Reads what is new, or some of it. Returns the group's newest revision.
     pub(super) async fn read_on(&self, etcd: &Etcd, serializable: bool) -> Result<i64, Status> {
         let (from, prev_kv) = self.next();
-        let changes =
-            self.fetch(etcd, ChangesRequest::following(from, prev_kv), serializable).await?;
+        let fetch =
+            |prev_kv| self.fetch(etcd, ChangesRequest::following(from, prev_kv), serializable);
+        let changes = match fetch(prev_kv).await {
+            // Each watch that wants previous values then reads those of its own keys.
+            Err(why) if prev_kv && is_too_large(&why) => Box::pin(fetch(false)).await?,
+            changes => changes?,
+        };
         let newest = changes.revision;
         if serializable {
             self.lock().ahead.take_if(|it| it.0 < newest || *it == (newest, changes.users));
@@ -306,6 +322,10 @@ impl Feed {
         state.cursors.wake_all();
         self.moved.notify_waiters();
     }
+}
+
+fn is_too_large(why: &Status) -> bool {
+    Cause::of(why) == Some(Cause::Service(KvError::AnswerTooLarge))
 }
 
 impl State {

@@ -48,6 +48,27 @@ fn an_answer_is_bounded_but_never_splits_a_revision() {
     assert_eq!(steps, [(1_025, 1_024), (1_102, 76 + 1_100), (1_104, 2), (1_105, 1)]);
 }
 
+#[test]
+fn previous_values_end_a_page_or_fail_it_but_are_never_left_out() {
+    let (mut member, value) = (Member::default(), Bytes::from(vec![0; 1 << 20]));
+    (0..67).for_each(|key| put(&mut member, format!("a{key}"), value.clone()));
+    for delete in [DeleteRangeRequest::key("a0"), DeleteRangeRequest::key("a1")] {
+        member.propose(&Request::DeleteRange(delete)).unwrap();
+    }
+    member.propose(&Request::DeleteRange(DeleteRangeRequest::prefix("a"))).unwrap();
+    for from in [69, 70] {
+        let page = changes(&member, from);
+        assert_eq!((page.through, page.changes.len()), (from, 1));
+        assert!(page.changes[0].prev_kv.as_ref().is_some_and(|it| it.value == value));
+    }
+    let last = |key: &'static str, prev_kv| {
+        let request = ChangesRequest { key: key.into(), range_end: "b".into(), from: 71, prev_kv };
+        member.query(&Request::Changes(request)).map(drop)
+    };
+    assert_eq!(last("a", true), Err(KvError::AnswerTooLarge));
+    assert_eq!([last("a", false), last("a9", true)], [Ok(()), Ok(())]);
+}
+
 /// Goal: changes of other keys cost nothing. Method: an answer looks at 1,024 items at most, and
 /// one reaches the end. A command is answered as every release answers it.
 #[test]
