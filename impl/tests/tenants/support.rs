@@ -44,9 +44,15 @@ impl Fixture {
 
     /// Appends `extra` to each configuration, whose last table is `[tls]`.
     pub(crate) fn with(nodes: usize, extra: &str) -> Self {
+        Self::prepared(nodes, extra, |_| {})
+    }
+
+    /// The same, and `prepare` runs before the nodes start.
+    pub(crate) fn prepared(nodes: usize, extra: &str, prepare: impl FnOnce(&mut Cluster)) -> Self {
         let endpoints = Vec::from_iter((0..nodes).map(|_| free_endpoint()));
         let cluster = Cluster::placed(&endpoints, &[], "", |_, _, address| address.to_owned());
         let mut fixture = Self { cluster: cluster.steady() };
+        prepare(&mut fixture.cluster);
         let mut hosts = Vec::from_iter(endpoints.iter().map(|it| host_of(it).to_owned()));
         hosts.push(format!("*.{DOMAIN}"));
         let plan = Plan { nodes: nodes as u32, hosts, client: "client".to_owned(), days: 365 };
