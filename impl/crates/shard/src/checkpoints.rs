@@ -52,7 +52,10 @@ impl Shard {
     pub(super) fn maybe_checkpoint(&mut self) {
         let interval = self.ctx.options.timers.state_sync.as_millis() as u64;
         let due = self.checkpoint.applied && self.ctx.now.since(self.checkpoint.last) >= interval;
-        if !self.checkpoint.running && (self.checkpoint.wanted || due) {
+        // A small disk can fill up within the interval.
+        let has_grown = self.ctx.space.unsynced_log_bytes > self.log_budget.disk_max;
+        if !self.checkpoint.running && (self.checkpoint.wanted || due || has_grown) {
+            self.ctx.space.unsynced_log_bytes = 0;
             self.checkpoint = Checkpoint {
                 running: true,
                 last: self.ctx.now,

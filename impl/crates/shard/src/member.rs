@@ -5,6 +5,7 @@ use super::{
     context::Context,
     intake::Intake,
     io::{LogRead, Request},
+    log_budget::Length,
     summary::Summary,
     tail::Tail,
     ticks::Activity,
@@ -102,6 +103,10 @@ pub(crate) trait Member {
     fn wants_checkpoint(&self, ctx: &Context) -> bool;
     /// Compacts the log behind the durable state, if it is long.
     fn compact_if_long(&mut self, ctx: &mut Context);
+    /// The log's size. Bytes that are retained for a replica that catches up do not count.
+    fn log_length(&self) -> Length;
+    /// Compacts the log behind the durable state, and keeps at `most` so much of what that covers.
+    fn compact_to(&mut self, ctx: &mut Context, most: Length);
     /// An operator wants it compacted whatever its length; the last entry that went.
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index;
     /// Whether this node leads the group.

@@ -31,6 +31,8 @@ pub(crate) struct Space {
     reports: BTreeMap<NodeId, (NoSpace, Millis)>,
     /// Bytes that a log may keep since the state has shrunk, and until when.
     shrunk: Option<(u64, Millis)>,
+    /// Appended to all logs since the last sync of the state began.
+    pub(crate) unsynced_log_bytes: u64,
 }
 
 impl Space {

@@ -68,6 +68,7 @@ impl Shard {
         self.compare(if self.ctx.sleepers.awake.len() > FEW_GROUPS { &[] } else { &visited });
         self.rebalance_leaders();
         self.tick_disk();
+        self.tick_log_budget();
         self.locate_members();
         self.close_removed(&visited);
         let now = self.ctx.now;

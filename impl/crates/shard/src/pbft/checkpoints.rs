@@ -11,7 +11,10 @@ use super::{
     signer::Statement,
     state_transfer::Snapshot,
 };
-use crate::{comparisons, context::Context, timers::Millis, transfers::retention::Retained};
+use crate::{
+    comparisons, context::Context, log_budget::Length, timers::Millis,
+    transfers::retention::Retained,
+};
 use roadstead_applier::Chunk;
 use roadstead_base::sha256::Sha256;
 use roadstead_spec::{
@@ -25,6 +28,8 @@ use std::collections::VecDeque;
 const PAUSE_MS: u64 = 1_000;
 /// Election timeouts after which members take a wanted checkpoint that no primary has ordered.
 const UNORDERED_TIMEOUTS: u64 = 4;
+/// A checkpoint for the node's log budget hashes at most so many bytes for each that it frees.
+const HASHED_PER_FREED: u64 = 4;
 
 /// Where a checkpoint is: the log through there, and the view of its last entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +71,7 @@ pub(super) struct Checkpoints {
     pub(super) retained: Retained,
     /// The state machine's data is durable through here.
     pub(super) durable: EntryId,
-    /// An operator asked for a checkpoint.
+    /// An operator asked for a checkpoint, or the node's log budget needs one.
     pub(super) requested: bool,
     /// A member may have restarted since the last checkpoint.
     pub(super) has_lost_member: bool,
@@ -115,7 +120,7 @@ impl Checkpoints {
     }
 
     /// Without what is retained for a laggard: no checkpoint would free that.
-    fn log_bytes(&self, log: &Log) -> u64 {
+    pub(super) fn log_bytes(&self, log: &Log) -> u64 {
         log.size.bytes().saturating_sub(self.retained.bytes)
     }
 
@@ -263,13 +268,26 @@ impl Checkpoints {
         needless >= log.first && self.retained.limit(needless) == needless
     }
 
-    /// Discards old entries that both the stable checkpoint and the durable state cover.
-    pub(super) fn compact(&self, ctx: &mut Context, core: &Core, log: &mut Log) {
+    /// Discards old entries that both the stable checkpoint and the durable state cover, and keeps
+    /// at `most` so much of those.
+    pub(super) fn compact(&self, ctx: &mut Context, core: &Core, log: &mut Log, most: Length) {
         let Some(covered) = self.stable().map(|at| at.min(self.durable.index)) else { return };
-        let through = self.discardable(ctx, log, covered);
+        let keep = log.size.entries_within(covered, most.bytes).min(most.entries);
+        let beyond = self.retained.limit(Index(covered.0.saturating_sub(keep)));
+        let through = self.discardable(ctx, log, covered).max(beyond);
         if through >= log.first {
             log.compact(ctx, through, core.state.log.last().index);
         }
+    }
+
+    /// Has a primary order a checkpoint, if the log has grown by more than `most` since the last.
+    pub(super) fn request_if_beyond(&mut self, core: &Core, log: &Log, most: Length) {
+        let last = self.newest.max(self.stable().unwrap_or(log.first.prev()));
+        let (entries, bytes) =
+            (core.committed().0.saturating_sub(last.0), log.size.bytes_after(last));
+        self.requested |= core.leads()
+            && (entries > most.entries || bytes > most.bytes)
+            && bytes >= self.state_bytes / HASHED_PER_FREED;
     }
 
     /// Whether a sync of the state would let entries go. Checkpoints that only compare the members'

@@ -252,7 +252,9 @@ impl Log {
     ) {
         self.push(entries, ends, epoch);
         self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
-        self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
+        let bytes: u64 = entries.iter().map(|entry| weight(entry) as u64).sum();
+        self.size.append(first, bytes);
+        ctx.space.unsynced_log_bytes += bytes;
     }
 
     /// Removes the entries from `from` on. Locked ones move to the record.

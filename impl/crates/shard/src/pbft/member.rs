@@ -6,6 +6,7 @@ use crate::{
     context::Context,
     intake::{Intake, STOPPED, machine_request},
     io::{LogRead, Operation, ReadFor, ReplyTo, Request},
+    log_budget::Length,
     member::{Extent, Member, Origin},
     tail::Tail,
 };
@@ -322,8 +323,18 @@ impl Member for Replica {
     }
 
     fn compact_if_long(&mut self, ctx: &mut Context) {
+        self.compact_to(ctx, Length::UNLIMITED);
+    }
+
+    fn log_length(&self) -> Length {
+        let entries = self.core.state.log.last().index.0.saturating_sub(self.log.first.prev().0);
+        Length { entries, bytes: self.checkpoints.log_bytes(&self.log) }
+    }
+
+    fn compact_to(&mut self, ctx: &mut Context, most: Length) {
         self.track_laggards(ctx);
-        self.checkpoints.compact(ctx, &self.core, &mut self.log);
+        self.checkpoints.compact(ctx, &self.core, &mut self.log, most);
+        self.checkpoints.request_if_beyond(&self.core, &self.log, most);
     }
 
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index {

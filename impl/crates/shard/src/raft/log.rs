@@ -39,7 +39,9 @@ impl Log {
 
     pub(super) fn append(&mut self, ctx: &mut Context, first: Index, entries: &[Entry]) {
         self.tail.change(&mut ctx.quotas, |tail| tail.extend(first, entries));
-        self.size.append(first, entries.iter().map(|entry| weight(entry) as u64).sum());
+        let bytes: u64 = entries.iter().map(|entry| weight(entry) as u64).sum();
+        self.size.append(first, bytes);
+        ctx.space.unsynced_log_bytes += bytes;
     }
 
     pub(super) fn truncate(&mut self, ctx: &mut Context, from: Index) {

@@ -276,6 +276,21 @@ impl Member for Replica {
         }
     }
 
+    fn log_length(&self) -> Length {
+        let log = &self.core.state.log;
+        let bytes = self.log.size.bytes().saturating_sub(self.log.retained.bytes);
+        Length { entries: log.last().0 - log.base().index.0, bytes }
+    }
+
+    fn compact_to(&mut self, ctx: &mut Context, most: Length) {
+        // While a snapshot is being installed, the log begins behind it already.
+        if self.core.state.log.base().index <= self.apply.applied.index {
+            self.track_catch_up(ctx);
+            let taken = self.log.take_snapshot(ctx, &self.core, most);
+            self.step(ctx, taken);
+        }
+    }
+
     fn take_snapshot(&mut self, ctx: &mut Context) -> Index {
         self.compact_to(ctx, Length::UNLIMITED);
         self.log.snapshot.index
@@ -388,21 +403,6 @@ impl Member for Replica {
 }
 
 impl Replica {
-    pub(crate) fn log_length(&self) -> Length {
-        let log = &self.core.state.log;
-        Length { entries: log.last().0 - log.base().index.0, bytes: self.log.size.bytes() }
-    }
-
-    /// Compacts the log behind the durable state, and keeps at `most` so much of what that covers.
-    pub(crate) fn compact_to(&mut self, ctx: &mut Context, most: Length) {
-        // While a snapshot is being installed, the log begins behind it already.
-        if self.core.state.log.base().index <= self.apply.applied.index {
-            self.track_catch_up(ctx);
-            let taken = self.log.take_snapshot(ctx, &self.core, most);
-            self.step(ctx, taken);
-        }
-    }
-
     /// The timer of the commit notice has expired.
     pub(crate) fn send_commit_notice(&mut self, ctx: &mut Context) {
         self.step(ctx, self.commit_notice.is_due().then_some(Event::HeartbeatTimeout));

@@ -9,6 +9,7 @@ on! {
     a_short_log_is_left_alone: Raft Pbft;
     many_entries_are_compacted: Raft Pbft;
     many_bytes_are_compacted: Raft Pbft;
+    logs_stay_within_their_part_of_the_disk: Raft Pbft;
     an_operator_has_a_log_compacted: Raft Pbft;
     a_member_that_was_away_gets_entries_from_the_log: Raft Legacy Pbft;
     a_member_that_missed_megabytes_gets_them: Raft Legacy Pbft;
@@ -72,6 +73,30 @@ fn logs_above_the_nodes_budget_are_compacted_with_the_next_checkpoint() {
     let lengths = [group.leader, group.follower, group.third].map(|it| group.hosts[&it].log.len());
     assert_eq!(lengths, [5, 3, 11]);
     group.rests_with(10);
+}
+
+/// Method: the disk shrinks when the group has gone idle, so that no write causes the compaction.
+fn logs_stay_within_their_part_of_the_disk(kind: Kind) {
+    let mut group = Group::new(kind);
+    group.fill(20, 40_000);
+    group.pass(11_000);
+    group.hosts.values_mut().for_each(|host| host.shard.set_disk_size(16 * 250_000));
+    group.pass(20_000);
+    for host in group.hosts.values() {
+        between(40_000, host.log.values().map(|entry| entry.payload.len()).sum(), 250_000);
+    }
+    group.rests_with(20);
+}
+
+#[test]
+fn a_small_disk_syncs_the_state_before_the_interval_ends() {
+    let mut group = Group::new(Kind::Raft);
+    group.host(group.leader).shard.set_disk_size(16 * 250_000);
+    group.fill(7, 40_000);
+    group.pass(300);
+    let syncs = [group.leader, group.follower].map(|it| group.hosts[&it].asked("Checkpoint"));
+    assert_eq!(syncs, [1, 0]);
+    group.rests_with(7);
 }
 
 fn an_operator_has_a_log_compacted(kind: Kind) {
