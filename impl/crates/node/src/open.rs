@@ -196,6 +196,7 @@ pub async fn open_probed(
         shard.set_priority(Some(group), priority);
     }
     shard.set_free_space(space.as_ref().and_then(SpaceWatch::free_space));
+    shard.set_disk_size(space.as_ref().map_or(0, |it| it.disk().total));
     shard.set_copy_bandwidth(options.copy_bytes_per_second);
     if signature_threads > 0 {
         shard.lend_checks();
