@@ -78,3 +78,36 @@ fn the_default_group_has_a_quota_and_follows_the_clusters_history() {
     let old = json!({ "key": "YQ==", "revision": 2 });
     until("compaction", || call("kv/range", old.clone())["error"].as_str()?.find("compacted"));
 }
+
+#[test]
+fn a_tenant_has_its_own_history_and_status_names_the_command() {
+    let fixture = Fixture::start(1);
+    // The domain is recorded once the cluster version has risen.
+    until("the domain", || fixture.does("cluster set").find(DOMAIN));
+    let acme = fixture.create("acme", "--quota 1MiB");
+    let keeper = fixture.create("keeper", "--history unlimited");
+    for client in [&acme, &keeper] {
+        let put = json!({ "key": "YQ==", "value": "A".repeat(200_000) });
+        (0..5).for_each(|_| _ = crate::quota::call(client, "kv/put", &put).unwrap());
+    }
+    let shows = |text: &str| until(text, || fixture.does("tenant show acme").find(text));
+    shows("586.19 KiB of history");
+    until("the notice", || {
+        let status = fixture.command("status").output().unwrap().stdout;
+        String::from_utf8_lossy(&status).find("roadstead tenant set acme --history 1h")
+    });
+    for bad in ["0", "60", "5ms", "off"] {
+        fixture.refuses(&format!("tenant set acme --history {bad}"), "such as 1h, or `unlimited`");
+    }
+
+    let set = |time: &str| {
+        fixture.json(&format!("tenant set acme --history {time}"))["tenant"]["history_ms"].clone()
+    };
+    assert_eq!(json!(["1h30m", "default", "1s"].map(set)), json!([5_400_000, null, 1_000]));
+    shows("kept for 1s");
+    shows(", 0 B of history");
+    let old = json!({ "key": "YQ==", "revision": 2 });
+    let read = |client| crate::quota::call(client, "kv/range", &old);
+    assert!(read(&acme).unwrap_err().contains("compacted"));
+    read(&keeper).unwrap();
+}

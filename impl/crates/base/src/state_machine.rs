@@ -159,6 +159,7 @@ struct Size {
     keys: AtomicU64,
     bytes: AtomicU64,
     leases: AtomicU64,
+    history_bytes: AtomicU64,
     largest_value: AtomicU64,
     largest_key: AtomicU64,
     all_keys: AtomicU64,
@@ -180,6 +181,16 @@ impl SizeGauge {
     /// The size in bytes, as last set.
     pub fn bytes(&self) -> u64 {
         self.0.bytes.load(Relaxed)
+    }
+
+    /// Sets how many of the bytes are old revisions, which a compaction would free.
+    pub fn set_history_bytes(&self, bytes: u64) {
+        self.0.history_bytes.store(bytes, Relaxed);
+    }
+
+    /// The bytes of old revisions, as last set.
+    pub fn history_bytes(&self) -> u64 {
+        self.0.history_bytes.load(Relaxed)
     }
 
     /// Sets what [`StateMachine::rewrites`] needs to know.

@@ -35,6 +35,9 @@ pub struct TenantInfo {
     pub members: Vec<NodeId>,
     /// The tenant's resource limits.
     pub limits: Limits,
+    /// How long its old revisions are kept: 0 until a client compacts, and `None` as set for the
+    /// cluster.
+    pub history_ms: Option<u64>,
     /// Whether it accepts clients without a certificate.
     pub is_public: bool,
     /// The client certificates that it accepts.
@@ -69,6 +72,7 @@ pub fn describe(id: GroupId, group: &Group) -> Option<TenantInfo> {
         replicas: group.replicas,
         members: group.members.voters.iter().chain(group.members.learners.iter()).collect(),
         limits: tenant.policy.limits,
+        history_ms: tenant.history_ms,
         is_public: tenant.policy.is_public,
         certificates: tenant.certificates.clone(),
         created_at: tenant.created_at,

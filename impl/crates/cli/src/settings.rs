@@ -102,7 +102,7 @@ fn millis(text: &str) -> Result<u64, &'static str> {
 }
 
 /// A bare number is rejected: it means minutes in a configuration file, and hours to etcd.
-fn history(text: &str) -> Result<u64, String> {
+pub(crate) fn history(text: &str) -> Result<u64, String> {
     let millis = millis(text).ok().filter(|_| text.contains(char::is_alphabetic));
     limit(text, millis, "a duration of at least 1s with its unit, such as 1h")
 }

@@ -28,6 +28,9 @@ use std::{
 const NOTES: u32 = 20;
 /// Longest time between two rounds. A restart loses that much of the notes' age.
 const ROUND_MAX: Duration = Duration::from_secs(60);
+/// A tenant's own setting counts as at least this long for the time between two rounds, because
+/// each round lists all replicas.
+const PACED_BY_MIN: Duration = Duration::from_secs(40);
 /// How often a node that compacts nothing looks at the setting.
 const OFF_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -41,6 +44,28 @@ struct Noted {
     compacted: i64,
     /// Of a tenant: an applied index and the revision there, so that an idle one is not queried.
     seen: Option<(u64, i64)>,
+    /// When its last round was.
+    visited: Option<Instant>,
+}
+
+/// How long a group keeps old revisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Retention {
+    kept: Duration,
+    /// The time between two of its rounds.
+    round: Duration,
+}
+
+impl Retention {
+    /// A tenant's `own` setting, in milliseconds, overrides that of the cluster.
+    fn of(own: Option<u64>, cluster: Option<Duration>) -> Option<Self> {
+        let (kept, paced_by) = match own.map(Duration::from_millis) {
+            None => (cluster?, cluster?),
+            Some(kept) if kept.is_zero() => return None,
+            Some(kept) => (kept, kept.max(PACED_BY_MIN)),
+        };
+        Some(Self { kept, round: (paced_by / NOTES / 2).min(ROUND_MAX) })
+    }
 }
 
 /// A revision that this member had.
@@ -78,6 +103,16 @@ impl Noted {
         self.notes.front().filter(is_old).map(|note| note.revision)
     }
 
+    /// Whether it takes part in this round: the group with the shortest retention sets their pace.
+    /// Half of its own time is enough, so that a round that comes early is not skipped.
+    fn takes_round(&mut self, now: Instant, round: Duration) -> bool {
+        let is_due = self.visited.is_none_or(|at| now.saturating_duration_since(at) >= round / 2);
+        if is_due {
+            self.visited = Some(now);
+        }
+        is_due
+    }
+
     fn compacted_to(&mut self, revision: i64) {
         self.compacted = revision;
         self.notes.retain(|note| note.revision > revision);
@@ -95,7 +130,7 @@ impl Noted {
     }
 }
 
-/// Compacts what is older than [`Etcd::retention`], for as long as the node serves.
+/// Compacts what is older than each group's [`Retention`], for as long as the node serves.
 pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
     let shared = Arc::downgrade(&etcd.0);
     let (mut file, saved) = NotesFile::open(data);
@@ -106,19 +141,28 @@ pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
         loop {
             sleep(next.saturating_duration_since(Instant::now())).await;
             let Some(etcd) = shared.upgrade().map(Etcd) else { return };
-            let kept = etcd.retention(flag);
-            next = Instant::now() + kept.map_or(OFF_INTERVAL, |it| (it / NOTES / 2).min(ROUND_MAX));
-            let Some(kept) = kept else { continue };
-            let default = etcd.0.default_group;
-            let Some(tenants) = etcd.serving_tenants().await else { continue };
-            noted.retain(|group, _| default == Some(*group) || tenants.contains_key(group));
-            for (group, replica) in tenants {
-                etcd.forget_in_tenant(group, &replica, noted.entry(group).or_default(), kept).await;
+            let (cluster, begun) = (etcd.retention(flag), Instant::now());
+            let shared_retention = Retention::of(None, cluster);
+            next = begun + shared_retention.map_or(OFF_INTERVAL, |it| it.round);
+            let Some(tenants) = etcd.compacted_tenants(cluster).await else { continue };
+            if cluster.is_none() && tenants.is_empty() {
+                continue;
             }
-            if let Some(group) = default {
+            let default = etcd.0.default_group.zip(cluster);
+            let mut kept = BTreeMap::from_iter(default);
+            for (group, replica, retention) in tenants {
+                next = next.min(begun + retention.round);
+                kept.insert(group, retention.kept);
+                let noted = noted.entry(group).or_default();
+                if noted.takes_round(begun, retention.round) {
+                    etcd.forget_in_tenant(group, &replica, noted, retention.kept).await;
+                }
+            }
+            if let Some((group, kept)) = default {
                 etcd.forget(group, noted.entry(group).or_default(), kept).await;
             }
-            let save = |(id, it): (&GroupId, &Noted)| (id.get(), it.save(Instant::now(), kept));
+            noted.retain(|group, _| kept.contains_key(group));
+            let save = |(id, it): (&GroupId, &Noted)| (id.get(), it.save(Instant::now(), kept[id]));
             file.write(noted.iter().map(save).collect::<Saved>());
         }
     });
@@ -141,20 +185,32 @@ impl Etcd {
         }
     }
 
-    /// The local replicas of the tenants that serve. The data of the others stays as it is.
-    async fn serving_tenants(&self) -> Option<BTreeMap<GroupId, Summary>> {
+    /// The local replicas of the tenants that serve and have a retention. The data of the others
+    /// stays as it is.
+    async fn compacted_tenants(
+        &self,
+        cluster: Option<Duration>,
+    ) -> Option<Vec<(GroupId, Summary, Retention)>> {
         if !self.0.handle.internal().has_tenants() {
-            return Some(BTreeMap::new());
+            return Some(Vec::new());
+        }
+        let retentions = self.0.handle.internal().with_catalog(|catalog| {
+            let retentions = catalog.intent.groups().iter().filter_map(|(id, group)| {
+                let tenant = group.tenant.as_ref()?;
+                let retention = Retention::of(tenant.history_ms, cluster)?;
+                (tenant.policy.state == TenantState::Serving).then_some((*id, retention))
+            });
+            retentions.collect::<BTreeMap<GroupId, Retention>>()
+        })?;
+        if retentions.is_empty() {
+            return Some(Vec::new());
         }
         let replicas = self.0.handle.internal().summaries(None).await.ok()?;
-        self.0.handle.internal().with_catalog(|catalog| {
-            let serving = |replica: Summary| {
-                let group = GroupId::new(replica.id)?;
-                let tenant = catalog.intent.groups().get(&group)?.tenant.as_ref()?;
-                (tenant.policy.state == TenantState::Serving).then_some((group, replica))
-            };
-            replicas.into_iter().filter_map(serving).collect()
-        })
+        let with_retention = |replica: Summary| {
+            let group = GroupId::new(replica.id)?;
+            Some((group, replica, *retentions.get(&group)?))
+        };
+        Some(replicas.into_iter().filter_map(with_retention).collect())
     }
 
     /// One round for a tenant.
@@ -230,6 +286,17 @@ mod tests {
         );
         noted.compacted_to(7);
         assert_eq!([3, 4].map(|n| noted.note(7, now + n * KEPT, KEPT)), [None, None]);
+    }
+
+    #[test]
+    fn a_tenants_setting_overrides_the_clusters_and_causes_one_round_a_second_at_most() {
+        let seconds = |own, cluster| {
+            Retention::of(own, cluster).map(|it| (it.kept.as_secs(), it.round.as_secs()))
+        };
+        assert_eq!([seconds(None, None), seconds(Some(0), Some(KEPT))], [None, None]);
+        assert_eq!(seconds(None, Some(KEPT)), Some((200, 5)));
+        assert_eq!(seconds(Some(1_000), Some(KEPT)), Some((1, 1)));
+        assert_eq!(seconds(Some(3_600_000), None), Some((3_600, 60)));
     }
 
     #[test]

@@ -109,6 +109,11 @@ impl History {
         (!self.last.is_tombstone()).then_some((self.last.revision(), self.generation))
     }
 
+    /// The size of that put's value.
+    fn live_value_bytes(&self) -> Option<u32> {
+        (!self.last.is_tombstone()).then_some(self.last.value)
+    }
+
     /// The main revision from which on reads find the key, or do not, as they do now.
     fn settled(&self) -> i64 {
         let first = self.older.as_ref().and_then(|older| older.0.front()).unwrap_or(&self.last);
@@ -206,6 +211,8 @@ pub(super) struct Index {
     /// Of the key and the value of each change.
     bytes: u64,
     revisions: u64,
+    /// The part of `bytes` that is the newest put of a key that exists.
+    live_bytes: u64,
     /// The largest key and value are never lowered: that would take a scan.
     sizes: StoredSizes,
 }
@@ -221,19 +228,27 @@ impl Index {
         self.revisions
     }
 
+    /// The number and the bytes of those changes that are superseded puts or tombstones.
+    pub(super) const fn old_revisions(&self) -> (u64, u64) {
+        (self.revisions - self.live_keys(), self.bytes - self.live_bytes)
+    }
+
     pub(super) const fn sizes(&self) -> StoredSizes {
         self.sizes
     }
 
-    /// Accounts for a change of a key.
-    fn count(&mut self, key: &[u8], value_bytes: u32, was_live: bool, is_live: bool) {
-        self.bytes += key.len() as u64 + u64::from(value_bytes);
+    /// Accounts for a change of a key. `replaced` is the size of its value, if it had one.
+    fn count(&mut self, key: &[u8], value_bytes: u32, replaced: Option<u32>, is_live: bool) {
+        let with_key = |value: u32| key.len() as u64 + u64::from(value);
+        self.bytes += with_key(value_bytes);
+        self.live_bytes += with_key(value_bytes) * u64::from(is_live);
+        self.live_bytes -= replaced.map_or(0, with_key);
         self.revisions += 1;
         let (sizes, tombstone) = (&mut self.sizes, TOMBSTONE_BYTES + key.len() as u64);
         sizes.largest_value = sizes.largest_value.max(value_bytes.into());
         sizes.largest_key = sizes.largest_key.max(tombstone);
         sizes.all_keys += tombstone * u64::from(is_live);
-        sizes.all_keys -= tombstone * u64::from(was_live);
+        sizes.all_keys -= tombstone * u64::from(replaced.is_some());
     }
 
     /// How many keys exist.
@@ -243,16 +258,16 @@ impl Index {
 
     /// Adds a put and returns its generation: a new one if the key did not exist.
     pub(super) fn put(&mut self, key: &[u8], revision: Revision, value_bytes: u32) -> Generation {
-        let mut was_live = false;
+        let mut replaced = None;
         let mut generation = Generation { create: revision.main, version: 1 };
         self.keys.add(key, |history| {
+            replaced = history.and_then(History::live_value_bytes);
             if let Some((_, last)) = history.and_then(History::live) {
-                was_live = true;
                 generation = Generation { version: last.version + 1, ..last };
             }
             History::new(revision, value_bytes, Some(generation))
         });
-        self.count(key, value_bytes, was_live, true);
+        self.count(key, value_bytes, replaced, true);
         generation
     }
 
@@ -266,11 +281,12 @@ impl Index {
         let Some(bounds) = span.bounds() else { return Ok(()) };
         let mut result = Ok(());
         self.keys.visit(bounds, &mut |key, history| {
-            if history.live().is_some() {
+            if let Some(value_bytes) = history.live_value_bytes() {
                 result = next(&key.to_vec()).map(|revision| {
                     history.push(&History::new(revision, 0, None));
                     self.bytes += key.len() as u64;
                     self.revisions += 1;
+                    self.live_bytes -= key.len() as u64 + u64::from(value_bytes);
                     self.sizes.all_keys -= TOMBSTONE_BYTES + key.len() as u64;
                 });
             }
@@ -288,12 +304,12 @@ impl Index {
         value_bytes: u32,
         generation: Option<Generation>,
     ) {
-        let mut was_live = false;
+        let mut replaced = None;
         self.keys.add(key, |history| {
-            was_live = history.and_then(History::live).is_some();
+            replaced = history.and_then(History::live_value_bytes);
             History::new(revision, value_bytes, generation)
         });
-        self.count(key, value_bytes, was_live, generation.is_some());
+        self.count(key, value_bytes, replaced, generation.is_some());
     }
 
     /// The newest put of a key.

@@ -125,6 +125,7 @@ impl Shard {
         let slot = self.slot(group).filter(|it| matches!(it.phase, Phase::Running(_)))?;
         let (size, mut data) = (slot.size.as_ref()?, TenantData::default());
         (data.keys, data.bytes) = (size.keys(), size.bytes());
+        data.history_bytes = Some(size.history_bytes().min(data.bytes));
         (data.leases, data.no_space) = (size.leases(), size.is_out_of_space());
         Some(data)
     }

@@ -128,6 +128,8 @@ pub enum Cause {
     TenantThrottled,
     /// The tenant is close to one of its limits.
     TenantNearLimit,
+    /// Old revisions take more of the tenant's quota than is still free.
+    TenantHistory,
     /// A certificate of the tenant expires soon, or has expired.
     TenantCertificate,
     /// An operator has suspended the tenant.
@@ -152,6 +154,7 @@ impl Cause {
             | Self::TenantNoSpace
             | Self::TenantThrottled
             | Self::TenantNearLimit
+            | Self::TenantHistory
             | Self::TenantCertificate
             | Self::TenantSuspended => Health::Ok,
             _ => Health::Degraded,
@@ -217,6 +220,7 @@ impl Cause {
             Self::TenantNoSpace => "tenant_no_space",
             Self::TenantThrottled => "tenant_throttled",
             Self::TenantNearLimit => "tenant_near_limit",
+            Self::TenantHistory => "tenant_history",
             Self::TenantCertificate => "tenant_certificate",
             Self::TenantSuspended => "tenant_suspended",
         }

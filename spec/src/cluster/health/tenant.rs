@@ -1,7 +1,7 @@
 //! The verdict on one tenant. Its causes are only notices: a tenant can bring most of them about,
 //! and must not be able to make the cluster unhealthy.
 
-use super::{Cause, GroupVerdict, RENEWAL_SECONDS, Survey, TenantUsage};
+use super::{Cause, GroupVerdict, RENEWAL_SECONDS, Survey, TenantData, TenantUsage};
 use crate::{
     GroupId,
     cluster::Tenant,
@@ -10,6 +10,8 @@ use crate::{
 use alloc::vec::Vec;
 
 const NEAR_LIMIT_PERCENT: u64 = 80;
+/// Compacting less than this part of a quota would not help.
+const HISTORY_PART_MIN: u64 = 10;
 
 /// A tenant, as the catalog and all nodes together show it. Its health is that of its group.
 #[derive(Clone, Debug)]
@@ -42,6 +44,7 @@ pub(super) fn judge(
 
     let is_full = usage.data.is_some_and(|it| it.no_space);
     let is_near = usage.percent_of(&policy.limits) >= NEAR_LIMIT_PERCENT;
+    let has_long_history = usage.data.is_some_and(|it| fills_quota(it, &policy.limits));
     let renew_before = survey.unix_seconds.saturating_add_signed(RENEWAL_SECONDS);
     let mut expiries = tenant.certificates.iter().filter_map(|it| it.expires_at);
     let serves = policy.state == TenantState::Serving;
@@ -50,6 +53,7 @@ pub(super) fn judge(
         (Cause::TenantNoSpace, serves && is_full),
         (Cause::TenantThrottled, serves && usage.total.throttled),
         (Cause::TenantNearLimit, serves && is_near && !is_full && !usage.total.throttled),
+        (Cause::TenantHistory, serves && has_long_history && !is_full),
         (Cause::TenantCertificate, serves && expiries.any(|it| it < renew_before)),
         (Cause::TenantSuspended, policy.state == TenantState::Suspended),
     ];
@@ -60,4 +64,12 @@ pub(super) fn judge(
         usage,
         causes: causes.into_iter().filter_map(|(cause, holds)| holds.then_some(cause)).collect(),
     }
+}
+
+/// Whether old revisions take more of the quota than is still free. That is early, because a new
+/// policy first compacts after its whole period.
+fn fills_quota(data: TenantData, limits: &Limits) -> bool {
+    data.history_bytes.zip(limits.quota_bytes).is_some_and(|(history, quota)| {
+        history > quota.saturating_sub(data.bytes).max(quota / HISTORY_PART_MIN)
+    })
 }

@@ -120,6 +120,13 @@ impl Cluster {
         self
     }
 
+    /// A tenant that stores so many bytes, of which `history` are old revisions.
+    fn stores(&mut self, bytes: u64, history: u64) {
+        self.tenant(|_| {}).uses(N1, bytes, 0);
+        let facts = self.survey.tenants.get_mut(&ID).unwrap().get_mut(&N1).unwrap();
+        facts.data.as_mut().unwrap().history_bytes = Some(history);
+    }
+
     fn verdict(&self) -> Verdict {
         health(self.intent.as_ref(), &self.survey)
     }
@@ -352,6 +359,10 @@ fn a_tenant_cannot_make_the_cluster_unhealthy() {
         (|it| _ = it.tenant(|_| {}).uses(N1, 79, 7).uses(N2, 79, 7), &[]),
         (|it| _ = it.tenant(|_| {}).uses(N1, 80, 0), &[Cause::TenantNearLimit]),
         (|it| _ = it.tenant(|_| {}).uses(N1, 100, 0), &[Cause::TenantNoSpace]),
+        (|it| it.stores(60, 40), &[]),
+        (|it| it.stores(60, 41), &[Cause::TenantHistory]),
+        (|it| it.stores(95, 10), &[Cause::TenantNearLimit]),
+        (|it| it.stores(100, 90), &[Cause::TenantNoSpace]),
         (|it| _ = it.tenant(|_| {}).uses(N4, 0, 10), &[Cause::TenantThrottled]),
         (|it| _ = it.tenant(|it| it.policy.version += 1), &[Cause::TenantChangePending]),
         (|it| _ = it.tenant(|it| it.certificates.push(expiring(14))), &[]),

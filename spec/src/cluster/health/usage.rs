@@ -12,6 +12,9 @@ pub struct TenantData {
     pub keys: u64,
     /// The bytes that count towards the tenant's quota.
     pub bytes: u64,
+    /// The part of `bytes` that is old revisions, which a compaction would free. `None` if the
+    /// replica's release does not report it.
+    pub history_bytes: Option<u64>,
     /// The number of leases.
     pub leases: u64,
     /// Whether the tenant's own `NOSPACE` alarm is active.

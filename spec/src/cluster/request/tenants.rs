@@ -9,6 +9,7 @@ use crate::{
     },
     pbft,
     tenant::{Policy, TENANT, TenantState},
+    version::Release,
 };
 use alloc::{boxed::Box, vec};
 
@@ -37,6 +38,12 @@ pub fn decide_tenant<R: Rules>(
     let find = || intent.find_tenant(name, request.id).ok_or_else(missing);
     match &request.change {
         _ if crate::cluster::is_ambiguous(request, intent) => Err(TenantRefusal::Ambiguous.into()),
+        // Nodes of the previous release would ignore it, and their controller would drop it.
+        TenantChange::Create(settings) | TenantChange::Set(settings)
+            if settings.history_ms.flatten().is_some() && intent.version() < Release::CURRENT =>
+        {
+            Err(Refusal::ClusterVersion)
+        }
         TenantChange::Create(settings) => cluster.create::<R>(request, settings, inputs),
         TenantChange::Set(settings) => cluster.set::<R>(find()?, settings),
         TenantChange::Suspend => cluster.set_state::<R>(find()?, TenantState::Suspended),
@@ -78,7 +85,7 @@ impl Cluster<'_> {
         }
         if let Some((id, tenant)) = live {
             let group = &intent.groups()[&id];
-            return match difference(group, &tenant.policy, request, settings) {
+            return match difference(group, tenant, request, settings) {
                 Some(what) => Err(TenantRefusal::Exists(what).into()),
                 None => Ok((id, group.clone())),
             };
@@ -90,6 +97,7 @@ impl Cluster<'_> {
 
         let mut tenant = Tenant::new(settings.first_policy(request.name.clone(), tenant_id));
         tenant.created_at = Some(inputs.now());
+        tenant.history_ms = settings.history_ms.flatten();
         tenant.describe_certificates(&settings.certificates);
         let (id, is_pbft) = (self.next_tenant_group()?, settings.is_pbft() == Some(true));
         let nodes = intent.nodes().keys().filter(|it| !intent.is_leaving(**it));
@@ -131,6 +139,7 @@ impl Cluster<'_> {
         settings.check()?;
         let mut tenant = changed::<R>((id, tenant), settings.applied_to(tenant.policy.clone()))?;
         tenant.describe_certificates(&settings.certificates);
+        tenant.history_ms = settings.history_ms.unwrap_or(tenant.history_ms);
         let mut group = self.with_tenant(id, tenant);
         if settings.is_pbft().is_some_and(|it| it != group.is_pbft) {
             let why = "the protocol cannot change; restore a backup into a new tenant";
@@ -178,8 +187,11 @@ impl Cluster<'_> {
         let mut tenant = known.cloned().unwrap_or_else(|| Tenant::new(saved.policy.clone()));
         tenant.created_at = tenant.created_at.or(saved.created_at);
         tenant.describe_certificates(&saved.certificates);
-        TenantSettings { certificates: tenant.certificates.clone(), ..TenantSettings::default() }
-            .check()?;
+        if self.intent.version() >= Release::CURRENT {
+            tenant.history_ms = tenant.history_ms.or(saved.history_ms);
+        }
+        let (certificates, history_ms) = (tenant.certificates.clone(), Some(tenant.history_ms));
+        TenantSettings { certificates, history_ms, ..TenantSettings::default() }.check()?;
         Ok(vec![Record::Group(id, self.with_tenant(id, tenant))])
     }
 
@@ -207,10 +219,11 @@ fn changed<R: Rules>((id, tenant): Found<'_>, policy: Policy) -> Result<Tenant, 
 /// How an existing tenant differs from one that is to be created.
 fn difference(
     group: &Group,
-    policy: &Policy,
+    tenant: &Tenant,
     request: &TenantRequest,
     settings: &TenantSettings,
 ) -> Option<&'static str> {
+    let policy = &tenant.policy;
     let (wanted, members) = (settings.applied_to(policy.clone()), &settings.members);
     let differences = [
         (wanted.certificates != policy.certificates, "other certificates"),
@@ -219,6 +232,7 @@ fn difference(
         (settings.replicas.is_some_and(|it| it != group.replicas), "another replica count"),
         (!members.is_empty() && *members != group.planned().voters, "other members"),
         (wanted.limits != policy.limits, "other limits"),
+        (settings.history_ms.is_some_and(|it| it != tenant.history_ms), "another history setting"),
         (wanted != *policy, "other access for anonymous clients"),
     ];
     differences.into_iter().find_map(|(differs, what)| differs.then_some(what))

@@ -42,6 +42,10 @@ pub struct Tenant {
     pub purge_at: Option<u64>,
     /// One for each of the policy's certificates.
     pub certificates: Vec<Certificate>,
+    /// How long its old revisions are kept, in place of the cluster's setting; 0 keeps them until a
+    /// client compacts. The nodes propose the compactions, so its group need not know this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_ms: Option<u64>,
 }
 
 /// A client certificate. Only the fingerprint decides access; the rest is shown to operators.
@@ -68,7 +72,15 @@ impl Tenant {
     pub fn new(policy: Policy) -> Self {
         let certificates = policy.certificates.iter().copied().map(Certificate::new).collect();
         let (created_at, deleted_at, purge_at) = (None, None, None);
-        Self { policy, effective: 0, created_at, deleted_at, purge_at, certificates }
+        Self {
+            policy,
+            effective: 0,
+            created_at,
+            deleted_at,
+            purge_at,
+            certificates,
+            history_ms: None,
+        }
     }
 
     /// Whether its group has confirmed the policy.

@@ -7,7 +7,7 @@ use crate::{
     tenant::{Fingerprint, Policy, TenantId, TenantName},
 };
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 /// Every JSON parser represents numbers up to this one exactly.
 const LIMIT_MAX: u64 = 1 << 53;
@@ -95,6 +95,10 @@ pub struct TenantSettings {
     /// The limits to change. A value of `None` removes the limit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<Limit, Option<u64>>,
+    /// How long old revisions are kept; 0 keeps them until a client compacts. `Some(None)` returns
+    /// to the cluster's setting.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    pub history_ms: Option<Option<u64>>,
     /// See [`Policy::is_public`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_public: Option<bool>,
@@ -104,6 +108,13 @@ pub struct TenantSettings {
     /// Certificates to revoke.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub revoke: Vec<Fingerprint>,
+}
+
+/// Tells a field that is `null` from one that is omitted.
+fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    field: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
 }
 
 impl TenantSettings {
@@ -123,6 +134,8 @@ impl TenantSettings {
                 "specify either replicas or members, not both"
             } else if self.limits.values().flatten().any(|it| !(1..=LIMIT_MAX).contains(it)) {
                 "a limit must be between 1 and 2^53, or unlimited (null in JSON)"
+            } else if !matches!(self.history_ms.flatten(), None | Some(0 | 1_000..=LIMIT_MAX)) {
+                "the history must be between 1000 and 2^53 milliseconds, or unlimited (0 in JSON)"
             } else if certificates().any(|it| self.revoke.contains(&it.fingerprint)) {
                 "a certificate cannot be both added and revoked"
             } else if certificates().any(|it| it.user.as_deref().is_some_and(is_bad_user)) {

@@ -102,6 +102,26 @@ const fn delete(seconds: u64) -> TenantChange {
 }
 
 #[test]
+fn a_history_setting_needs_the_cluster_version_and_leaves_the_group_alone() {
+    let mut it = Cluster::new();
+    let keep = |history_ms| TenantSettings { history_ms, ..TenantSettings::default() };
+    let hour = Some(3_600_000);
+    assert_eq!(it.change(TenantChange::Create(keep(Some(hour)))), Err(Refusal::ClusterVersion));
+    let mut settings = it.intent.settings().clone();
+    settings.version = Some(crate::version::Release::CURRENT);
+    it.intent.extend([Record::Settings(settings)]);
+
+    let id = it.apply(TenantChange::Create(keep(Some(hour))));
+    assert!(it.change(TenantChange::Create(keep(Some(None)))).is_err());
+    assert!(it.change(TenantChange::Set(keep(Some(Some(999))))).is_err());
+    for (change, kept) in [(None, hour), (Some(Some(0)), Some(0)), (Some(None), None)] {
+        it.change(TenantChange::Set(keep(change))).unwrap();
+        let tenant = it.intent.groups()[&id].tenant.as_ref().unwrap();
+        assert_eq!((tenant.history_ms, tenant.is_effective()), (kept, true));
+    }
+}
+
+#[test]
 fn a_majority_of_the_replicas_can_found_a_tenant() {
     let mut it = Cluster::new();
     it.set_up(1);

@@ -109,6 +109,11 @@ impl<'a> Explainer<'a> {
                 "usage is at or near a limit for {tenants}",
                 "see `roadstead tenant show {name}`; `roadstead tenant set` changes limits",
             ),
+            Cause::TenantHistory => say!(
+                "old revisions are filling the storage quota of {tenants}",
+                "run `roadstead tenant set {name} --history 1h`, or a shorter time, to compact them \
+                 automatically; or have the tenant compact",
+            ),
             Cause::TenantCertificate => say!(
                 "a certificate of {tenants} has expired, or expires within 14 days",
                 "see `roadstead tenant show {name}`; rotate or revoke it with `roadstead tenant \

@@ -11,8 +11,9 @@ pub(super) const UNLIMITED: &str = "unlimited";
 const SET_HELP: &str = "\
 Each limit also accepts `unlimited`. Settings that you omit are unchanged.
 
-Example:
-  roadstead tenant set acme --quota 8GiB --rate unlimited";
+Examples:
+  roadstead tenant set acme --quota 8GiB --rate unlimited
+  roadstead tenant set acme --history 1h";
 
 /// Change a tenant's limits without downtime
 #[derive(Debug, clap::Args)]
@@ -30,6 +31,9 @@ pub(super) struct Settings {
     /// Storage quota for keys and values, including their history, such as 2GiB
     #[arg(long, value_name = "SIZE", value_parser = size)]
     quota: Option<Bound>,
+    /// How long to keep old revisions, such as 1h; `unlimited`; or `default`, as set for the cluster
+    #[arg(long, value_name = "TIME", value_parser = history)]
+    history: Option<History>,
     /// Maximum requests per second on each node
     #[arg(long, value_name = "COUNT", value_parser = rate)]
     rate: Option<Bound>,
@@ -61,6 +65,7 @@ impl Settings {
         ];
         let mut request = TenantSettings::default();
         request.limits.extend(limits.into_iter().filter_map(|(limit, it)| Some((limit, it?.0))));
+        request.history_ms = self.history.map(|it| it.0);
         request.is_public = (self.public || self.private).then_some(self.public);
         request
     }
@@ -81,6 +86,18 @@ pub(super) async fn set(args: &Set, output: Output) -> Result<(), Failure> {
 /// A limit, or `None` for unlimited.
 #[derive(Clone, Copy, Debug)]
 struct Bound(Option<u64>);
+
+/// Milliseconds, 0 for unlimited, or `None` for the cluster's setting.
+#[derive(Clone, Copy, Debug)]
+struct History(Option<u64>);
+
+fn history(text: &str) -> Result<History, String> {
+    if text.trim().eq_ignore_ascii_case("default") {
+        return Ok(History(None));
+    }
+    let millis = crate::settings::history(text);
+    millis.map(|it| History(Some(it))).map_err(|why| why + "; `default` follows `cluster set`")
+}
 
 fn size(text: &str) -> Result<Bound, String> {
     bound(text, input::size(text), "a size above 0, such as 512MiB or 2GiB")

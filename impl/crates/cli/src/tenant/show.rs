@@ -22,6 +22,7 @@ use roadstead_spec::{
     cluster::{Certificate, health::Health},
     tenant::{TenantId, TenantState},
 };
+use std::time::Duration;
 
 /// List the tenants, with their usage and limits
 #[derive(Debug, clap::Args)]
@@ -98,6 +99,8 @@ fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
         ("group", Some(format!("{}: {}", tenant.group, placement(tenant)))),
         ("host name", domain.map(|domain| format!("{}.{domain}", tenant.name))),
         ("access", Some(access.to_owned())),
+        ("storage", storage(tenant)),
+        ("history", Some(history(tenant))),
         ("created", tenant.created_at.map(rfc3339)),
         ("deleted", tenant.deleted_at.map(rfc3339)),
         ("kept until", tenant.purge_at.map(rfc3339)),
@@ -117,6 +120,21 @@ fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
     let certificates =
         if certificates.is_empty() { "no certificates".to_owned() } else { lines(&certificates) };
     [text, lines(&usage), certificates].join("\n")
+}
+
+fn storage(tenant: &TenantInfo) -> Option<String> {
+    let data = tenant.usage?.data?;
+    let history = data.history_bytes?;
+    let live = data.bytes.saturating_sub(history);
+    Some(format!("{} of live data, {} of history", HumanBytes(live), HumanBytes(history)))
+}
+
+fn history(tenant: &TenantInfo) -> String {
+    match tenant.history_ms.map(Duration::from_millis) {
+        None => "kept until the tenant compacts, or for the cluster's `--history`".to_owned(),
+        Some(kept) if kept.is_zero() => "kept until the tenant compacts".to_owned(),
+        Some(kept) => format!("kept for {}", humantime::format_duration(kept)),
+    }
 }
 
 struct Figure {

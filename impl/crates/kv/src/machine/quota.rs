@@ -38,6 +38,12 @@ impl Kv {
         self.index.bytes() + records * RECORD_BYTES + self.auth.stored_bytes()
     }
 
+    /// The part of that charge which compacting all old revisions would free.
+    pub(super) const fn charged_history_bytes(&self) -> u64 {
+        let (records, bytes) = self.index.old_revisions();
+        bytes + records * RECORD_BYTES
+    }
+
     /// Rejects a request that could exceed the quota, and raises the alarm. Source: etcd's
     /// `quotaAlarmer`.
     pub(super) fn enforce_quota(

@@ -237,6 +237,7 @@ impl Tenant {
 
     fn publish_size(&self) {
         self.kv.publish_size(self.kv.charged_bytes());
+        self.kv.size.set_history_bytes(self.kv.charged_history_bytes());
     }
 
     /// Changes with the users and with the policy. Watches check their clients again when it does.

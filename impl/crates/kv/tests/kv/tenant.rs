@@ -353,6 +353,19 @@ fn sweeps_are_not_postponed_near_the_quota() {
 }
 
 #[test]
+fn history_is_the_charge_for_all_but_the_current_values() {
+    let mut member = Member::new();
+    for (key, bytes) in [("a", 10), ("a", 20), ("b", 30), ("b", 40)] {
+        member.write(&Request::Put(put(key, bytes))).unwrap();
+    }
+    member.write(&Request::DeleteRange(DeleteRangeRequest::key("b"))).unwrap();
+    for _ in 0..2 {
+        assert_eq!(member.machine.size().unwrap().history_bytes(), 4 * 65 + 10 + 30 + 40);
+        member.restart();
+    }
+}
+
+#[test]
 fn quota_admits_a_request_that_fits_exactly() {
     let write = |key, bytes| RequestOp::Put(put(key, bytes));
     let (success, failure) = (vec![write("b", 9)], vec![write("b", 3), write("cd", 4)]);
