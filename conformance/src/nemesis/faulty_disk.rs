@@ -125,6 +125,10 @@ impl Engine for FaultyDisk {
         self.engine.tidy(spare)
     }
 
+    fn erase(&self, spare: u64) -> Result<bool, EngineError> {
+        self.engine.erase(spare)
+    }
+
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
         self.engine.snapshot()
     }

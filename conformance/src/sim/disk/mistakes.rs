@@ -131,6 +131,10 @@ impl Engine for Faulty {
         self.inner.tidy(spare)
     }
 
+    fn erase(&self, spare: u64) -> Result<bool, EngineError> {
+        self.inner.erase(spare)
+    }
+
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
         Box::new(View { read: self.inner.snapshot(), mistake: self.mistake })
     }

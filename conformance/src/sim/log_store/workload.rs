@@ -29,17 +29,18 @@ pub(super) fn run(faults: &Mutex<Faults>, rng: &mut StdRng) -> Result<()> {
     let found = read_all(&*log)?;
     lock(faults).history.resume(&found)?;
     let (cleaned, (report, reports)) = (log.clone(), channel::unbounded());
-    let (clean, cleaner) = Worker::serve("reclaim", 1, move |is_urgent| {
-        let _ = report.send(match is_urgent {
-            true => cleaned.reclaim(u64::MAX),
-            false => cleaned.tidy(u64::MAX).map(drop),
+    let (clean, cleaner) = Worker::serve("reclaim", 1, move |kind: u8| {
+        let _ = report.send(match kind {
+            0 => cleaned.erase(u64::MAX).map(drop),
+            1 | 2 => cleaned.reclaim(u64::MAX),
+            _ => cleaned.tidy(u64::MAX).map(drop),
         });
     })?;
     let (mut view, mut errors) = (None, Vec::<EngineError>::new());
     for _ in 0..rng.random_range(1..=BATCHES_MAX) {
         let before = lock(faults).history.newest();
         match rng.random_range(0..16) {
-            0 | 1 => drop(clean.try_send(rng.random())),
+            0 | 1 => drop(clean.try_send(rng.random_range(0..5))),
             2 => view = view.or_else(|| Some((log.snapshot(), before.clone()))),
             3..=5 => view.take().map_or(Ok(()), |(view, then)| compare(&*view, &then))?,
             6 => compare(&*log, &before)?,

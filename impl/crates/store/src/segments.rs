@@ -186,6 +186,11 @@ impl Engine for SegmentEngine {
         tidied.map_err(self.shared.error("reclaim of disk space"))
     }
 
+    fn erase(&self, spare: u64) -> Result<bool, EngineError> {
+        let erased = self.shared.cleaner.lock().erase(&self.shared, spare);
+        erased.map_err(self.shared.error("erasure of deleted data"))
+    }
+
     fn snapshot(&self) -> Box<dyn Read + Send + Sync> {
         Box::new(self.view())
     }

@@ -5,7 +5,7 @@
 //! never has to be copied.
 
 use super::{
-    Shared,
+    Shared, directory,
     index::{Index, Key, Location, Usage},
     layout::Operation,
 };
@@ -35,6 +35,8 @@ pub(super) enum Goal {
     Shrink,
     /// The disk is nearly full, or an operator has asked.
     Reclaim,
+    /// No deleted value may stay in a file.
+    Erase,
 }
 
 pub(super) struct Cleaner {
@@ -61,6 +63,7 @@ impl Goal {
                 Self::KeepUp => is_cheap,
                 Self::Shrink => is_cheap || frees(prefix.live + segment_bytes / 8),
                 Self::Reclaim => is_cheap || frees(prefix.live / 8 + segment_bytes / 256),
+                Self::Erase => true,
             }
         })
     }
@@ -81,11 +84,20 @@ impl Cleaner {
         Ok((size <= size_before / 2).then_some(size))
     }
 
+    /// See `Engine::erase`. Every file is replaced, since even a segment without garbage may be a
+    /// recycled file that has old records after its end.
+    pub(super) fn erase(&mut self, shared: &Shared, allowance: u64) -> io::Result<bool> {
+        // First, so that all segments after `last` are new files.
+        remove_spares(shared)?;
+        let last = shared.index().newest();
+        self.clean(shared, Goal::Erase, allowance)?;
+        Ok(directory::numbers(shared.directory.path())?.iter().all(|it| *it > last))
+    }
+
     /// Passes over the segments at most once, and uses at most `allowance` more bytes meanwhile.
     pub(super) fn clean(&mut self, shared: &Shared, goal: Goal, allowance: u64) -> io::Result<()> {
         if goal != Goal::KeepUp {
-            let spares = std::mem::take(&mut shared.writer.lock().spares);
-            spares.into_iter().try_for_each(|it| shared.directory.remove(it))?;
+            remove_spares(shared)?;
             shared.writer.lock().shrink(shared)?;
         }
         let (last, mut allowance) = (shared.index().newest(), allowance.max(MARGIN_BYTES));
@@ -128,6 +140,11 @@ impl Cleaner {
         }
         Ok(())
     }
+}
+
+fn remove_spares(shared: &Shared) -> io::Result<()> {
+    let spares = std::mem::take(&mut shared.writer.lock().spares);
+    spares.into_iter().try_for_each(|it| shared.directory.remove(it))
 }
 
 /// Empties the oldest segment in steps, between which commits proceed.

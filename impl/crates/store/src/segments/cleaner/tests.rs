@@ -167,3 +167,36 @@ fn cleaning_stops_when_the_engine_is_dropped() {
     shared.cleaner.lock().clean(&shared, Goal::Reclaim, u64::MAX).unwrap();
     assert_eq!((shared.index().oldest(), numbers(&dir)), (1, vec![1, 2]));
 }
+
+#[test]
+fn erasure_leaves_no_deleted_value_in_segments_spares_or_recycled_files() {
+    let (dir, engine) = create_in_test_env(1 << 20);
+    SPACE.set((u64::MAX, u64::MAX));
+    let has_secret = || {
+        numbers(&dir).into_iter().any(|number| {
+            let bytes = fs::read(engine.shared.directory.segment(number)).unwrap();
+            bytes.windows(6).any(|it| it == b"secret")
+        })
+    };
+    for _ in 0..3 {
+        let value = b"secret".repeat(5000);
+        let put = Operation { space: Space::Meta, key: &[0], value: Some(&value) };
+        engine.shared.writer.lock().append(&engine.shared, [put]).unwrap();
+        rotate(&engine);
+    }
+    append(&engine, 0, 100);
+    rotate(&engine);
+    keep_up(&engine);
+    rotate(&engine);
+    append(&engine, 1, 100);
+    assert!(!engine.shared.writer.lock().spares.is_empty() && has_secret());
+
+    let view = engine.snapshot();
+    assert!(!engine.erase(u64::MAX).unwrap(), "a view keeps its segments");
+    drop(view);
+    assert!(engine.erase(u64::MAX).unwrap() && !has_secret());
+    for key in [0, 1] {
+        let value = roadstead_base::engine::Read::get(&engine, Space::Meta, &[key]).unwrap();
+        assert_eq!(value.unwrap(), vec![7; 100 - PUT_BYTES - 1]);
+    }
+}
