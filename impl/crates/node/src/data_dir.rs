@@ -1,6 +1,9 @@
 //! Holds the lock on the data directory, and monitors its disk.
 
-use super::{Data, NodeOptions, StartError, alarms::FlushWatch, event_loop::EventLoop, set_aside};
+use super::{
+    Data, NodeOptions, StartError, alarms::FlushWatch, event_loop::EventLoop, purge::Erasing,
+    set_aside,
+};
 use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
@@ -30,6 +33,8 @@ pub(crate) struct DataDir {
     pub(crate) reclaimer: Option<Reclaimer>,
     pub(crate) flushes: Option<FlushWatch>,
     pub(crate) set_aside: set_aside::Alarms,
+    pub(crate) copies: set_aside::Copies,
+    pub(crate) erasing: Erasing,
     /// Since when the disk runs full.
     pub(crate) short_since: Option<Instant>,
 }

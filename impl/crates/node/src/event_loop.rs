@@ -53,6 +53,7 @@ pub(crate) enum Internal {
     Checked(Vec<Checked>),
     Room(Room),
     StateShrank { bytes: u64 },
+    Erased(Vec<roadstead_store::Local>),
     SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
     Fatal(String),
 }

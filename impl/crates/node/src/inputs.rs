@@ -35,6 +35,7 @@ impl EventLoop {
             Internal::Checked(checked) => self.inbox.push(Input::Checked(checked)),
             Internal::Room(room) => self.room_changed(room),
             Internal::StateShrank { bytes } => self.shard.state_shrank(self.now(), bytes),
+            Internal::Erased(replicas) => self.erased(replicas),
             Internal::SetAside { key, group, written } => {
                 self.set_aside_handler().begin_without_data(key, group, written.map(Some))
             }

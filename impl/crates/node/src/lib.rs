@@ -53,6 +53,7 @@ mod outputs;
 mod peers;
 mod plan;
 pub mod probe;
+mod purge;
 mod readers;
 mod relay;
 mod reply;

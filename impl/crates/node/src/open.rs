@@ -96,9 +96,10 @@ pub async fn open_probed(
     }
     let watermarks = store.storage.watermarks().clone();
     let crashed = crate::clean_stop::crashed_replicas(&options.data, &store, is_just_restored);
-    let set_aside = set_aside::Alarms::load(&options.data).map_err(|source| {
-        StartError::System { what: "list set-aside/ in the data directory", source }
-    })?;
+    let unlisted =
+        |source| StartError::System { what: "list set-aside/ in the data directory", source };
+    let set_aside = set_aside::Alarms::load(&options.data).map_err(unlisted)?;
+    let copies = set_aside::Copies::load(&options.data, set_aside.clone()).map_err(unlisted)?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
@@ -118,15 +119,16 @@ pub async fn open_probed(
     };
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
-        let shrank = internal_sender.clone();
-        Reclaimer::spawn(folder.clone(), *reserve, store.databases(), move |bytes| {
-            drop(shrank.send(Internal::StateShrank { bytes }))
-        })
+        let (shrank, erased) = (internal_sender.clone(), internal_sender.clone());
+        let shrank = move |bytes| drop(shrank.send(Internal::StateShrank { bytes }));
+        let erased = move |replicas| drop(erased.send(Internal::Erased(replicas)));
+        Reclaimer::spawn(folder.clone(), *reserve, store.databases(), shrank, erased)
     });
     let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
         what: "start the thread that reclaims disk space",
         source,
     })?;
+    let erasing = crate::purge::resume(&store.registry, reclaimer.as_ref());
 
     let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
     let flushes = flushes
@@ -221,6 +223,8 @@ pub async fn open_probed(
             reclaimer,
             flushes,
             set_aside,
+            copies,
+            erasing,
             short_since,
         },
         conditions: handle.conditions.clone(),

@@ -125,7 +125,7 @@ impl EventLoop {
             Lifecycle::Lost(group, leader) => self.fence_handler().lost(group, leader),
             Lifecycle::Stores(stores) => self.peer_handler().learn_stores(&stores),
             Lifecycle::Addresses(addresses) => drop(self.peer_handler().learn_addresses(addresses)),
-            Lifecycle::Destroyed(_) => {}
+            Lifecycle::Destroyed(key) => self.destroyed(key.local),
         }
     }
 }

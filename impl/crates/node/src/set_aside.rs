@@ -1,8 +1,10 @@
 //! Saves the data of a member whose history has diverged from its group's, and restarts it empty.
 
 mod alarms;
+mod copies;
 
 pub(crate) use alarms::Alarms;
+pub(crate) use copies::Copies;
 
 use super::{
     backup::stored_export,
@@ -126,6 +128,7 @@ impl SetAsideHandler<'_> {
             })?;
             Ok(path)
         };
+        self.data_dir.copies.add(group);
         let done = self.readers.internal.clone();
         let is_taken = self.readers.digests.run(move || {
             let written = write().map_err(|error| error.to_string());

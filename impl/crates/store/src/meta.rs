@@ -16,6 +16,7 @@ use roadstead_spec::{
     EntryId, GroupId, Incarnation, Index, NodeId,
     history::History,
     raft::{Configs, HardState},
+    tenant::TENANT,
     watermark,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -89,6 +90,10 @@ fn last_local_key() -> Bytes {
 
 fn record_key(local: Local) -> Bytes {
     prefix::REGISTRY.key(&local.0.to_be_bytes())
+}
+
+fn unerased_key(local: Local) -> Bytes {
+    prefix::UNERASED.key(&local.0.to_be_bytes())
 }
 
 fn tombstone_key(group: GroupId, incarnation: Incarnation) -> Bytes {
@@ -235,11 +240,21 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
         }
         Change::Reset { old, record } => {
             delete_group(batch, *old);
+            if record.service == TENANT {
+                put(batch, unerased_key(*old), &record.group)?;
+            }
             put_change(batch, &Change::Create(record.clone()))
         }
-        Change::Remove { local, group, incarnation, ended } => {
+        Change::Remove { local, group, incarnation, ended, is_tenant } => {
             put(batch, tombstone_key(*group, *incarnation), ended)?;
             delete_group(batch, *local);
+            if *is_tenant {
+                put(batch, unerased_key(*local), group)?;
+            }
+            Ok(())
+        }
+        Change::Erased(replicas) => {
+            replicas.iter().for_each(|local| batch.delete(Space::Meta, unerased_key(*local)));
             Ok(())
         }
         Change::Seat { group, incarnation, hard } => {
@@ -333,6 +348,11 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
     each(read, prefix::PEERS, "a peer's store id", |rest, met: Met| {
         let Ok(node) = rest.try_into() else { return false };
         stored.peers.insert(NodeId(u32::from_be_bytes(node)), met);
+        true
+    })?;
+    each(read, prefix::UNERASED, "the record of a deleted replica", |rest, group: GroupId| {
+        let Ok(local) = rest.try_into() else { return false };
+        stored.unerased.insert(Local(u32::from_be_bytes(local)), group);
         true
     })?;
     Ok((records, stored))

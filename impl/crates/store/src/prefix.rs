@@ -46,6 +46,8 @@ pub enum Purpose {
     Peers = 0x06,
     /// A group's consensus state other than term and vote.
     Kept = 0x07,
+    /// Deleted replicas of tenants, until their data is erased from the files.
+    Unerased = 0x08,
     /// Packed log items of a group.
     Log = 0x10,
     /// Data of a group's state machine, by state epoch.
@@ -58,7 +60,7 @@ pub enum Purpose {
 
 impl Purpose {
     /// All variants.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Node,
         Self::Registry,
         Self::Tombstones,
@@ -66,6 +68,7 @@ impl Purpose {
         Self::SnapshotMeta,
         Self::Peers,
         Self::Kept,
+        Self::Unerased,
         Self::Log,
         Self::StateData,
         Self::StateApplied,
@@ -85,7 +88,7 @@ impl Purpose {
     /// epoch.
     const fn length(self) -> usize {
         match self {
-            Self::Node | Self::Registry | Self::Tombstones | Self::Peers => 1,
+            Self::Node | Self::Registry | Self::Tombstones | Self::Peers | Self::Unerased => 1,
             Self::HardState | Self::SnapshotMeta | Self::Kept | Self::Log => 5,
             Self::StateData | Self::StateApplied | Self::Staging => LENGTH_MAX,
         }
@@ -214,6 +217,8 @@ pub const REGISTRY: Prefix = Prefix::node(Purpose::Registry);
 pub const TOMBSTONES: Prefix = Prefix::node(Purpose::Tombstones);
 /// Store ids of peers, by node id.
 pub const PEERS: Prefix = Prefix::node(Purpose::Peers);
+/// The groups of replicas that are not erased yet, by local number.
+pub(crate) const UNERASED: Prefix = Prefix::node(Purpose::Unerased);
 
 /// Term and vote of a group: one key, the prefix itself.
 pub const fn hard_state(local: Local) -> Prefix {

@@ -1,12 +1,18 @@
 //! A thread that reclaims disk space: data that groups have deleted still occupies journals and
 //! tables. It reclaims what is worth the work, and all that it can when the disk is nearly full or
-//! on request.
+//! on request. It also erases the data of tenants' deleted replicas.
 
-use super::space::{Disk, Reserve, Room};
+mod erasure;
+
+use self::erasure::Erasure;
+use super::{
+    prefix::Local,
+    space::{Disk, Reserve, Room},
+};
 use roadstead_base::{
     engine::{Engine, EngineError},
     env::{
-        Worker,
+        Instant, Worker,
         channel::{self, Receiver, RecvTimeoutError, Sender},
         worker::lower_priority,
     },
@@ -30,6 +36,10 @@ enum Told {
     Room(Room),
     /// To make a round now.
     Now(Reclaimed),
+    Erase {
+        local: Local,
+        is_urgent: bool,
+    },
 }
 
 /// The running thread. When this is dropped it ends after what it has begun, and nobody waits for
@@ -43,6 +53,7 @@ pub struct Reclaimer {
 impl Reclaimer {
     /// Starts the thread for the log database and the state database, on whose disk `folder` is.
     /// `state_shrank` hears the size of the latter whenever it has fallen to half or less.
+    /// `erased` hears which replicas [`Self::erase`] is done with.
     ///
     /// # Errors
     /// When the system gives no thread.
@@ -51,11 +62,13 @@ impl Reclaimer {
         reserve: Reserve,
         databases: [Arc<dyn Engine>; 2],
         state_shrank: impl Fn(u64) + Send + 'static,
+        erased: impl Fn(Vec<Local>) + Send + 'static,
     ) -> io::Result<Self> {
         let (tell, told) = channel::unbounded();
         let spare = move || Disk::of(&folder).map_or(0, |disk| reserve.spare(disk));
-        let thread =
-            Worker::spawn("reclaim", move || reclaim(&told, spare, &databases, state_shrank))?;
+        let thread = Worker::spawn("reclaim", move || {
+            reclaim(&told, spare, &databases, state_shrank, erased)
+        })?;
         Ok(Self { told: tell, thread })
     }
 
@@ -68,6 +81,12 @@ impl Reclaimer {
     /// together.
     pub fn reclaim(&self, done: Reclaimed) {
         let _ = self.told.send(Told::Now(done));
+    }
+
+    /// Erases a replica from the files of both databases. Its keys in the state database must have
+    /// been deleted. A later call can make it urgent.
+    pub fn erase(&self, local: Local, is_urgent: bool) {
+        let _ = self.told.send(Told::Erase { local, is_urgent });
     }
 
     /// Ends the thread and waits for what it has begun: the databases are free then.
@@ -83,17 +102,34 @@ fn reclaim(
     spare: impl Fn() -> u64,
     databases @ [log, state]: &[Arc<dyn Engine>; 2],
     state_shrank: impl Fn(u64),
+    erased: impl Fn(Vec<Local>),
 ) {
     lower_priority();
     let (mut room, mut pause, mut look_after) = (Room::Enough, PAUSE_MIN, LOOK_EVERY);
+    let mut erasure = Erasure::new(Instant::now());
     loop {
-        match told.recv_timeout(if room == Room::Enough { look_after } else { pause }) {
+        if erasure.due().is_some_and(|due| due <= Instant::now()) {
+            match erasure.run(databases, &spare) {
+                Ok(replicas) if replicas.is_empty() => tracing::debug!(
+                    "the data of deleted replicas is not completely erased yet; will retry"
+                ),
+                Ok(replicas) => erased(replicas),
+                Err(error) => warn(&error),
+            }
+        }
+        let wait = if room == Room::Enough { look_after } else { pause };
+        match told.recv_timeout(erasure.due().map_or(wait, |due| wait.min(due - Instant::now()))) {
+            Ok(Told::Erase { local, is_urgent }) => erasure.add(Instant::now(), local, is_urgent),
             Ok(Told::Room(now)) => (room, pause) = (now, PAUSE_MIN),
             Ok(Told::Now(done)) => {
                 let mut waiting = vec![done];
                 waiting.extend(std::iter::from_fn(|| told.try_recv().ok()).filter_map(|told| {
                     match told {
                         Told::Now(done) => Some(done),
+                        Told::Erase { local, is_urgent } => {
+                            erasure.add(Instant::now(), local, is_urgent);
+                            None
+                        }
                         Told::Room(now) => {
                             (room, pause) = (now, PAUSE_MIN);
                             None

@@ -6,6 +6,7 @@
 //! durable only together with, or after, its record.
 
 mod members;
+mod purges;
 
 pub use members::Ended;
 
@@ -19,6 +20,7 @@ use roadstead_spec::{
     GroupId, Incarnation, NodeId,
     fence::Pbft,
     raft::HardState,
+    tenant::TENANT,
     wire::{Start, Starts, StoreId, body::Address},
 };
 use serde::{Deserialize, Serialize};
@@ -124,7 +126,11 @@ pub enum Change {
         incarnation: Incarnation,
         /// What the tombstone says.
         ended: Ended,
+        /// Whether it is a tenant's, whose data stays listed until [`Change::Erased`].
+        is_tenant: bool,
     },
+    /// No file holds data of these replicas any more.
+    Erased(Vec<Local>),
     /// A group that runs elsewhere begins here, with an empty log.
     Join {
         /// The group.
@@ -340,6 +346,7 @@ pub struct Registry {
     prefixes: Prefixes,
     /// The members of PBFT groups, where those have changed. The groups store them.
     signers: BTreeMap<GroupId, Vec<NodeId>>,
+    unerased: BTreeMap<Local, GroupId>,
 }
 
 impl Registry {
@@ -359,6 +366,7 @@ impl Registry {
             last_local: stored.last_local,
             prefixes,
             signers: BTreeMap::new(),
+            unerased: stored.unerased,
         })
     }
 
@@ -429,9 +437,10 @@ impl Registry {
         self.tombstones.insert((group, record.incarnation), ended);
         self.signers.remove(&group);
         self.prefixes.release_group(record.local);
-        let change =
-            Change::Remove { local: record.local, group, incarnation: record.incarnation, ended };
-        Ok((record, change))
+        let (local, incarnation) = (record.local, record.incarnation);
+        let is_tenant = record.service == TENANT;
+        self.unerased.extend(is_tenant.then_some((local, group)));
+        Ok((record, Change::Remove { local, group, incarnation, ended, is_tenant }))
     }
 
     /// Gives up what is here of a group, which comes back from its other members under keys of its
@@ -440,6 +449,7 @@ impl Registry {
         let mut record = self.groups.get(&group).ok_or(RegistryError::Unknown(group))?.clone();
         let old = std::mem::replace(&mut record.local, self.next_local()?);
         self.prefixes.release_group(old);
+        self.unerased.extend((record.service == TENANT).then_some((old, group)));
         self.groups.insert(group, record.clone());
         Ok(Change::Reset { old, record })
     }
@@ -526,6 +536,7 @@ pub(crate) struct Stored {
     pub(crate) peers: BTreeMap<NodeId, Met>,
     pub(crate) boots: Boots,
     pub(crate) last_local: u32,
+    pub(crate) unerased: BTreeMap<Local, GroupId>,
     pub(crate) watermarks: roadstead_spec::watermark::Record,
 }
 
@@ -545,9 +556,11 @@ impl Change {
             | Self::JoinEpoch { record, .. }
             | Self::NewLife { record, .. } => record.local,
             Self::Remove { local, .. } => *local,
-            Self::Peer { .. } | Self::Forgot { .. } | Self::Seat { .. } | Self::Addresses(_) => {
-                Local::NODE
-            }
+            Self::Peer { .. }
+            | Self::Forgot { .. }
+            | Self::Seat { .. }
+            | Self::Addresses(_)
+            | Self::Erased(_) => Local::NODE,
         }
     }
 }

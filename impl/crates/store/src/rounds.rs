@@ -289,7 +289,10 @@ impl Rounds {
                     meta::put_hard(batch, *local, hard)?;
                 }
             }
-            Change::Peer { .. } | Change::Seat { .. } | Change::Addresses(_) => {}
+            Change::Peer { .. }
+            | Change::Seat { .. }
+            | Change::Addresses(_)
+            | Change::Erased(_) => {}
         }
         Ok(())
     }

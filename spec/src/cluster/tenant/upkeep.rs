@@ -11,6 +11,13 @@ use crate::{
 };
 use alloc::{boxed::Box, vec, vec::Vec};
 
+impl Group {
+    /// Whether it is the group of a tenant whose purge has begun, or has ended.
+    pub fn is_purged(&self) -> bool {
+        self.service == TENANT && self.state == GroupState::Deleted
+    }
+}
+
 /// The records that follow from a group's response that it has the policy `effective`.
 pub fn confirm_policy<R: Rules>(intent: &Intent, id: GroupId, effective: &Policy) -> Vec<Record> {
     let group = intent.groups().get(&id).filter(|it| it.awaits_policy());

@@ -1,7 +1,7 @@
 //! The alarm `set_aside`. Each file in `set-aside/` is one, so the alarm is durable before the
 //! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
 
-use super::{DIRECTORY, SetAsideHandler};
+use super::{DIRECTORY, SetAsideHandler, copies::files};
 use crate::{
     handle::{Command, Handle},
     options::Data,
@@ -29,12 +29,9 @@ impl Alarms {
     pub(crate) fn load(data: &Data) -> io::Result<Self> {
         let alarms = Self::default();
         let Data::Folder(dir) = data else { return Ok(alarms) };
-        let entries = match fs::list(dir.join(DIRECTORY)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(alarms),
-            entries => entries?,
-        };
-        for file in entries {
-            if let Some(group) = group_of(&file) {
+        for (group, file) in files(&dir.join(DIRECTORY))? {
+            // Release 0.3 also wrote `.state` files.
+            if file.extension().is_some_and(|it| it == "backup" || it == "state") {
                 alarms.raise(group, Some(file));
             }
         }
@@ -45,6 +42,11 @@ impl Alarms {
         let reason = explain(group, file.as_deref());
         tracing::error!(%group, "alarm {}: {reason}", Alarm::SET_ASIDE);
         self.lock().insert((group, file), Instant::now());
+    }
+
+    /// The group's files have been deleted.
+    pub(super) fn forget(&self, group: GroupId) {
+        self.lock().retain(|key, _| key.0 != group);
     }
 
     pub(crate) fn list(&self, node: NodeId) -> Vec<Alarm> {
@@ -87,13 +89,6 @@ fn explain(group: GroupId, file: Option<&Path>) -> String {
         "this replica's history diverged from that of group {group}; its data {fate}, and may \
          include acknowledged writes that the group lacks"
     )
-}
-
-/// The inverse of [`super::file_name`]. Release 0.3 also wrote `.state` files.
-fn group_of(file: &Path) -> Option<GroupId> {
-    let name = file.file_name()?.to_str()?.strip_prefix("group-")?;
-    let numbers = name.strip_suffix(".backup").or_else(|| name.strip_suffix(".state"))?;
-    GroupId::new(numbers.split_once('.')?.0.parse().ok()?)
 }
 
 fn archive(file: &Path) -> io::Result<()> {

@@ -68,3 +68,22 @@ fn a_file_does_not_use_the_reserve() {
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), usize::from(fits));
     }
 }
+
+#[test]
+fn a_purge_deletes_all_files_and_alarms_of_its_group() {
+    run(async {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, root) = (Data::Folder(dir.path().to_owned()), dir.path().join(DIRECTORY));
+        fs::create_dir_all(root.join("cleared")).unwrap();
+        let names =
+            ["group-5.3.backup", "group-5.4.part", "cleared/group-5.1.state", "group-55.2.backup"];
+        names.iter().for_each(|it| fs::write(root.join(it), "secret").unwrap());
+        let alarms = Alarms::load(&data).unwrap();
+        let copies = Copies::load(&data, alarms.clone()).unwrap();
+        let writer = crate::threads::Background::start("digests").unwrap();
+        copies.delete(id(5), &writer);
+        crate::tests::until(async || copies.groups() == [id(55)]).await;
+        assert_eq!(names.map(|it| fs::exists(root.join(it)).unwrap()), [false, false, false, true]);
+        assert_eq!(alarms.list(roadstead_spec::NodeId(1)).len(), 1);
+    });
+}

@@ -5,6 +5,7 @@ use roadstead_spec::{
     EntryId, GroupId, Incarnation, NodeId,
     fence::Pbft,
     pbft::epoch::VIEWS,
+    tenant::TENANT,
     wire::{Start, StoreId, body::Address},
 };
 use roadstead_store::{
@@ -150,4 +151,26 @@ fn a_group_is_reset_only_on_request_and_if_it_has_another_member() {
         assert_eq!(reset_group(dir.path(), id(2), yes).unwrap().log.unwrap().hard, hard(3, 1));
     }
     assert_eq!(forgotten(&Store::open(dir.path(), EXPECTED).unwrap()), [false, true]);
+}
+
+fn tenant(group: i32) -> NewGroup {
+    NewGroup { service: TENANT.to_owned(), ..new_group(group, 1) }
+}
+
+#[test]
+fn a_tenants_deleted_replica_is_listed_across_restarts_until_it_is_erased() {
+    let storage = Storage::memory();
+    let mut store = storage.open().unwrap();
+    for group in [tenant(1), tenant(2), tenant(3), new_group(4, 1)] {
+        commit(&mut store, |it| it.plan_create(group.clone()).unwrap().1);
+    }
+    commit(&mut store, |it| it.plan_remove(id(1)).unwrap().1);
+    commit(&mut store, |it| it.plan_leave(id(2), hard(5, 2)).unwrap().1);
+    commit(&mut store, |it| it.plan_reset(id(3)).unwrap());
+    commit(&mut store, |it| it.plan_remove(id(4)).unwrap().1);
+    let mut reopened = storage.open().unwrap();
+    assert_eq!(reopened.registry.unerased(), store.registry.unerased());
+    assert!(reopened.registry.unerased().values().eq(&[id(1), id(2), id(3)]));
+    commit(&mut reopened, |it| it.plan_erased(vec![Local(1), Local(3)]));
+    assert!(storage.open().unwrap().registry.unerased().values().eq(&[id(2)]));
 }
