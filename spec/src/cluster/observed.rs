@@ -46,6 +46,8 @@ pub struct NodeReport {
     pub configured: BTreeSet<GroupId>,
     /// Ids that its configuration names, so that no tenant may get them.
     pub reserved: BTreeSet<GroupId>,
+    /// Groups of which its files may hold data outside a replica: unerased, or set aside.
+    pub leftovers: BTreeSet<GroupId>,
     /// Its copy is that of an earlier catalog, whose actions it would still execute.
     pub has_replaced_catalog: bool,
     /// The highest [cluster version](crate::version) that it allows. Release 0.4 reports none.

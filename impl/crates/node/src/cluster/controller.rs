@@ -299,8 +299,7 @@ impl<'a> Driver<'a> {
             let observed = self.controller.observed();
             self.policies.send(self.handle, (&self.intent, observed), self.now(), &self.events);
             if plan.records.is_empty() {
-                plan.records =
-                    expire_tenants::<Production>(&self.intent, observed, self.clocks.earliest());
+                plan.records = expire_tenants(&self.intent, observed, self.clocks.earliest());
                 plan.records.extend(raise_version(&self.intent, observed));
             }
             if plan.records.is_empty()

@@ -67,6 +67,7 @@ impl EventLoop {
             ClusterCommand::Inventory(since, reply) => {
                 // A poll follows each change of the catalog.
                 self.port.set_version(handle.catalog_version());
+                self.follow_purges();
                 let _ = reply.send(Box::new(self.status_view().inventory(&handle, since)));
             }
             ClusterCommand::Act(action, reply) => {
@@ -218,6 +219,8 @@ impl StatusView<'_> {
         node.group_priorities.clone_from(&priorities.groups);
         node.configured.clone_from(&configured);
         node.reserved.clone_from(&lock(&shared.reserved));
+        node.leftovers.extend(self.registry.unerased().values());
+        node.leftovers.extend(self.data_dir.copies.groups());
         node.catalog_follows = shared.options.follows;
         node.catalog = if handle.has_catalog() {
             CatalogState::Exists
