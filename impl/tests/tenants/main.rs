@@ -15,6 +15,7 @@ mod limits;
 #[allow(dead_code, reason = "here only requests are parsed")]
 mod member;
 mod monitoring;
+mod purge;
 mod quota;
 #[path = "../etcd/random.rs"]
 mod random;

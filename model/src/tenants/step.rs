@@ -117,7 +117,7 @@ impl State {
                 self.groups[action.node.0 as usize - 1].policy = None;
             }
             if plan.records.is_empty() {
-                plan.records = expire_tenants::<R>(&self.intent, &observed, self.now());
+                plan.records = expire_tenants(&self.intent, &observed, self.now());
             }
             if self.commit(plan.records).is_none() && plan.actions.is_empty() {
                 return;

@@ -25,7 +25,7 @@ pub struct TenantInfo {
     pub state: TenantState,
     /// Whether its group has confirmed the state and settings shown here.
     pub is_effective: bool,
-    /// Whether its replicas are being deleted.
+    /// Whether its data is being erased. The tenant is listed until all nodes have done that.
     pub is_purging: bool,
     /// `raft` or `pbft`.
     pub protocol: String,

@@ -122,7 +122,8 @@ pub(super) async fn show(call: Call<ShowQuery>) -> Answer<TenantResponse> {
         None => Err(ApiError::new(
             ErrorCode::NotFound,
             format!("tenant {name}: {}", TenantRefusal::NotFound),
-        )),
+        )
+        .with_hint("if the tenant was purged, the purge is complete")),
     }
 }
 

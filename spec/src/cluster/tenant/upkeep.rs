@@ -5,7 +5,7 @@ use crate::{
     GroupId, NodeId,
     cluster::{
         Group, GroupState, Intent, NodeState, Observed, Presence, Record, Rules, Settings,
-        TenantRefusal, intent::members,
+        TenantRefusal,
     },
     tenant::{Policy, TENANT, TenantState},
 };
@@ -53,8 +53,8 @@ pub fn confirm_policy<R: Rules>(intent: &Intent, id: GroupId, effective: &Policy
 }
 
 /// Purges the tenants whose grace period has ended by `now`, in Unix seconds, and forgets those
-/// whose replicas are gone. Also notes when a restored catalog lists all tenants again.
-pub fn expire_tenants<R: Rules>(intent: &Intent, observed: &Observed, now: u64) -> Vec<Record> {
+/// that all nodes have erased. Also notes when a restored catalog lists all tenants again.
+pub fn expire_tenants(intent: &Intent, observed: &Observed, now: u64) -> Vec<Record> {
     let (settings, mut records) = (intent.settings(), Vec::new());
     // A restored catalog may have missed the extension of a grace period.
     for &(_, id) in
@@ -66,13 +66,11 @@ pub fn expire_tenants<R: Rules>(intent: &Intent, observed: &Observed, now: u64) 
     for &id in &intent.tenants.purging {
         let group = &intent.groups()[&id];
         let Some(tenant) = &group.tenant else { continue };
-        let is_complete = if R::frees_name(tenant) {
-            // A Raft replica that returns is deleted without an operator.
-            !group.is_pbft || members(&group.members).all(|it| is_known(intent, observed, it))
-        } else {
-            unknown_node(intent, observed).is_none()
-        };
-        if is_complete && observed.replicas(id).next().is_none() {
+        // Any node that is down may have a replica, even one that has been replaced since.
+        if observed.replicas(id).next().is_none()
+            && observed.nodes().values().all(|it| !it.leftovers.contains(&id))
+            && unknown_node(intent, observed).is_none()
+        {
             let (tenant, purged_tenant) = (None, Some(tenant.policy.id));
             records.push(Record::Group(id, Group { tenant, purged_tenant, ..group.clone() }));
         }

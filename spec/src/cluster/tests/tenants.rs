@@ -87,7 +87,7 @@ impl Cluster {
     fn expire(&mut self, now: u64) {
         self.now = now;
         for _ in 0..2 {
-            self.intent.extend(expire_tenants::<Production>(&self.intent, &self.observed, now));
+            self.intent.extend(expire_tenants(&self.intent, &self.observed, now));
         }
         assert_eq!(self.intent, self.intent.records().collect(), "the index is outdated");
     }
@@ -188,6 +188,23 @@ fn a_tenant_without_a_quorum_keeps_its_name_until_its_nodes_are_given_up() {
         .extend([Record::Node(NodeId(4), Node { state: NodeState::Removed, ..Node::default() })]);
     it.expire(1);
     assert!(it.apply(create()) > group);
+}
+
+#[test]
+fn a_purge_ends_when_every_node_has_reported_that_it_has_erased_the_data() {
+    let mut it = Cluster::new();
+    let group = it.apply(create());
+    it.apply(delete(0));
+    it.set_up(3);
+    it.expire(0);
+    assert!(it.intent.groups()[&group].is_purged() && it.intent.has_tenants());
+    let report = NodeReport { leftovers: [group].into(), ..NodeReport::default() };
+    it.observed.set_node(NodeId(4), Some(report));
+    it.expire(0);
+    assert!(it.intent.has_tenants());
+    it.set_up(4);
+    it.expire(0);
+    assert!(!it.intent.has_tenants());
 }
 
 #[test]

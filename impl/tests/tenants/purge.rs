@@ -1,0 +1,50 @@
+//! A purge erases a tenant's data from the files of all nodes.
+
+use crate::support::{Fixture, until};
+use std::{fs, path::Path};
+
+const SECRET: &[u8] = b"Zq7#xK2!vW9$mB4%";
+/// Puts the secret as key and as value.
+const PUT: &str = r#"{"key": "WnE3I3hLMiF2VzkkbUI0JQ==", "value": "WnE3I3hLMiF2VzkkbUI0JQ=="}"#;
+
+/// A running node may delete a file at any time.
+fn has_secret(path: &Path) -> bool {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|it| has_secret(&it.path())),
+        Err(_) => fs::read(path).is_ok_and(|it| it.windows(SECRET.len()).any(|it| it == SECRET)),
+    }
+}
+
+/// Creates the tenant `acme`, and waits until these nodes have its secret.
+fn create(f: &mut Fixture, options: &str, nodes: u32) {
+    let client = f.create("acme", options);
+    until("the write", || (client.http(1, "POST", "/v3/kv/put", PUT).0 == 200).then_some(()));
+    for node in 1..=nodes {
+        let data = f.cluster.node(node).data().to_owned();
+        until("the node has the secret", || has_secret(&data).then_some(()));
+    }
+}
+
+fn wait_until_erased(f: &mut Fixture, nodes: u32) {
+    let status = || f.operator().http(1, "GET", "/v1/tenants/acme?usage=false", "").0;
+    until("the purge ends", || (status() == 404).then_some(()));
+    f.refuses("tenant show acme", "no such tenant");
+    for node in 1..=nodes {
+        assert!(!has_secret(&f.cluster.node(node).data()), "node {node}");
+    }
+}
+
+#[test]
+fn a_purge_ends_when_a_member_that_was_down_has_erased_the_data_too() {
+    let mut f = Fixture::start(3);
+    create(&mut f, "", 3);
+    f.cluster.node(3).kill();
+    f.does("tenant delete acme --purge --yes");
+    for node in [1, 2] {
+        let data = f.cluster.node(node).data().to_owned();
+        until("the node has erased the secret", || (!has_secret(&data)).then_some(()));
+    }
+    assert!(f.does("tenant show acme").contains("purging"));
+    f.cluster.node(3).start();
+    wait_until_erased(&mut f, 3);
+}
