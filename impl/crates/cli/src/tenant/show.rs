@@ -104,6 +104,7 @@ fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
         ("created", tenant.created_at.map(rfc3339)),
         ("deleted", tenant.deleted_at.map(rfc3339)),
         ("kept until", tenant.purge_at.map(rfc3339)),
+        ("purge", tenant.is_purging.then(|| "waiting for all nodes to erase the data".to_owned())),
     ];
     let mut text = format!("tenant {}: {}\n", tenant.name, state(tenant));
     text.extend(facts.into_iter().filter_map(|(label, it)| Some(format!("  {label:12}{}\n", it?))));
