@@ -20,7 +20,7 @@ fn create(f: &mut Fixture, options: &str, nodes: u32) {
     let client = f.create("acme", options);
     until("the write", || (client.http(1, "POST", "/v3/kv/put", PUT).0 == 200).then_some(()));
     for node in 1..=nodes {
-        let data = f.cluster.node(node).data().to_owned();
+        let data = f.cluster.node(node).data();
         until("the node has the secret", || has_secret(&data).then_some(()));
     }
 }
@@ -41,7 +41,7 @@ fn a_purge_ends_when_a_member_that_was_down_has_erased_the_data_too() {
     f.cluster.node(3).kill();
     f.does("tenant delete acme --purge --yes");
     for node in [1, 2] {
-        let data = f.cluster.node(node).data().to_owned();
+        let data = f.cluster.node(node).data();
         until("the node has erased the secret", || (!has_secret(&data)).then_some(()));
     }
     assert!(f.does("tenant show acme").contains("purging"));

@@ -106,14 +106,22 @@ fn reclaim(
 ) {
     lower_priority();
     let (mut room, mut pause, mut look_after) = (Room::Enough, PAUSE_MIN, LOOK_EVERY);
-    let mut erasure = Erasure::new(Instant::now());
+    let (mut erasure, mut is_retrying) = (Erasure::new(Instant::now()), false);
     loop {
         if erasure.due().is_some_and(|due| due <= Instant::now()) {
             match erasure.run(databases, &spare) {
-                Ok(replicas) if replicas.is_empty() => tracing::debug!(
-                    "the data of deleted replicas is not completely erased yet; will retry"
-                ),
-                Ok(replicas) => erased(replicas),
+                Ok(replicas) if replicas.is_empty() => {
+                    if !std::mem::replace(&mut is_retrying, true) {
+                        tracing::info!(
+                            "deleted replicas are not erased yet; will retry, which may need \
+                             more free disk space"
+                        );
+                    }
+                }
+                Ok(replicas) => {
+                    is_retrying = false;
+                    erased(replicas);
+                }
                 Err(error) => warn(&error),
             }
         }

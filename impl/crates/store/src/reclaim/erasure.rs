@@ -19,10 +19,12 @@ const URGENT_DELAY: Duration = Duration::from_secs(1);
 const URGENT_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// How long a replica that has merely moved waits for others to join its run.
 const DELAY: Duration = Duration::from_secs(60);
+/// What an incomplete run adds to the delay of the next one.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) struct Erasure {
     replicas: BTreeSet<Local>,
-    /// When the first of them came, or the last run failed.
+    /// When the delay began: with the first of them, or after an incomplete run.
     since: Instant,
     is_urgent: bool,
     /// Whether only the state database still holds their data.
@@ -65,7 +67,7 @@ impl Erasure {
         let begun = Instant::now();
         let is_done = self.rewrite(databases, spare);
         let now = Instant::now();
-        (self.since, self.last) = (now, (now, now - begun));
+        (self.since, self.last) = (now + RETRY_DELAY, (now, now - begun));
         Ok(if is_done? { Vec::from_iter(std::mem::take(&mut self.replicas)) } else { Vec::new() })
     }
 

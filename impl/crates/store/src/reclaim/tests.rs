@@ -69,7 +69,7 @@ fn expect(events: &[&str], after: impl FnOnce(&Reclaimer, Sender<String>)) {
     let reclaimer =
         Reclaimer::spawn(".".into(), reserve, databases.clone(), shrank, erased).unwrap();
     after(&reclaimer, sender);
-    let mut seen = std::iter::from_fn(|| seen.recv_timeout(Duration::from_secs(60)).ok()).take(10);
+    let mut seen = std::iter::from_fn(|| seen.recv_timeout(Duration::from_secs(60)).ok()).take(20);
     assert!(events.iter().all(|event| seen.any(|it| it == *event)));
     reclaimer.stop();
     assert_eq!(Arc::strong_count(&databases[0]), 1);
