@@ -48,3 +48,34 @@ fn a_purge_ends_when_a_member_that_was_down_has_erased_the_data_too() {
     f.cluster.node(3).start();
     wait_until_erased(&mut f, 3);
 }
+
+#[test]
+#[ignore = "step slow-tests"]
+fn a_pbft_tenant_ends_with_its_grace_period_where_the_owners_have_approved_that() {
+    let mut f = Fixture::start(4);
+    create(&mut f, "--protocol pbft", 4);
+    let tenant = f.json("tenant delete acme --grace 1h --yes")["tenant"].take();
+    let (id, group) = (tenant["id"].as_str().unwrap(), format!("/v1/groups/{}", tenant["group"]));
+    let approve = |node, name: &str| {
+        let path = format!("/v1/tenants/{name}/approvals?id={id}&not_before=1");
+        f.operator().http(node, "POST", &path, "").0
+    };
+    assert_eq!([approve(1, "acme"), approve(2, "other")], [200, 404]);
+
+    // The catalog alone shortens the grace period, so only node 1 deletes its replica.
+    assert_eq!(f.operator().http(1, "DELETE", "/v1/tenants/acme?grace_seconds=1", "").0, 200);
+    let hosts = |node| f.operator().http(node, "GET", &group, "").0 == 200;
+    until("node 1 deletes its replica", || (!hosts(1)).then_some(()));
+    assert!((2..=4).all(hosts));
+    assert_eq!([2, 3, 4].map(|node| approve(node, "acme")), [200; 3]);
+    wait_until_erased(&mut f, 4);
+}
+
+#[test]
+#[ignore = "step slow-tests"]
+fn the_command_line_collects_the_approvals_of_a_pbft_tenant() {
+    let mut f = Fixture::start(4);
+    create(&mut f, "--protocol pbft", 4);
+    f.does("tenant delete acme --grace 2s --yes");
+    wait_until_erased(&mut f, 4);
+}

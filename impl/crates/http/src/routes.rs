@@ -80,6 +80,7 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/tenants/{id}", patch(tenants::set).delete(tenants::delete))
         .route("/v1/tenants/{id}/suspend", post(tenants::suspend))
         .route("/v1/tenants/{id}/resume", post(tenants::resume))
+        .route("/v1/tenants/{id}/approvals", post(tenants::approve_purge))
         .route("/v1/nodes", post(members::address))
         .route("/v1/priority", post(members::priority))
         .route("/v1/alarms/clear", post(clear_alarms))

@@ -59,6 +59,13 @@ pub(super) struct DeleteQuery {
     purge: bool,
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ApprovalQuery {
+    id: TenantId,
+    not_before: u64,
+}
+
 /// A request about the tenant in its path.
 pub(super) struct Call<Q = ChangeQuery> {
     admin: Admin,
@@ -183,6 +190,16 @@ pub(super) async fn delete(
         (false, grace_seconds) => TenantChange::Delete { grace_seconds },
     };
     call.change(&caller, call.query.id, change).await
+}
+
+pub(super) async fn approve_purge(call: Call<ApprovalQuery>) -> Answer<serde_json::Value> {
+    let Call { admin, name, query: ApprovalQuery { id, not_before }, .. } = call;
+    let missing = format!("tenant {name}: this node has no PBFT replica of it with id {id}");
+    match admin.handle.internal().approve_purge(name, id, not_before).await {
+        Some(true) => Ok(Json(serde_json::json!({ "not_before": not_before }))),
+        Some(false) => Err(ApiError::new(ErrorCode::NoSuchGroup, missing)),
+        None => Err(ApiError::ending()),
+    }
 }
 
 /// The tenants of the groups that `select` returns.

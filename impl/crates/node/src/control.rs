@@ -41,6 +41,9 @@ impl EventLoop {
                     self.options.services.unset_for(group);
                 }
             }
+            Command::ApprovePurge { name, id, not_before, reply } => {
+                self.approve_purge(&name, id, not_before, reply)
+            }
             Command::Closure { group, reply } => _ = reply.send(self.shard.closure(group)),
             Command::Group { group, reply } => drop(reply.send(self.shard.status(group))),
             Command::Groups { reply } => drop(reply.send(self.shard.statuses())),

@@ -55,6 +55,12 @@ pub(crate) enum Command {
         group: GroupId,
         reply: oneshot::Sender<Result<Incarnation, GroupError>>,
     },
+    ApprovePurge {
+        name: roadstead_spec::tenant::TenantName,
+        id: roadstead_spec::tenant::TenantId,
+        not_before: u64,
+        reply: oneshot::Sender<bool>,
+    },
     Group {
         group: GroupId,
         reply: oneshot::Sender<Option<GroupStatus>>,

@@ -71,7 +71,7 @@ impl EventLoop {
                 self.group_handler().open_group(open::fresh(record, forgot), machine);
             }
             Some(Change::Open(group)) => self.group_handler().open_group(*group, None),
-            Some(Change::Address(reply)) => drop(reply.send(true)),
+            Some(Change::Address(reply) | Change::Approval(reply)) => drop(reply.send(true)),
             Some(Change::Remove { key, reply }) => {
                 self.shard.destroy(key);
                 let _ = reply.send(Ok(key.incarnation));

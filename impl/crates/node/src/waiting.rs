@@ -55,6 +55,8 @@ pub(super) enum Change {
     /// A group that this node joins or recovers.
     Open(Box<OpenedGroup>),
     Address(oneshot::Sender<bool>),
+    /// The owner's approval of a purge.
+    Approval(oneshot::Sender<bool>),
     Remove {
         key: GroupKey,
         reply: Added,

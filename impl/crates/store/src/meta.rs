@@ -96,6 +96,10 @@ fn unerased_key(local: Local) -> Bytes {
     prefix::UNERASED.key(&local.0.to_be_bytes())
 }
 
+fn purge_key(group: GroupId) -> Bytes {
+    prefix::PURGES.key(&group.get().to_be_bytes())
+}
+
 fn tombstone_key(group: GroupId, incarnation: Incarnation) -> Bytes {
     let mut suffix = [0; 12];
     let bytes = group.get().to_be_bytes().into_iter().chain(incarnation.0.to_be_bytes());
@@ -249,10 +253,12 @@ pub(crate) fn put_change(batch: &mut Batch, change: &Change) -> Result<(), Recor
             put(batch, tombstone_key(*group, *incarnation), ended)?;
             delete_group(batch, *local);
             if *is_tenant {
+                batch.delete(Space::Meta, purge_key(*group));
                 put(batch, unerased_key(*local), group)?;
             }
             Ok(())
         }
+        Change::ApprovePurge { group, not_before } => put(batch, purge_key(*group), not_before),
         Change::Erased(replicas) => {
             replicas.iter().for_each(|local| batch.delete(Space::Meta, unerased_key(*local)));
             Ok(())
@@ -354,6 +360,11 @@ pub(crate) fn get_registry(read: &dyn Read) -> Result<(Vec<GroupRecord>, Stored)
         let Ok(local) = rest.try_into() else { return false };
         stored.unerased.insert(Local(u32::from_be_bytes(local)), group);
         true
+    })?;
+    each(read, prefix::PURGES, "the approval of a purge", |rest, not_before: u64| {
+        let group = rest.try_into().ok().map(i32::from_be_bytes).and_then(GroupId::new);
+        stored.approved_purges.extend(group.map(|it| (it, not_before)));
+        group.is_some()
     })?;
     Ok((records, stored))
 }

@@ -48,6 +48,8 @@ pub enum Purpose {
     Kept = 0x07,
     /// Deleted replicas of tenants, until their data is erased from the files.
     Unerased = 0x08,
+    /// The owner's approvals to purge PBFT tenants.
+    Purges = 0x09,
     /// Packed log items of a group.
     Log = 0x10,
     /// Data of a group's state machine, by state epoch.
@@ -60,7 +62,7 @@ pub enum Purpose {
 
 impl Purpose {
     /// All variants.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Node,
         Self::Registry,
         Self::Tombstones,
@@ -69,6 +71,7 @@ impl Purpose {
         Self::Peers,
         Self::Kept,
         Self::Unerased,
+        Self::Purges,
         Self::Log,
         Self::StateData,
         Self::StateApplied,
@@ -88,7 +91,12 @@ impl Purpose {
     /// epoch.
     const fn length(self) -> usize {
         match self {
-            Self::Node | Self::Registry | Self::Tombstones | Self::Peers | Self::Unerased => 1,
+            Self::Node
+            | Self::Registry
+            | Self::Tombstones
+            | Self::Peers
+            | Self::Unerased
+            | Self::Purges => 1,
             Self::HardState | Self::SnapshotMeta | Self::Kept | Self::Log => 5,
             Self::StateData | Self::StateApplied | Self::Staging => LENGTH_MAX,
         }
@@ -219,6 +227,8 @@ pub const TOMBSTONES: Prefix = Prefix::node(Purpose::Tombstones);
 pub const PEERS: Prefix = Prefix::node(Purpose::Peers);
 /// The groups of replicas that are not erased yet, by local number.
 pub(crate) const UNERASED: Prefix = Prefix::node(Purpose::Unerased);
+/// The earliest times of approved purges, by group.
+pub(crate) const PURGES: Prefix = Prefix::node(Purpose::Purges);
 
 /// Term and vote of a group: one key, the prefix itself.
 pub const fn hard_state(local: Local) -> Prefix {

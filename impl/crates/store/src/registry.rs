@@ -131,6 +131,13 @@ pub enum Change {
     },
     /// No file holds data of these replicas any more.
     Erased(Vec<Local>),
+    /// This node's owner approves the purge of a PBFT tenant.
+    ApprovePurge {
+        /// The tenant's group.
+        group: GroupId,
+        /// The earliest time, as Unix time in seconds.
+        not_before: u64,
+    },
     /// A group that runs elsewhere begins here, with an empty log.
     Join {
         /// The group.
@@ -347,6 +354,7 @@ pub struct Registry {
     /// The members of PBFT groups, where those have changed. The groups store them.
     signers: BTreeMap<GroupId, Vec<NodeId>>,
     unerased: BTreeMap<Local, GroupId>,
+    approved_purges: BTreeMap<GroupId, u64>,
 }
 
 impl Registry {
@@ -367,6 +375,7 @@ impl Registry {
             prefixes,
             signers: BTreeMap::new(),
             unerased: stored.unerased,
+            approved_purges: stored.approved_purges,
         })
     }
 
@@ -436,6 +445,7 @@ impl Registry {
         let record = self.groups.remove(&group).ok_or(RegistryError::Unknown(group))?;
         self.tombstones.insert((group, record.incarnation), ended);
         self.signers.remove(&group);
+        self.approved_purges.remove(&group);
         self.prefixes.release_group(record.local);
         let (local, incarnation) = (record.local, record.incarnation);
         let is_tenant = record.service == TENANT;
@@ -537,6 +547,7 @@ pub(crate) struct Stored {
     pub(crate) boots: Boots,
     pub(crate) last_local: u32,
     pub(crate) unerased: BTreeMap<Local, GroupId>,
+    pub(crate) approved_purges: BTreeMap<GroupId, u64>,
     pub(crate) watermarks: roadstead_spec::watermark::Record,
 }
 
@@ -560,7 +571,8 @@ impl Change {
             | Self::Forgot { .. }
             | Self::Seat { .. }
             | Self::Addresses(_)
-            | Self::Erased(_) => Local::NODE,
+            | Self::Erased(_)
+            | Self::ApprovePurge { .. } => Local::NODE,
         }
     }
 }

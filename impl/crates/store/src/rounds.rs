@@ -292,7 +292,8 @@ impl Rounds {
             Change::Peer { .. }
             | Change::Seat { .. }
             | Change::Addresses(_)
-            | Change::Erased(_) => {}
+            | Change::Erased(_)
+            | Change::ApprovePurge { .. } => {}
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::{CERTIFICATES_MAX, Tenant};
 use crate::{
-    GroupId, NodeId,
+    GroupId, Incarnation, NodeId,
     cluster::{
         Group, GroupState, Intent, NodeState, Observed, Presence, Record, Rules, Settings,
         TenantRefusal,
@@ -15,6 +15,13 @@ impl Group {
     /// Whether it is the group of a tenant whose purge has begun, or has ended.
     pub fn is_purged(&self) -> bool {
         self.service == TENANT && self.state == GroupState::Deleted
+    }
+
+    /// Whether a PBFT member deletes its replica of this tenant, given that its owner has approved
+    /// a purge from the time `not_before`. `now` is from its own clock. So a forged catalog cannot
+    /// bring the purge forward, and an honest one can still postpone it.
+    pub fn purges_approved(&self, replica: Incarnation, not_before: u64, now: u64) -> bool {
+        self.is_purged() && self.tombstones.contains(&replica) && not_before <= now
     }
 }
 

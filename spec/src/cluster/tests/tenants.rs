@@ -233,7 +233,11 @@ fn a_pbft_tenant_is_listed_until_its_members_approve_the_purge() {
         Some(Replica { incarnation, is_pbft: true, ..Replica::default() }),
     );
     it.apply(delete(0));
+    assert!(!it.intent.groups()[&group].purges_approved(incarnation, 5, 5));
     it.expire(0);
+    let purges = |replica, now| it.intent.groups()[&group].purges_approved(replica, 5, now);
+    let other = crate::Incarnation(!incarnation.0);
+    assert!(purges(incarnation, 5) && !purges(incarnation, 4) && !purges(other, 5));
     assert_eq!(
         reconcile::<Production>(&it.intent, &it.observed, [group]).waits[&group],
         Wait::Approval

@@ -4,7 +4,7 @@ use super::{Target, api::Tenants, report};
 use crate::{failure::Failure, nodes, output::Output, time::rfc3339};
 use roadstead_base::{api_types::ErrorCode, input, tenants::TenantInfo};
 use roadstead_config::Protocol;
-use roadstead_spec::tenant::TenantId;
+use roadstead_spec::tenant::{TenantId, TenantName};
 use serde::de::IgnoredAny;
 use std::time::Duration;
 
@@ -61,13 +61,45 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
         remove_replicas(&tenants, tenant).await?;
     }
     let data = match tenant.purge_at.filter(|_| !tenant.is_purging) {
-        Some(_) if is_pbft => {
-            format!("is kept until you run this command again with --purge --id {}", tenant.id)
-        }
+        Some(at) if is_pbft => match approve_purge(&tenants, name, tenant, at).await? {
+            errors if errors.is_empty() => format!("is kept until {}", rfc3339(at)),
+            errors => {
+                output.warn(format!(
+                    "some members have not approved the purge, and keep the data until their \
+                     owners run this command with --id {}: {}",
+                    tenant.id,
+                    errors.join("; ")
+                ));
+                format!("is kept at least until {}", rfc3339(at))
+            }
+        },
         Some(at) => format!("is kept until {}", rfc3339(at)),
         None => "is being removed".to_owned(),
     };
     report(&response, format!("deleted tenant {name}; its data {data}"), output)
+}
+
+/// Lets each PBFT member delete its replica from the time `at`. Returns why some have not agreed.
+/// `name` is the one that the operator gave, since a Byzantine node may have forged `tenant`.
+async fn approve_purge(
+    tenants: &Tenants,
+    name: &TenantName,
+    tenant: &TenantInfo,
+    at: u64,
+) -> Result<Vec<String>, Failure> {
+    let nodes = nodes::addresses(&tenants.admin, &tenants.endpoints).await?;
+    let path = format!("/v1/tenants/{name}/approvals?id={}&not_before={at}", tenant.id);
+    let (body, mut errors) = (serde_json::Map::new(), Vec::new());
+    for member in &tenant.members {
+        let Some(node) = nodes.get(&member.0) else {
+            errors.push(format!("the address of node {member} is unknown"));
+            continue;
+        };
+        if let Err(error) = tenants.admin.post::<IgnoredAny>(node, &path, &body).await {
+            errors.push(error.to_string());
+        }
+    }
+    Ok(errors)
 }
 
 /// A PBFT member does not let the controller delete its replica, so the operator has to.

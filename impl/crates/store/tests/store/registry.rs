@@ -174,3 +174,18 @@ fn a_tenants_deleted_replica_is_listed_across_restarts_until_it_is_erased() {
     commit(&mut reopened, |it| it.plan_erased(vec![Local(1), Local(3)]));
     assert!(storage.open().unwrap().registry.unerased().values().eq(&[id(2)]));
 }
+
+#[test]
+fn the_last_approval_of_a_purge_lasts_as_long_as_its_replica() {
+    let storage = Storage::memory();
+    let mut store = storage.open().unwrap();
+    for group in [1, 2] {
+        commit(&mut store, |it| it.plan_create(tenant(group)).unwrap().1);
+        commit(&mut store, |it| it.plan_approve_purge(id(group), 5));
+    }
+    commit(&mut store, |it| it.plan_approve_purge(id(1), 9));
+    commit(&mut store, |it| it.plan_leave(id(2), hard(5, 2)).unwrap().1);
+    for registry in [store.registry, storage.open().unwrap().registry] {
+        assert!(registry.approved_purges().iter().eq([(&id(1), &9)]));
+    }
+}
