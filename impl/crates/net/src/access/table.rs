@@ -103,6 +103,7 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("DELETE", "/v1/tenants/{id}", Rule::Entrust),
     ("POST", "/v1/tenants/{id}/suspend", Rule::Entrust),
     ("POST", "/v1/tenants/{id}/resume", Rule::Entrust),
+    ("POST", "/v1/tenants/{id}/approvals", Rule::Owner),
     ("POST", "/v1/nodes", Rule::Operator),
     ("POST", "/v1/priority", Rule::Operator),
     ("POST", "/v1/alarms/clear", Rule::Operator),
