@@ -56,7 +56,8 @@ impl EventLoop {
                 && parse_genesis(&it.genesis).is_ok_and(|it| it.id == id && it.name == *name)
         };
         let Some(group) = self.registry.groups().find(is_meant).map(|it| it.group) else {
-            return drop(reply.send(false));
+            let _ = reply.send(false);
+            return;
         };
         let change = self.registry.plan_approve_purge(group, not_before);
         self.waiting.changes.insert(self.workers.submit_change(change), Change::Approval(reply));

@@ -64,7 +64,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
         Some(at) if is_pbft => match approve_purge(&tenants, name, tenant, at).await? {
             errors if errors.is_empty() => format!("is kept until {}", rfc3339(at)),
             errors => {
-                output.warn(format!(
+                output.warn(&format!(
                     "some members have not approved the purge, and keep the data until their \
                      owners run this command with --id {}: {}",
                     tenant.id,
