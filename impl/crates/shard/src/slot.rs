@@ -264,11 +264,8 @@ impl Slot {
 
     /// See [`roadstead_base::api_types::GroupStatus::stored_bytes`].
     pub(crate) fn stored_bytes(&self) -> Option<u64> {
-        let log = match &self.phase {
-            Phase::Running(Running::Raft(replica)) => replica.log_length().bytes,
-            Phase::Running(Running::Pbft(_)) => 0,
-            Phase::Opening(_) | Phase::Failed(_) | Phase::Removing => return None,
-        };
+        let Phase::Running(running) = &self.phase else { return None };
+        let log = running.member().log_length().bytes;
         Some(log.saturating_add(self.size.as_ref().map_or(0, SizeGauge::bytes)))
     }
 

@@ -19,7 +19,7 @@ use roadstead_rt::{
 use roadstead_spec::{
     GroupId, NodeId,
     cluster::{
-        Action, CATALOG, Controller, Group, Intent, NodeState, Production, Record, Request, decide,
+        Action, CATALOG, Controller, Group, Intent, NodeState, Record, Request, decide,
         expire_tenants, raise_version, seed_settings,
     },
 };
