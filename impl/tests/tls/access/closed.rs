@@ -46,6 +46,9 @@ impl Site {
     }
 
     pub(super) async fn set_public(&self, id: GroupId, is_public: bool) {
+        let node = self.node.handle().internal();
+        let record = || node.with_catalog(|it| it.intent.groups().get(&id).map(drop)).flatten();
+        until("the group's adoption", || async { record() }).await;
         let (replicas, is_pinned, is_public) = (None, None, Some(is_public));
         self.change(Request::SetGroups { first: id, last: id, replicas, is_pinned, is_public })
             .await;
