@@ -9,7 +9,12 @@ use roadstead_store::{
     engine::{Batch, Durability, Engine, Space},
     segments::{self, SegmentEngine},
 };
-use std::{fs, path::PathBuf, process::Output, time::Duration};
+use std::{
+    fs,
+    path::PathBuf,
+    process::{Command, Output},
+    time::Duration,
+};
 
 /// The newest segment of the log database, its bytes, and where its last record ends.
 fn segment(node: &Node) -> (PathBuf, Vec<u8>, usize) {
@@ -156,4 +161,30 @@ fn a_tail_that_breaks_off_needs_nobody() {
     load.stop();
     cluster.wait_until_level();
     load.check_all();
+}
+
+#[test]
+fn check_finds_a_state_that_is_older_than_the_log_and_damaged_small_files() {
+    let mut cluster = Cluster::start(&[1], "[limits]\nsnapshot_keep_entries = 2\n");
+    let data = cluster.node(1).data();
+    let (state, older) = (data.join("state"), data.with_file_name("older"));
+    cluster.node(1).terminate();
+    assert!(Command::new("cp").arg("-r").args([&state, &older]).status().unwrap().success());
+    cluster.node(1).start();
+    (0..8).for_each(|_| drop(cluster.does("kv put key value")));
+    cluster.wait_until_level();
+    crate::admin::send(cluster.endpoint(1), "POST", "/v1/groups/1/snapshot", &().into()).unwrap();
+    let node = cluster.node(1);
+    node.terminate();
+    assert!(on_data("check", node, &[]).status.success());
+
+    fs::remove_dir_all(&state).unwrap();
+    fs::rename(older, state).unwrap();
+    let files = ["restoring.json", "joined.json"];
+    files.iter().for_each(|name| fs::write(data.join(name), "{").unwrap());
+    let check = on_data("check", node, &[]);
+    assert_eq!(check.status.code(), Some(1));
+    for part in files.into_iter().chain(["group 1: data is missing"]) {
+        assert!(said(&check).contains(part), "{}", said(&check));
+    }
 }

@@ -58,11 +58,7 @@ impl Encoder {
 
 /// The applied entry that the data of this epoch includes; the default (0) if none was ever
 /// applied.
-pub(super) fn applied(
-    read: &dyn Read,
-    local: Local,
-    epoch: StateEpoch,
-) -> Result<EntryId, Failure> {
+pub fn applied(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<EntryId, Failure> {
     let key = prefix::state_applied(local, epoch.0);
     let record = read
         .get(Space::State, key.as_slice())

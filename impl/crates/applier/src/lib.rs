@@ -62,6 +62,7 @@ mod transaction;
 use std::time::Duration;
 
 pub use chunk::Chunk;
+pub use data::applied;
 pub use database::{image::Export, machine::prepare};
 pub use digest::SliceDigest;
 pub use digest::digest;

@@ -6,8 +6,9 @@ use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 
 use roadstead_base::api_types::{ErrorBody, ErrorCode};
+use roadstead_node::offline::check;
 use roadstead_store::{
-    check::{GroupReport, Report, check},
+    check::{GroupReport, Report},
     format::FORMAT,
 };
 
@@ -36,7 +37,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let report = check(&args.data).map_err(|error| Failure::of_store(error.exit_code(), &error))?;
+    let mut report =
+        check(&args.data).map_err(|error| Failure::of_store(error.exit_code(), &error))?;
+    if let Err(Failure::Failed(body)) = roadstead_join::read_admission(&args.data) {
+        report.problems.push(body.error);
+    }
     output.answer(|| report_json(&report), || text(&report).into_bytes())?;
     match report.problems.len() {
         0 => Ok(()),

@@ -8,7 +8,8 @@ use std::{io, path::Path};
 
 const FILE: &str = "joined.json";
 
-pub(crate) fn read(dir: &Path) -> Result<Option<Admission>, Failure> {
+/// What the cluster told a node when it joined, if it did.
+pub fn read(dir: &Path) -> Result<Option<Admission>, Failure> {
     let file = dir.join(FILE);
     match fs::read(&file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -12,6 +12,7 @@ mod first_start;
 mod flags;
 mod restored;
 
+pub use directory::read as read_admission;
 pub use flags::Flags;
 pub use restored::{follow_restore, missed_restore};
 

@@ -4,12 +4,14 @@
 //! `restore` writes a backup into a new directory, [`Stopped`] reads the groups of an old one, and
 //! [`force_new_cluster`] makes its node their only member.
 
+mod check;
 mod force;
 mod layout;
 mod replay;
 mod restore;
 mod stopped;
 
+pub use check::check;
 pub use force::force_new_cluster;
 pub(crate) use layout::Placed;
 pub use restore::{RestoreOptions, Restored, restore};
