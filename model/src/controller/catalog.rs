@@ -112,10 +112,11 @@ pub fn register(catalog: &mut Catalog) {
     space.setup[2] = add(G2, 1, &[1, 2, 3]);
     space.setup.push(resize(G2, 3));
     space.disks = Some([14, 14, 14, 10]);
-    model.search("controller-space", Tier::Quick, "space for 1 replica; 1 crash", space.clone());
+    let space =
+        search("controller-space", Tier::Quick, "space for 1 replica; 1 crash", space, (544, 14));
     let it = Controllers { budget: Budget { crashes: 1, stalls: 1, ..NONE }, ..space.clone() };
     let bounds = "space for 1 replica; 1 crash, stale reports";
-    model.search("controller-space-stale", Tier::Ci, bounds, it);
+    search("controller-space-stale", Tier::Ci, bounds, it, (13_072, 15));
 
     let requests = [resize(G1, 2), remove(G2), add(G2, 2, &[]), resize(G1, 3), balance, drain(1)];
     let all =
