@@ -35,7 +35,7 @@ fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
                  snapshot_bytes = 16_777_216\n";
     let mut cluster = Cluster::new(&[], alone);
     let _disks = SmallDisks::mount(&mut cluster, DISK_MIB);
-    cluster.node(1).start();
+    cluster.start_all();
     cluster.node(1).wait_until_up();
     let load = Load::new(&cluster, &[1], 0, PATIENCE);
     let client = kv(&cluster.client(PATIENCE), 1);
