@@ -16,7 +16,7 @@ from servers import Cluster, Json
 Row = tuple[str, dict[str, str]]
 # By column, one run for each round.
 Runs = dict[str, list[Json]]
-COLUMNS = OURS, RELEASE, EMPTY, ETCD = "Roadstead", "release 0.3", "empty server", "etcd"
+COLUMNS = OURS, RELEASE, EMPTY, ETCD = "Roadstead", "release 0.4", "empty server", "etcd"
 PROGRAMS = {name: it for name, it in {OURS: os.environ["ROADSTEAD"], RELEASE: os.environ["RELEASE"]}.items() if it}
 ROUNDS, SECONDS, WARMUP, QUIET_WAIT = (int(os.environ[it]) for it in ("ROUNDS", "SECONDS_EACH", "WARMUP", "QUIET_WAIT"))
 RATE = int(os.environ.get("RATE", 1000))
