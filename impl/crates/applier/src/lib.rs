@@ -37,6 +37,7 @@ pub mod database;
 mod digest;
 mod executed;
 mod failure;
+mod fatal;
 mod group;
 mod host;
 mod job;

@@ -18,6 +18,7 @@ use super::{
     background::{BackgroundJob, Pool, READER_THREADS, Returned, SLICE},
     database::{self, Watchdog},
     digest::Reading,
+    fatal::Fatal,
     host::Applier,
     job::{Done, Job},
     sync::{SyncTicket, Synced},
@@ -38,6 +39,20 @@ enum Input {
     Digested(Done),
     SyncFailed(EngineError),
     Stop,
+}
+
+/// What each thread that works for the applier owns.
+#[derive(Clone)]
+struct Helper {
+    inbox: Sender<Input>,
+    _fatal: Fatal,
+}
+
+impl Helper {
+    /// Returns `None` if the applier has ended.
+    fn send(&self, input: Input) -> Option<()> {
+        self.inbox.send(input).ok()
+    }
 }
 
 /// The running threads. Dropping it does what is queued, then ends them.
@@ -69,7 +84,8 @@ pub enum NotSent {
 impl ApplierThread {
     /// Starts the threads. `on_done` is called on the applier thread, once per turn that has
     /// answers, and must not block. `on_fatal` is called at most once, when a commit or a sync has
-    /// failed: the process must end, since nobody knows what the state database holds.
+    /// failed, or a thread has panicked: the process must end, since nobody knows what the state
+    /// database holds.
     pub fn spawn(
         applier: Applier,
         on_done: impl Fn(Vec<Done>) + Send + 'static,
@@ -86,21 +102,22 @@ impl ApplierThread {
         on_fatal: impl FnOnce(EngineError) + Send + 'static,
     ) -> io::Result<Self> {
         let (inbox, jobs) = channel::bounded(QUEUED_BATCHES_MAX);
+        let fatal = Fatal::new(on_fatal);
+        let helper = Helper { inbox: inbox.clone(), _fatal: fatal.clone() };
         // One slot: the applier asks for one sync at a time.
-        let synced = inbox.clone();
+        let synced = helper.clone();
         let (to_syncer, syncer) = Worker::serve("state-sync", 1, move |ticket: SyncTicket| {
-            let _ = synced.send(ticket.sync().map_or_else(Input::SyncFailed, Input::Synced));
+            synced.send(ticket.sync().map_or_else(Input::SyncFailed, Input::Synced));
         })?;
         let (to_reader, readers) =
-            background_threads("long-queries", READER_THREADS, || (), &inbox)?;
+            background_threads("long-queries", READER_THREADS, || (), &helper)?;
         let (to_slow, slow) =
-            background_threads("slow-machines", SLOW_THREADS, lower_priority, &inbox)?;
+            background_threads("slow-machines", SLOW_THREADS, lower_priority, &helper)?;
         let (to_machines, machines) =
-            background_threads("machines", machine_threads, || (), &inbox)?;
-        let ((to_digests, mut readings), digested) =
-            (channel::bounded(READINGS_MAX), inbox.clone());
+            background_threads("machines", machine_threads, || (), &helper)?;
+        let ((to_digests, mut readings), digested) = (channel::bounded(READINGS_MAX), helper);
         let digests = Worker::spawn("comparisons", move || {
-            let read = |reading: Reading| digested.send(Input::Digested(reading.run())).ok();
+            let read = |reading: Reading| digested.send(Input::Digested(reading.run()));
             readings.try_for_each(read);
         })?;
         let answers = AtomicQuota::new(APPLIER_ANSWERS_BYTES_MAX);
@@ -122,7 +139,7 @@ impl ApplierThread {
         };
         let host = Worker::spawn("applier", move || {
             if let Err(error) = main.run(&on_done) {
-                on_fatal(error);
+                fatal.report(error);
             }
             let running = main.applier.background.take_watchdogs();
             drop(main);
@@ -182,14 +199,14 @@ fn background_threads(
     name: &'static str,
     count: usize,
     prepare: fn(),
-    inbox: &Sender<Input>,
+    helper: &Helper,
 ) -> io::Result<(Sender<BackgroundJob>, Vec<Worker>)> {
     let (sender, jobs) = channel::bounded::<BackgroundJob>(count);
     let spawn = |_| {
-        let (mut jobs, inbox) = (jobs.clone(), inbox.clone());
+        let (mut jobs, helper) = (jobs.clone(), helper.clone());
         Worker::spawn(name, move || {
             prepare();
-            let _ = jobs.try_for_each(|job| inbox.send(Input::Returned(Box::new(job.run(SLICE)))));
+            jobs.try_for_each(|job| helper.send(Input::Returned(Box::new(job.run(SLICE)))));
         })
     };
     Ok((sender, (0..count).map(spawn).collect::<io::Result<_>>()?))

@@ -183,6 +183,15 @@ fn a_failed_sync_is_reported_too() {
     assert_eq!(fatal.recv_timeout(TIMEOUT).unwrap().what, "sync");
 }
 
+#[test]
+fn a_panic_of_the_thread_is_reported_too() {
+    let (applier, (to_fatal, fatal)) = (Applier::new(Arc::new(MemoryEngine::new())), channel());
+    let on_fatal = move |error| drop(to_fatal.send(error));
+    let thread = ApplierThread::spawn(applier, |_| panic!("on purpose"), on_fatal).unwrap();
+    thread.sender().try_send(vec![Job::Group(group(1), open(FIRST_EPOCH))]).unwrap();
+    assert_eq!(fatal.recv_timeout(TIMEOUT).unwrap().what, "panic");
+}
+
 /// The applier stalls in its callback; the queue takes what it can hold and gives the rest back at
 /// once.
 #[test]
