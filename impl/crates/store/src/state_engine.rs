@@ -188,6 +188,7 @@ pub(crate) fn error(what: &'static str, path: &Path, source: fjall::Error) -> En
     let io_error = causes.filter_map(|cause| cause.downcast_ref::<io::Error>()).next();
     let text = match (&source, io_error.map(io::Error::kind)) {
         (_, Some(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)) => FULL.to_owned(),
+        (_, Some(io::ErrorKind::NotFound)) => format!("a file is missing; {REPLACE}"),
         // fjall does not return the cause of a failure in the background.
         (fjall::Error::Poisoned, _) => {
             let is_full = Disk::of(path).is_ok_and(|it| it.free < STATE_MEMTABLE_BYTES);

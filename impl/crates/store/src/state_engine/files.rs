@@ -50,9 +50,7 @@ impl Files {
         let path = dir.join(DATABASE);
         let is_new = !path.try_exists()?;
         if !is_new {
-            for tree in fs::read_dir(path.join("keyspaces"))? {
-                check_manifest(&tree?.path())?;
-            }
+            prepare(&path)?;
             discard_journals(dir)?;
         }
         let database = Database::builder(path)
@@ -73,6 +71,28 @@ impl Files {
         }
         Ok(Self { dir: dir.into(), state, database })
     }
+}
+
+/// Refuses a database that fjall would misread, and restores the files and directories that may be
+/// empty, which a copy can leave out.
+fn prepare(path: &Path) -> io::Result<()> {
+    // Without this file, fjall would create a new database over the old one.
+    fs::metadata(path.join("version"))?;
+    for tree in fs::read_dir(path.join("keyspaces"))? {
+        let tree = tree?.path();
+        check_manifest(&tree)?;
+        // Without the directory, fjall would not notice that its files are missing. The first
+        // tree is fjall's own and has none, and the disk may be full.
+        if !tree.ends_with("0") {
+            fs::create_dir_all(tree.join("blobs"))?;
+        }
+    }
+    let create = |name| File::options().append(true).create(true).open(path.join(name));
+    if numbered_files(path, "jnl")?.is_empty() {
+        // Without a journal, fjall would restart its sequence numbers, which hides all data.
+        create("0.jnl")?;
+    }
+    create("lock").map(drop)
 }
 
 /// fjall stores them when it creates the keyspace, and ignores later ones.

@@ -210,6 +210,32 @@ fn a_damaged_blob_or_manifest_is_an_error() {
     assert!(refusal().contains("keyspace is missing"));
 }
 
+#[test]
+fn without_any_one_file_or_directory_it_opens_whole_or_is_refused() {
+    fn below(dir: &Path) -> Vec<PathBuf> {
+        let paths = fs::read_dir(dir).into_iter().flatten().map(|it| it.unwrap().path());
+        paths.flat_map(|path| [below(&path), vec![path]].concat()).collect()
+    }
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path());
+    // More batches than fjall commits for itself, so that lost sequence numbers hide some.
+    (0..100).for_each(|_| commit(&engine, [("a", Some(vec![7; 4096].into()))]));
+    put(&engine, "b");
+    drop(engine);
+    for path in below(&directory(dir.path())) {
+        let (copy, name) = (killed(dir.path()), path.strip_prefix(dir.path()).unwrap());
+        let remove = if path.is_dir() { fs::remove_dir_all } else { fs::remove_file };
+        remove(copy.path().join(name)).unwrap();
+        match StateEngine::open(copy.path(), Databases::default()) {
+            Ok(engine) => assert_eq!(keys(&engine), "ab", "{name:?}"),
+            Err(error) => {
+                assert!(fs::metadata(&path).unwrap().len() > 0, "{name:?}: {error}");
+                assert!(error.to_string().contains("--replaces"), "{name:?}: {error}");
+            }
+        }
+    }
+}
+
 /// Commits more than the memtables hold while a flush hangs. Once the commits wait, `meanwhile` is
 /// called, and the flush goes on.
 fn behind_a_slow_flush(meanwhile: impl FnOnce(&Path)) -> Result<(), EngineError> {

@@ -215,7 +215,13 @@ impl Writer {
 
     /// The size of tables, blob files and memtables.
     pub(super) fn bytes(&self) -> u64 {
-        self.files.state.disk_space() + self.files.database.write_buffer_size()
+        let Files { database, state, .. } = &self.files;
+        // fjall still counts a flushed memtable for a moment after its table has replaced it.
+        let in_memory = match state.sealed_memtable_count() {
+            0 => self.active_bytes.load(SeqCst),
+            _ => database.write_buffer_size(),
+        };
+        state.disk_space() + in_memory
     }
 
     /// Fails if a flush or compaction has, since the contents of the disk are then unknown.
