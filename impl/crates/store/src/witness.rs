@@ -64,7 +64,7 @@ pub enum WitnessError {
     /// Reading or writing failed.
     #[error(
         "the witness file, which records the last fsynced write, cannot be read or written: {0}; \
-         check the disk, then start again"
+         check the disk, then start again. If the file is lost, {REPLACE}"
     )]
     Io(#[from] io::Error),
     /// Both slots of the file are corrupt.

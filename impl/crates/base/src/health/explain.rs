@@ -98,8 +98,9 @@ impl<'a> Explainer<'a> {
             ),
             Cause::TenantNoSpace => say!(
                 "the NOSPACE alarm is active for {tenants}, so writes are rejected",
-                "run `roadstead tenant set {name} --quota SIZE`, or have the tenant delete keys, \
-                 compact, defragment and run `etcdctl alarm disarm`",
+                "run `roadstead tenant set {name} --quota SIZE`; or free space, with `--history \
+                 TIME` or by having the tenant delete keys and compact, and then have the tenant \
+                 run `etcdctl alarm disarm`",
             ),
             Cause::TenantThrottled => say!(
                 "requests from {tenants} were recently rejected for exceeding a limit",

@@ -102,7 +102,7 @@ fn read_segments(log: &Path, witnessed: Mark) -> Result<(Journal, Files), Journa
                 Flaw::Missing | Flaw::Header | Flaw::Foreign => {
                     let why = format!(
                         "{why}. Fsynced data, possibly a vote, is lost; restore the original \
-                         file, or {REPLACE}"
+                         files of the log, or {REPLACE}"
                     );
                     let source = io::Error::new(io::ErrorKind::InvalidData, why);
                     JournalError::Io { path: damage.file, source }

@@ -123,7 +123,8 @@ impl<'a> Iterator for Records<'a> {
 
 pub(super) fn newest(dir: &Path) -> Result<u32, LoadError> {
     let newest = directory::numbers(dir).map_err(LoadError::io(dir))?.pop();
-    newest.ok_or_else(|| Flaw::Missing.at(dir, 1, 0))
+    let file = dir.join("*.seg");
+    newest.ok_or(LoadError::Damaged { file, offset: 0, why: Flaw::Missing })
 }
 
 pub(super) fn load(dir: &Path) -> Result<(Index, Writer, Loaded), LoadError> {
