@@ -1,6 +1,8 @@
 //! A thread that reclaims disk space: data that groups have deleted still occupies journals and
 //! tables. It reclaims what is worth the work, and all that it can when the disk is nearly full or
 //! on request. It also erases the data of tenants' deleted replicas.
+//!
+//! It has normal priority, because its merges hold up compactions, which commits wait for.
 
 mod erasure;
 
@@ -14,7 +16,6 @@ use roadstead_base::{
     env::{
         Instant, Worker,
         channel::{self, Receiver, RecvTimeoutError, Sender},
-        worker::lower_priority,
     },
 };
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
@@ -104,7 +105,6 @@ fn reclaim(
     state_shrank: impl Fn(u64),
     erased: impl Fn(Vec<Local>),
 ) {
-    lower_priority();
     let (mut room, mut pause, mut look_after) = (Room::Enough, PAUSE_MIN, LOOK_EVERY);
     let (mut erasure, mut is_retrying) = (Erasure::new(Instant::now()), false);
     loop {

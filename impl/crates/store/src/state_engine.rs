@@ -11,6 +11,7 @@
 
 mod files;
 mod garbage;
+mod mover;
 #[cfg(test)]
 mod tests;
 mod view;

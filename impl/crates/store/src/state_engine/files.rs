@@ -1,7 +1,7 @@
 //! Opens fjall with our options, and does what its API has no call for: it discards the journal,
 //! and verifies the lists of tables.
 
-use super::garbage::Mover;
+use super::mover::Mover;
 use crate::space::{Disk, Reserve};
 use fjall::{
     Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, compaction::Leveled,

@@ -3,17 +3,14 @@
 //! fjall's own compactions do so only when much new data comes. Here, a scan of the keys measures
 //! what is live. If enough is not, all tables are merged. The first merge finds the dead blobs, and
 //! the second drops the files that have no others. The remaining blobs are then moved to new files:
-//! all at once if they fit, or else a few files in each further merge.
+//! all of them if they fit, or else a few files in each further merge.
 
-use super::{files::BLOB_BYTES, writer::Writer};
-use fjall::compaction::filter::{
-    CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
-};
+use super::{files::BLOB_BYTES, mover::move_blobs, writer::Writer};
 use roadstead_base::{
     engine::{Batch, Change},
     env::{Instant, random},
 };
-use std::{cell::Cell, time::Duration};
+use std::time::Duration;
 
 /// The time between two measurements of live data that did not fit on the disk.
 const MEASURE_EVERY: Duration = Duration::from_secs(300);
@@ -35,11 +32,13 @@ const POSTPONED_MAX: u32 = 30;
 const SMALL_FILES_MAX: u64 = 1_000;
 /// How many merges in a row may move a few blob files each.
 const MERGES_MAX: usize = 16;
+/// The blobs that one merge moves. No other compaction runs meanwhile, so commits would stall behind
+/// a long one.
+const MOVED_BYTES: u64 = if cfg!(test) { 128 << 10 } else { 256 << 20 };
 
-// The blobs are moved if the dead ones are this percentage of the live ones. Under load, that bounds
-// the extra writes at half of the original ones.
-const DEAD_WHEN_BUSY: u64 = 200;
-const DEAD_WHEN_QUIET: u64 = 100;
+// The blobs are moved if the dead ones are this percentage of the live ones. Unasked, that at most
+// doubles the writes.
+const DEAD_UNASKED: u64 = 100;
 const DEAD_ON_REQUEST: u64 = 5;
 
 /// What was committed.
@@ -131,12 +130,11 @@ impl Upkeep {
     fn collect(&mut self, writer: &Writer, spare: u64, is_busy: bool) -> fjall::Result<()> {
         let (begun, stored) = (Instant::now(), writer.bytes());
         let live = Live::measure(writer)?;
-        let dead_percent = if is_busy { DEAD_WHEN_BUSY } else { DEAD_WHEN_QUIET };
         let dead = stored.saturating_sub(live.inline + live.blobs);
         let is_worthwhile = dead
-            >= (live.inline * dead_percent / 100).max(stored / 5).max(freed_min(is_busy, spare));
+            >= (live.inline * DEAD_UNASKED / 100).max(stored / 5).max(freed_min(is_busy, spare));
         if (is_worthwhile || live.is_scattered(writer)) && live.inline <= spare {
-            live.rewrite(writer, dead_percent, spare)?;
+            live.rewrite(writer, DEAD_UNASKED, spare)?;
         }
         // What a busy database tolerates is measured again when it has become quiet.
         self.unmeasured = Written { deletions: is_busy.into(), ..Written::default() };
@@ -226,26 +224,25 @@ impl Live {
     /// The tables must fit into `spare` bytes. Returns whether no dead blob is left.
     fn rewrite(&self, writer: &Writer, dead_percent: u64, spare: u64) -> fjall::Result<bool> {
         // Returns the bytes of dead blobs.
-        let merge = |moves_blobs| {
-            MOVES_BLOBS.set(moves_blobs);
-            let merged = writer.files.state.major_compact();
-            MOVES_BLOBS.set(false);
-            merged.and_then(|()| writer.release())?;
+        let merge = || {
+            writer.files.state.major_compact().and_then(|()| writer.release())?;
             fjall::Result::Ok(writer.files.state.fragmented_blob_bytes())
         };
         writer.release()?;
-        let mut dead = merge(false)?;
+        let mut dead = merge()?;
         if dead > 0 {
-            dead = merge(false)?;
+            dead = merge()?;
         }
         if dead <= self.blobs * dead_percent / 100 && !self.is_scattered(writer) {
             return Ok(dead == 0);
         }
         if self.inline + self.blobs <= spare {
-            return merge(true).and_then(|_| merge(false)).map(|_| true);
+            // Each merge rewrites all tables, which is to be the smaller part of its work.
+            let moved = move_blobs(self.blobs, self.inline.max(MOVED_BYTES), || merge().map(drop));
+            return moved.and_then(|()| merge()).map(|_| true);
         }
         for _ in 0..MERGES_MAX {
-            if std::mem::replace(&mut dead, merge(false)?) <= dead {
+            if std::mem::replace(&mut dead, merge()?) <= dead {
                 break;
             }
         }
@@ -261,33 +258,6 @@ pub(super) fn erase(writer: &Writer, spare: u64) -> fjall::Result<bool> {
     }
     let live = Live::measure(writer)?;
     Ok(live.inline <= spare && live.rewrite(writer, 0, spare)? && writer.outlast_readers()?)
-}
-
-thread_local! {
-    /// Per thread, so that the compactions of fjall's workers are not affected.
-    static MOVES_BLOBS: Cell<bool> = const { Cell::new(false) };
-}
-
-/// A compaction filter that replaces each blob with itself, which writes it to a new file.
-pub(super) struct Mover;
-
-impl Factory for Mover {
-    fn name(&self) -> &str {
-        "mover"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Self)
-    }
-}
-
-impl CompactionFilter for Mover {
-    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        if !MOVES_BLOBS.get() {
-            return Ok(Verdict::Keep);
-        }
-        Ok(Verdict::ReplaceValue(item.value()?))
-    }
 }
 
 #[cfg(test)]

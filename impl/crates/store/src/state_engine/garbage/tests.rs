@@ -118,6 +118,19 @@ fn a_cursor_reads_its_moment_and_keeps_no_later_version() {
 }
 
 #[test]
+fn each_merge_moves_one_slice_of_the_blobs_and_each_blob_moves_once() {
+    let (_dir, engine) = filled(20, 64 << 10, 20);
+    let (state, mut dead) = (&engine.writer.files.state, Vec::new());
+    let merge = || {
+        state.major_compact()?;
+        dead.push(state.fragmented_blob_bytes() >> 16);
+        Ok(())
+    };
+    move_blobs(20 << 16, 6 << 16, merge).unwrap();
+    assert_eq!(dead, [6, 12, 18, 20]);
+}
+
+#[test]
 fn a_busy_database_tolerates_some_garbage() {
     test_env::install();
     let (_dir, engine) = filled(20, 256 << 10, 10);
