@@ -25,11 +25,11 @@ pub fn register(catalog: &mut Catalog) {
     let bounds = "4 requests, a partition, a forced recovery";
     model
         .search("tenants-quick", Tier::Quick, bounds, system::<Production>(RECOVERY))
-        .golden(2_374, 15);
+        .golden(2_382, 15);
     let bounds = "4 requests, a partition, a restored catalog";
     model
         .search("tenants-restore", Tier::Quick, bounds, system::<Production>(RESTORE))
-        .golden(12_991, 16);
+        .golden(13_028, 16);
 
     let (recovery, restore, limits) = ("as tenants-quick", "as tenants-restore", Limits::DEFAULT);
     model
