@@ -11,7 +11,7 @@ use roadstead::{
     service::kv::{CompactRequest, PutRequest, RangeRequest},
 };
 use std::{
-    thread,
+    fs, thread,
     time::{Duration, Instant},
 };
 
@@ -31,11 +31,13 @@ const LOOK: Duration = Duration::from_millis(100);
 #[test]
 #[ignore = "long tier"]
 fn a_disk_full_of_old_revisions_takes_writes_again_after_a_compaction() {
-    let alone = "[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n[limits]\n\
-                 snapshot_bytes = 16_777_216\n";
-    let mut cluster = Cluster::new(&[], alone);
+    let mut cluster = Cluster::new(&[], "[limits]\nsnapshot_bytes = 16_777_216\n");
+    // The peers have no group, but the new one waits for their word.
+    let alone = "\n[[group]]\nid = 1\nmembers = [1]\nconsensus_protocol = \"raft\"\n";
+    let config = cluster.node(1).config();
+    fs::write(&config, fs::read_to_string(&config).unwrap() + alone).unwrap();
     let _disks = SmallDisks::mount(&mut cluster, DISK_MIB);
-    cluster.start_all();
+    (1..=3).for_each(|id| cluster.node(id).start());
     cluster.node(1).wait_until_up();
     let load = Load::new(&cluster, &[1], 0, PATIENCE);
     let client = kv(&cluster.client(PATIENCE), 1);
