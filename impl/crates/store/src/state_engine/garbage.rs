@@ -225,6 +225,9 @@ impl Live {
     fn rewrite(&self, writer: &Writer, dead_percent: u64, spare: u64) -> fjall::Result<bool> {
         // Returns the bytes of dead blobs.
         let merge = || {
+            // Whoever drops a replaced file last deletes it. That takes seconds for gigabytes, and
+            // fjall would do it under a lock that reads and commits need.
+            let _replaced = writer.view().into_files();
             writer.files.state.major_compact().and_then(|()| writer.release())?;
             fjall::Result::Ok(writer.files.state.fragmented_blob_bytes())
         };

@@ -44,6 +44,11 @@ impl View {
         reader.state.tree.range(range, snapshot.seqno(), None)
     }
 
+    /// Keeps the files of this moment from being deleted, and reads none of them.
+    pub(super) fn into_files(self) -> impl Sized {
+        self.items(RESERVED_KEY..RESERVED_KEY)
+    }
+
     /// The length of every key and of its value. It reads no blob.
     pub(super) fn into_sizes(self) -> impl Iterator<Item = fjall::Result<(usize, u32)>> {
         let all = || self.items(&[0]..RESERVED_KEY);
