@@ -57,6 +57,16 @@ def usage(pid: int) -> dict[str, float]:
     }
 
 
+def disk_bytes(top: Path) -> int:
+    """What the files below a directory take."""
+    blocks = 0
+    for directory, _, files in os.walk(top):
+        for file in files:
+            with suppress(FileNotFoundError):
+                blocks += Path(directory, file).stat().st_blocks
+    return 512 * blocks
+
+
 class Cluster:
     """Processes that run until `stack` is closed. Their data is then deleted, and their logs stay in OUT."""
 
@@ -88,12 +98,7 @@ class Cluster:
 
     def disk_bytes(self) -> float:
         """The mean size of a member's files."""
-        blocks = 0
-        for directory, _, files in os.walk(self.directory):
-            for file in files:
-                with suppress(FileNotFoundError):
-                    blocks += Path(directory, file).stat().st_blocks
-        return 512 * blocks / len(self.processes)
+        return disk_bytes(self.directory) / len(self.processes)
 
     def bench(self, protocol: str, options: str) -> Json:
         """One run of the load generator, which is the same for all servers."""

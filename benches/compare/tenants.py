@@ -19,6 +19,8 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import servers
+
 Json = Any
 Row = tuple[str, str, str, str]
 DATA = Path(os.environ["DATA"]).resolve()
@@ -28,7 +30,11 @@ ROUNDS, SECONDS, WARMUP = (int(os.environ[name]) for name in ("ROUNDS", "SECONDS
 CLUSTERS = int(os.environ.get("CLUSTERS", 30))
 TENANTS = int(os.environ.get("TENANTS", 1000))
 RATE = os.environ.get("RATE", "500")
-LOADS = os.environ.get("LOADS", "writes large-writes ranges watches replays").split()
+LOADS = os.environ.get("LOADS", "writes large-writes ranges watches replays compares hoards").split()
+MINUTES = int(os.environ.get("MINUTES", 60))
+MEMORY_MIB = int(os.environ.get("MEMORY_MIB", 512))
+HOARDERS = 8
+KINDS = ("put", "get", "list")
 PORTS = (28001, 28002, 28003)
 ETCD_FIRST_PORT = 28100
 START_SECONDS_MAX = 60
@@ -68,13 +74,16 @@ def wait_for(port: int, credentials: Path, path: str) -> None:
 class Cluster:
     """Three Roadstead nodes."""
 
-    def __init__(self, stack: ExitStack, name: str) -> None:
+    def __init__(self, stack: ExitStack, name: str, settings: str = "") -> None:
         self.directory = DATA / name
         self.directory.mkdir()
         self.tls = self.directory / "cluster/tls"
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in PORTS)
         self.run(f"cluster init --tls --nodes {self.endpoints}")
         nodes = [self.directory / f"cluster/n{node}" for node in (1, 2, 3)]
+        for config in (it / "node.toml" for it in nodes):
+            config.write_text(f"{settings}\n{config.read_text()}")
+        self.nodes = nodes
         self.pids = [start(stack, it / "log", ROADSTEAD, "node", f"--config={it}/node.toml") for it in nodes]
         for port in PORTS:
             wait_for(port, self.tls, "/readyz")
@@ -144,8 +153,8 @@ def cores(pids: list[int], seconds: float) -> list[float]:
     return [(ticks(pid) - it) / os.sysconf("SC_CLK_TCK") / seconds for pid, it in zip(pids, before, strict=True)]
 
 
-def mebibytes(pid: int, kind: str) -> float:
-    words = Path(f"/proc/{pid}/smaps_rollup").read_text().split()
+def mebibytes(pid: int, kind: str, file: str = "smaps_rollup") -> float:
+    words = Path(f"/proc/{pid}/{file}").read_text().split()
     return int(words[words.index(f"{kind}:") + 1]) / 1024
 
 
@@ -241,7 +250,7 @@ def fairness() -> Iterator[Row]:
         time.sleep(WARMUP)
         alone = Probe(quiet)
         baseline = alone.run(cluster.pids)
-        yield "a quiet tenant alone: p99 of put, get", f"{alone.p99('put'):.2f}, {alone.p99('get'):.2f} ms", "", ""
+        yield "a quiet tenant alone: p99 of put, get, list", ", ".join(f"{alone.p99(it):.2f} ms" for it in KINDS), "", ""
         for name in LOADS:
             beside_tenant, beside_process, shares = Probe(quiet), Probe(quiet), []
             counts: Counter[str] = Counter()
@@ -256,20 +265,49 @@ def fairness() -> Iterator[Row]:
                     beside_process.run([])
             done = ", ".join(f"{count:,} {kind}" for kind, count in counts.items())
             yield f"a neighbour with {name}: {done}", f"{100 * statistics.mean(shares):.0f} % of a core", "", ""
-            for kind in ("put", "get"):
+            for kind in KINDS:
                 what = f"p99 of {kind} beside it, and beside a process"
                 yield compared(what, beside_tenant.p99(kind), beside_process.p99(kind), "ms")
 
 
+def memory() -> Iterator[Row]:
+    with ExitStack() as stack:
+        cluster = Cluster(stack, "memory", f'memory_bytes = "{MEMORY_MIB}MiB"')
+        quiet, *noisy = (cluster.create(f"t{it}", PORTS[0]) for it in range(1 + HOARDERS))
+        with load("fill", *noisy):
+            pass
+        for name in LOADS:
+            for pid in cluster.pids:
+                # Resets the peak. Source: proc_pid_clear_refs(5).
+                Path(f"/proc/{pid}/clear_refs").write_text("5")
+            with load(name, *noisy):
+                cores(cluster.pids, 2 * SECONDS)
+            peak = max(mebibytes(it, "VmHWM", "status") for it in cluster.pids)
+            yield compared(f"{HOARDERS} tenants with {name}: peak memory, and `memory_bytes`", peak, MEMORY_MIB, "MiB")
+        Probe(quiet).run(cluster.pids)
+
+
+def disk() -> Iterator[Row]:
+    with ExitStack() as stack:
+        cluster, sizes = Cluster(stack, "disk"), []
+        targets = [cluster.create(f"t{it}", PORTS[it % 3]) for it in range(TENANTS)]
+        with load("churn", *targets) as result:
+            for _ in range(60 * MINUTES // SECONDS):
+                cores(cluster.pids, SECONDS)
+                sizes.append(max(map(servers.disk_bytes, cluster.nodes)) / (1 << 30))
+        what = f"{TENANTS:,} tenants of 1 MiB, {result['counts']['requests']:,} writes of 8 KiB in {MINUTES} minutes"
+        yield f"{what}: disk of a node at the end, and at most", f"{sizes[-1]:.2f}, {max(sizes):.2f} GiB", "", ""
+
+
 def main() -> None:
-    parts = {part.__name__: part for part in (light, idle, fairness)}
+    parts = {part.__name__: part for part in (light, idle, fairness, memory, disk)}
     if not parts.keys() >= set(sys.argv[1:]):
         sys.exit(f"usage: tenants [{' | '.join(parts)}]...")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     print(f"{os.cpu_count()} cores, load average {os.getloadavg()[0]:.2f}\n")
     print("| | Roadstead | compared with | ratio |\n|---|---|---|---|")
     rows = []
-    for name in sys.argv[1:] or parts:
+    for name in sys.argv[1:] or [it for it in parts if it != "disk"]:
         for row in parts[name]():
             print(f"| {' | '.join(row)} |", flush=True)
             rows.append(row)

@@ -36,9 +36,11 @@ struct Arguments {
 enum Load {
     /// A lease, a watch, and five writes per second
     Light,
-    /// 200 writes and 200 reads per second, with their latencies
+    /// 1 MiB of values, one of which is replaced every two seconds, with compaction
+    Churn,
+    /// 200 writes, 200 reads and 40 lists of 100 keys per second, with their latencies
     Probe,
-    /// Write the keys for `ranges` and `replays`, before printing "ready"
+    /// Write the keys that the loads below read, before printing "ready"
     Fill,
     /// 256 clients write 100 bytes
     Writes,
@@ -50,6 +52,10 @@ enum Load {
     Watches,
     /// 64 clients watch 20,000 old events again and again
     Replays,
+    /// 16 clients compare the values of 20,000 keys, four times in each transaction
+    Compares,
+    /// 64 clients read and write, with responses of 16 MiB, and 16 watch large previous values
+    Hoards,
 }
 
 /// What the clients have done, by kind.
@@ -64,10 +70,10 @@ async fn main() -> Outcome {
     let (Arguments { load, targets }, mut tasks) = (Arguments::parse(), JoinSet::new());
     for (number, target) in targets.iter().enumerate() {
         let (channel, tasks) = (connect(target).await?, &mut tasks);
+        let phase = number as f64 / targets.len() as f64;
         match load {
-            Load::Light => {
-                quiet::light(tasks, channel, number as f64 / targets.len() as f64).await?
-            }
+            Load::Light => quiet::light(tasks, channel, phase).await?,
+            Load::Churn => quiet::churn(tasks, channel, phase).await?,
             Load::Probe => _ = tasks.spawn(quiet::probe(channel)),
             Load::Fill => noisy::fill(channel).await?,
             Load::Writes => repeat(tasks, 256, |_| noisy::write(channel.clone(), 100)),
@@ -75,11 +81,17 @@ async fn main() -> Outcome {
             Load::Ranges => repeat(tasks, 16, |_| noisy::read(channel.clone())),
             Load::Watches => {
                 for _ in 0..1_000 {
-                    tasks.spawn(receive(watch(channel.clone(), noisy::HOT_KEY, "", 0).await?));
+                    tasks.spawn(receive(watch(channel.clone(), of_key(noisy::HOT_KEY)).await?));
                 }
                 repeat(tasks, 16, |_| noisy::write(channel.clone(), 100));
             }
             Load::Replays => repeat(tasks, 64, |client| noisy::replay(channel.clone(), client)),
+            Load::Compares => repeat(tasks, 16, |_| noisy::compare(channel.clone())),
+            Load::Hoards => {
+                repeat(tasks, 64, |client| noisy::hoard(channel.clone(), client % 2 == 0));
+                repeat(tasks, 16, |_| noisy::watch_previous(channel.clone()));
+                repeat(tasks, 4, |_| noisy::write(channel.clone(), 1 << 20));
+            }
         }
     }
     println!("ready");
@@ -122,18 +134,28 @@ fn put(key: &str, bytes: usize) -> pb::PutRequest {
     }
 }
 
+fn range(key: &str, end: &str) -> pb::RangeRequest {
+    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
+    pb::RangeRequest { key, range_end, ..Default::default() }
+}
+
+fn txn(operations: impl IntoIterator<Item = pb::request_op::Request>) -> pb::TxnRequest {
+    let success = operations.into_iter().map(|it| pb::RequestOp { request: Some(it) }).collect();
+    pb::TxnRequest { success, ..Default::default() }
+}
+
+fn of_key(key: &str) -> pb::WatchCreateRequest {
+    pb::WatchCreateRequest { key: key.to_owned().into(), ..Default::default() }
+}
+
 /// Creates a watch on a stream of its own.
 async fn watch(
     channel: Channel,
-    key: &str,
-    end: &str,
-    start_revision: i64,
+    create: pb::WatchCreateRequest,
 ) -> Outcome<Streaming<pb::WatchResponse>> {
-    let (key, range_end) = (key.to_owned().into(), end.to_owned().into());
-    let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let mut stream =
-        WatchClient::new(channel).watch(tokio_stream::once(request)).await?.into_inner();
+    let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
+    let mut stream = client.watch(tokio_stream::once(request)).await?.into_inner();
     next_events(&mut stream).await?;
     Ok(stream)
 }
