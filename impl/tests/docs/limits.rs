@@ -77,7 +77,7 @@ const ROWS: &[(&str, &str)] = &[
     ("older changes kept for watches that resume", "base::WATCH_SCANS_BYTES_MAX"),
     ("JSON-RPC and GraphQL requests and subscriptions", "base::HTTP_SERVICES_BYTES_MAX"),
     ("buffered admin API requests and responses", "base::ADMIN_BYTES_MAX"),
-    ("responses to one batch of a group's writes", "base::WRITE_ANSWERS_BYTES_MAX"),
+    ("responses to writes that were just applied", "base::WRITE_ANSWERS_BYTES_MAX"),
     ("filters and pending transactions", "base::ETH_KEPT_BYTES_MAX"),
 ];
 

@@ -55,6 +55,11 @@ struct Site(Cluster);
 impl Site {
     /// With so many values of 1 MiB, from the key `k/000` on.
     async fn start(values: usize) -> Self {
+        Self::within(None, values).await
+    }
+
+    /// The same, with `memory_bytes` in MiB.
+    async fn within(budget: Option<usize>, values: usize) -> Self {
         let mut cluster = Cluster::new(&[], "[etcd]\ndefault_group = 1");
         let group =
             |id| format!("[[group]]\nid = {id}\nmembers = [1]\nconsensus_protocol = \"raft\"\n");
@@ -72,6 +77,9 @@ impl Site {
             // The figures count allocated bytes. How many freed pages are still resident depends on
             // the speed of the load.
             node.set("_RJEM_MALLOC_CONF", "dirty_decay_ms:0");
+            if let Some(mib) = budget {
+                node.set("ROADSTEAD_CONFIG_MEMORY_BYTES", (mib * MIB).to_string());
+            }
             node.start();
         }
         // Otherwise the controller gives one of them to node 2.
@@ -456,6 +464,26 @@ async fn replication_and_storage_stay_within_memory_bytes() {
             }
         });
         JoinSet::from_iter(writers).join_all().await;
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "long tier"]
+async fn all_clients_together_stay_within_half_of_memory_bytes() {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    let put = pb::PutRequest { key: "a".into(), ..Default::default() };
+    let mut site = Site::within(Some(256), 64).await;
+    // It can never fit, so the client must not be told to retry.
+    site.expect(1, grpc(RANGE, &first(64)), 0, "too large").await;
+    let requests = [grpc(RANGE, &first(8)), txn([RequestPut(put), RequestRange(first(8))])];
+    site.capped("unread responses", 256 / 2 + 3 * 8, async |site| {
+        let mut unread = Vec::new();
+        for request in requests.iter().cycle().take(8) {
+            unread.extend(site.flood(1, 32, request.clone()).await);
+        }
+        assert!(unread.iter().any(is_refused) && !unread.iter().all(is_refused));
+        site.native().put(PutRequest::new("small", "write")).await.unwrap();
     })
     .await;
 }

@@ -257,7 +257,8 @@ impl Applier {
         }
         hanging.into_iter().try_for_each(|(key, reason)| {
             self.background.hanging += 1;
-            let mut group = Group::new(key, StateEpoch::default(), Machine::Failed(reason.clone()));
+            let (failed, account) = (Machine::Failed(reason.clone()), self.answer_quota.account());
+            let mut group = Group::new(key, StateEpoch::default(), failed, account);
             // Checkpoints are to report nothing new of it.
             group.applied =
                 self.background.away.get(&key.local).map_or(group.applied, |it| it.reported);

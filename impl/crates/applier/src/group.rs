@@ -20,8 +20,9 @@ use super::{
     transaction::{Keys, Transaction, View},
 };
 use roadstead_base::{
-    answer::{Answer, AnswerBatch, Withheld},
+    answer::{Answer, Withheld},
     engine::{Batch, EngineError, Read},
+    flow::Account,
     restore,
     state_machine::StateMachine,
 };
@@ -54,6 +55,8 @@ pub(super) struct Group {
     pub(super) pulse: Option<(Arc<Pulse>, Duration)>,
     /// What that database is to do next, on another thread.
     pub(super) call: Option<Box<Call>>,
+    /// What large answers to its writes are charged to.
+    account: Account,
     keys: Keys,
     queued: VecDeque<Queued>,
     /// Of all that is queued, see [`cost`].
@@ -115,18 +118,25 @@ impl Group {
         machine: Box<dyn StateMachine>,
         log_base: Index,
         read: &dyn Read,
+        account: Account,
     ) -> Self {
         let mut machine = Fenced::new(machine);
         let pulse = machine.as_database().map(|it| (Arc::clone(&it.pulse), it.timeout));
         let is_slow = machine.is_slow();
-        let mut group = Self { pulse, is_slow, ..Self::new(key, epoch, Machine::Running(machine)) };
+        let mut group =
+            Self { pulse, is_slow, ..Self::new(key, epoch, Machine::Running(machine), account) };
         if let Err(failure) = group.try_open(log_base, read) {
             group.fail(failure);
         }
         group
     }
 
-    pub(super) fn new(key: GroupKey, epoch: StateEpoch, machine: Machine) -> Self {
+    pub(super) fn new(
+        key: GroupKey,
+        epoch: StateEpoch,
+        machine: Machine,
+        account: Account,
+    ) -> Self {
         Self {
             key,
             epoch,
@@ -143,6 +153,7 @@ impl Group {
             corrupt_at: None,
             staging: None,
             executed: Executed::default(),
+            account,
             keys: Keys::new(prefix::state_data(key.local, epoch.0)),
             queued: VecDeque::new(),
             queued_cost: 0,
@@ -355,7 +366,6 @@ impl Group {
     ) {
         match result {
             Ok(()) => {
-                buffers.scratch.batch = AnswerBatch::default();
                 let mut awaited = buffers.scratch.awaited.drain(..).peekable();
                 for (job, through) in taken.jobs.drain(..).zip(taken.ends.drain(..)) {
                     let Queued { entries, content, answers_from, .. } = job;
@@ -401,6 +411,7 @@ impl Group {
             executed: &mut self.executed,
             transaction: Transaction::new(read, &self.keys, &mut buffers.overlay),
             scratch: &mut buffers.scratch,
+            account: &self.account,
             applied: self.applied,
             last: self.applied,
         })

@@ -25,6 +25,8 @@ use super::{
 use roadstead_base::{
     engine::{Batch, Durability, Engine, EngineError},
     env::batch_size,
+    flow::AtomicQuota,
+    memory::WRITE_ANSWERS_BYTES_MAX,
     state_machine::StateMachine,
 };
 use roadstead_store::prefix::Local;
@@ -53,6 +55,7 @@ pub struct Applier {
     pub(super) readings: Vec<Reading>,
     checkpoints: usize,
     pub(super) clock: Clock,
+    pub(super) answer_quota: AtomicQuota,
 }
 
 impl std::fmt::Debug for Applier {
@@ -83,6 +86,7 @@ impl Applier {
             readings: Vec::new(),
             checkpoints: 0,
             clock: Clock::default(),
+            answer_quota: AtomicQuota::new(WRITE_ANSWERS_BYTES_MAX),
         }
     }
 
@@ -92,6 +96,12 @@ impl Applier {
     pub fn traced(mut self) -> Self {
         self.buffers.traced = true;
         self
+    }
+
+    /// Charges large answers to writes to this quota.
+    #[must_use]
+    pub fn charging(self, answer_quota: AtomicQuota) -> Self {
+        Self { answer_quota, ..self }
     }
 
     /// Keeps no earlier chunks of a snapshot, for a caller that holds them until they are
@@ -301,7 +311,8 @@ impl Applier {
         log_base: Index,
     ) -> Result<(), EngineError> {
         self.close(key)?;
-        let group = Group::open(key, epoch, machine, log_base, &*self.engine);
+        let group =
+            Group::open(key, epoch, machine, log_base, &*self.engine, self.answer_quota.account());
         let has_database = group.has_database();
         self.groups.insert(key.local, Box::new(group));
         if has_database {

@@ -183,6 +183,14 @@ impl Fenced {
         }
     }
 
+    /// See [`StateMachine::limit_answers`].
+    pub(super) fn limit_answers(&mut self, bytes: usize, applied: EntryId) -> Result<(), Failure> {
+        fence("apply commands", applied, || {
+            self.machine.limit_answers(bytes);
+            Ok(())
+        })
+    }
+
     /// See [`StateMachine::take_omitted`].
     pub(super) fn take_omitted(&mut self, applied: EntryId) -> Result<Vec<(Index, u64)>, Failure> {
         fence("apply commands", applied, || Ok(self.machine.take_omitted()))

@@ -5,7 +5,8 @@ use super::{
 };
 use bytes::Bytes;
 use roadstead_base::{
-    answer::{Answer, AnswerBatch, Withheld},
+    answer::{Answer, Withheld, charge},
+    flow::Account,
     restore,
     state_machine::Command,
 };
@@ -23,8 +24,6 @@ pub(super) struct Scratch {
     answers: Vec<Bytes>,
     /// Answers that somebody waits for, ascending.
     pub(super) awaited: Vec<(Index, Answer)>,
-    /// Bounds their size.
-    pub(super) batch: AnswerBatch,
     /// Commands that are left of a bundle that was executed before.
     passed_over: u32,
     /// Who has signed the last bundle.
@@ -37,6 +36,7 @@ pub(super) struct Run<'a> {
     pub(super) executed: &'a mut Executed,
     pub(super) transaction: Transaction<'a>,
     pub(super) scratch: &'a mut Scratch,
+    pub(super) account: &'a Account,
     /// The last entry before the transaction, and the last one in it so far.
     pub(super) applied: EntryId,
     pub(super) last: EntryId,
@@ -122,16 +122,17 @@ impl Run<'_> {
 
     /// Applies the commands that were gathered.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
-        let Scratch { commands, answers, awaited, batch, .. } = self.scratch;
+        let Scratch { commands, answers, awaited, .. } = self.scratch;
         if !commands.is_empty() {
+            self.machine.limit_answers(self.account.available(), self.applied)?;
             self.machine.apply(commands, &mut self.transaction, answers, self.applied)?;
             let mut omitted = self.machine.take_omitted(self.applied)?.into_iter().peekable();
             for (command, answer) in commands.drain(..).zip(answers.drain(..)) {
                 let index = command.id.index;
                 let omitted = omitted.next_if(|it| it.0 == index);
                 if command.awaited {
-                    let answer = omitted.map_or_else(|| batch.admit(answer), |it| Err(it.1));
-                    awaited.push((index, answer.map_err(Withheld::TooLarge)));
+                    let omitted = omitted.map(|it| Err(Withheld::TooLarge(it.1)));
+                    awaited.push((index, omitted.unwrap_or_else(|| charge(self.account, answer))));
                 }
             }
         }
@@ -142,15 +143,15 @@ impl Run<'_> {
     /// command is checked. So the machine gets the command alone.
     fn numbered(&mut self, payload: &Bytes, is_awaited: bool) -> Result<(), Failure> {
         self.flush()?;
-        let (id, Scratch { answers, awaited, batch, .. }) = (self.last, &mut *self.scratch);
+        let (id, Scratch { answers, awaited, .. }) = (self.last, &mut *self.scratch);
         let execute = |payload| {
             let command = Command { id, payload, awaited: true };
             self.machine.apply(&[command], &mut self.transaction, answers, self.applied)?;
             Ok(answers.pop().unwrap_or_default())
         };
         let answer = |receipt: Receipt<'_>| {
-            let answer = is_awaited.then(|| batch.admit(receipt.to_bytes().into()));
-            awaited.extend(answer.map(|it| (id.index, it.map_err(Withheld::TooLarge))));
+            let answer = is_awaited.then(|| charge(self.account, receipt.to_bytes().into()));
+            awaited.extend(answer.map(|it| (id.index, it)));
         };
         self.executed.once(id, payload, execute, answer)
     }

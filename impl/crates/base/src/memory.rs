@@ -1,7 +1,10 @@
 //! The fixed limits on a node's memory, the [`bound`] that follows from them and [`Limits`], and
 //! how they [`fit`] into less or more.
 
-use crate::settings::{FRAME_OVERHEAD, Limits};
+use crate::{
+    flow::AtomicQuota,
+    settings::{FRAME_OVERHEAD, Limits},
+};
 
 /// Entries that wait for the storage thread. One turn of the event loop may exceed it: a persist
 /// cannot be refused after a step, so the shard asks before it steps.
@@ -36,10 +39,53 @@ pub const WATCH_SCANS_BYTES_MAX: usize = 16 << 20;
 pub const HTTP_SERVICES_BYTES_MAX: usize = 256 << 20;
 /// Request bodies and large unsent responses of the admin API.
 pub const ADMIN_BYTES_MAX: usize = 256 << 20;
-/// Answers to the writes that a group applies in one batch, and one answer more.
-pub const WRITE_ANSWERS_BYTES_MAX: usize = 256 << 20;
+/// Large answers to applied writes, and one answer more. One group may take half.
+pub const WRITE_ANSWERS_BYTES_MAX: usize = 512 << 20;
 /// Filters and waiting transactions of all contract groups.
 pub const ETH_KEPT_BYTES_MAX: usize = 64 << 20;
+
+/// What clients may make a node hold, by kind.
+#[derive(Clone, Debug)]
+pub struct ClientQuotas {
+    /// See [`CLIENT_ANSWERS_BYTES_MAX`].
+    pub native_answers: AtomicQuota,
+    /// See [`ADMIN_BYTES_MAX`].
+    pub admin: AtomicQuota,
+    /// See [`ETCD_CALLS_BYTES_MAX`].
+    pub etcd_calls: AtomicQuota,
+    /// See [`WATCHES_BYTES_MAX`].
+    pub watches: AtomicQuota,
+    /// See [`WRITE_ANSWERS_BYTES_MAX`].
+    pub write_answers: AtomicQuota,
+    /// See [`HTTP_SERVICES_BYTES_MAX`].
+    pub http_services: AtomicQuota,
+    /// See [`ETH_KEPT_BYTES_MAX`].
+    pub eth_kept: AtomicQuota,
+}
+
+impl ClientQuotas {
+    /// Quotas that together hold at most `bytes`. An eighth is kept for the interfaces that
+    /// operators use.
+    pub fn within(bytes: usize) -> Self {
+        let all = AtomicQuota::new(bytes);
+        let services = all.part(bytes - bytes / 8);
+        Self {
+            native_answers: all.part(CLIENT_ANSWERS_BYTES_MAX),
+            admin: all.part(ADMIN_BYTES_MAX),
+            etcd_calls: services.part(ETCD_CALLS_BYTES_MAX),
+            watches: services.part(WATCHES_BYTES_MAX),
+            write_answers: services.part(WRITE_ANSWERS_BYTES_MAX.min(bytes / 4)),
+            http_services: services.part(HTTP_SERVICES_BYTES_MAX),
+            eth_kept: services.part(ETH_KEPT_BYTES_MAX),
+        }
+    }
+}
+
+impl Default for ClientQuotas {
+    fn default() -> Self {
+        Self::within(usize::MAX)
+    }
+}
 
 /// What the databases keep in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,7 +207,7 @@ mod tests {
         let expected = Bound {
             replication: 458 << 20,
             databases: 168 << 20,
-            clients: 2_720 << 20,
+            clients: 2_976 << 20,
             per_group: 128 << 20,
             per_connection: 16 << 20,
         };
@@ -181,6 +227,20 @@ mod tests {
         }
         let usual = fit(&limits, 2, 626 << 20);
         assert_eq!((usual.limits, usual.databases), (limits, Databases::default()));
+    }
+
+    #[test]
+    fn clients_of_all_kinds_share_one_total_and_leave_room_for_operators() {
+        let quotas = ClientQuotas::within(800);
+        let tenant = quotas.etcd_calls.account();
+        assert_eq!([tenant.capacity(), tenant.subaccount().capacity()], [350, 175]);
+        let held = tenant.acquire(300).unwrap();
+        assert_eq!(quotas.watches.available(), 400);
+        assert!(quotas.http_services.charge(401).is_err());
+        assert_eq!([&quotas.watches, &quotas.admin].map(AtomicQuota::available), [0, 99]);
+        quotas.http_services.release(401);
+        drop(held);
+        assert_eq!([&quotas.watches, &quotas.admin].map(AtomicQuota::available), [700, 800]);
     }
 
     #[test]

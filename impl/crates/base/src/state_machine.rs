@@ -373,6 +373,10 @@ pub trait StateMachine: Send + 'static {
         |_| false
     }
 
+    /// Says how many bytes of responses the next [`StateMachine::apply`] can deliver. It may omit
+    /// the others, except for the first; see [`StateMachine::take_omitted`].
+    fn limit_answers(&mut self, _bytes: usize) {}
+
     /// Takes the index and the size of each response that the last [`StateMachine::apply`] left
     /// empty to bound its memory, in order. Their writers learn that the outcome is unknown. By
     /// default there are none.

@@ -32,13 +32,18 @@ impl MemoryLimit {
         self.bytes
     }
 
+    /// The part of one of these nodes; see [`Self::budget`].
+    pub fn share(self, nodes: Option<NonZero<u64>>) -> u64 {
+        self.bytes / nodes.map_or(1, NonZero::get)
+    }
+
     /// The default of `memory_bytes` for a node that would otherwise use `usual` bytes. `nodes` share
     /// the cgroup equally; with `None`, it belongs to an application that embeds the node.
     ///
     /// Half of the limit is left for key indexes, clients and the page cache. The budget exceeds
     /// `usual` only if the limit is meant for the nodes alone, and then leaves three quarters.
     pub fn budget(self, usual: u64, nodes: Option<NonZero<u64>>) -> u64 {
-        let share = self.bytes / nodes.map_or(1, NonZero::get);
+        let share = self.share(nodes);
         let is_dedicated = nodes.is_some() && !self.is_inherited;
         usual.clamp(if is_dedicated { share / 4 } else { 0 }, share / 2)
     }

@@ -55,11 +55,7 @@ mod users;
 mod watch;
 
 use self::shared::Shared;
-use roadstead_base::{
-    flow::AtomicQuota,
-    memory::{ETCD_CALLS_BYTES_MAX, WATCHES_BYTES_MAX},
-    settings::HostPort,
-};
+use roadstead_base::settings::HostPort;
 use roadstead_config::EtcdConfig;
 use roadstead_node::{Handle, NodeOptions};
 use std::sync::Arc;
@@ -133,13 +129,14 @@ impl Etcd {
         handle.internal().reserve_groups(default_group);
         default_group.inspect(|it| handle.internal().set_default_group(*it));
         let (cluster, tokens) = (options.cluster, handle.internal().tokens());
+        let quotas = handle.internal().quotas().clone();
         let etcd = Self(Arc::new(Shared {
             handle,
             started: roadstead_rt::time::Instant::now(),
-            calls: AtomicQuota::new(ETCD_CALLS_BYTES_MAX),
+            calls: quotas.etcd_calls,
             passwords: Arc::new(passwords::Passwords::new(options.etcd.bcrypt_cost)),
             feeds: Arc::default(),
-            watches: AtomicQuota::new(WATCHES_BYTES_MAX),
+            watches: quotas.watches,
             default_group,
             meter: Arc::new(services::meter(options.etcd.quota_bytes)),
             cluster_id: (cluster >> 64) as u64 ^ cluster as u64,

@@ -266,7 +266,7 @@ impl Shared {
             && let Some(share) = &asked.share
             && limit.is_some_and(|limit| size > limit as u64)
         {
-            return Err(if size > share.answer_bytes_max as u64 {
+            return Err(if size > share.answer_bytes_max.min(share.calls.capacity()) as u64 {
                 error::of_service(KvError::AnswerTooLarge)
             } else {
                 error::too_many_requests()

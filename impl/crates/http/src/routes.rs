@@ -17,7 +17,6 @@ use roadstead_base::api_types::{
     AlarmsCleared, ErrorCode, GroupChanged, GroupList, GroupSpec, GroupStatus, LOG_ENTRIES_MAX,
     Led, LogPage, NextLeader, NodeStatus, SnapshotTaken, StateDigest,
 };
-use roadstead_base::{flow::AtomicQuota, memory::ADMIN_BYTES_MAX};
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, cluster::CATALOG, tenant::TENANT};
@@ -50,7 +49,7 @@ pub(super) type Answer<T> = Result<Json<T>, ApiError>;
 /// The routes of the admin API, of probes and of metrics.
 pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
     let health = health::router(admin.clone());
-    let quota = AtomicQuota::new(ADMIN_BYTES_MAX);
+    let quota = admin.handle.internal().quotas().admin.clone();
     Router::new()
         .route("/v1/status", get(status))
         .route("/v1/groups", get(groups).post(add_group))

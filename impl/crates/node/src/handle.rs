@@ -15,6 +15,7 @@ use roadstead_backup::Fault;
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, LogPage, NodeStatus, StateDigest},
     flow::Account,
+    memory::ClientQuotas,
     outcome::Outcome,
     response::{Rejection, Response},
     state_machine::StateMachine,
@@ -224,11 +225,19 @@ pub struct Handle {
     pub(super) cluster: Arc<crate::cluster::Shared>,
     pub(super) duplicates: Arc<crate::duplicates::Settings>,
     pub(super) tenants: Arc<crate::tenants::Tenants>,
+    pub(super) quotas: Arc<ClientQuotas>,
 }
 
 /// The calls of a [`Handle`] that the server's own crates need. The library does not export them.
 #[derive(Clone, Copy, Debug)]
 pub struct Internal<'a>(pub(crate) &'a Handle);
+
+impl<'a> Internal<'a> {
+    /// What clients may make the node hold.
+    pub fn quotas(self) -> &'a ClientQuotas {
+        &self.0.quotas
+    }
+}
 
 impl Handle {
     #[doc(hidden)]
@@ -250,6 +259,7 @@ impl Handle {
             cluster: Arc::default(),
             duplicates: Arc::default(),
             tenants: Arc::default(),
+            quotas: Arc::default(),
         }
     }
 

@@ -23,8 +23,7 @@ use super::{
 use roadstead_applier::{Applier, StateEpoch};
 use roadstead_base::{
     env::random,
-    flow::AtomicQuota,
-    memory::CLIENT_ANSWERS_BYTES_MAX,
+    memory::ClientQuotas,
     state_machine::{Genesis, StateMachine},
 };
 use roadstead_config::HeaderPolicy;
@@ -115,6 +114,7 @@ pub async fn open_probed(
         cluster,
         access,
         duplicates: Arc::new(duplicates),
+        quotas: Arc::new(ClientQuotas::within(options.client_memory_bytes)),
         ..Handle::new(commands_sender)
     };
 
@@ -136,7 +136,9 @@ pub async fn open_probed(
         .map_err(|source| StartError::System { what: "start the flush monitor thread", source })?;
 
     let threads = options.pool_threads().min(POOL_THREADS_MAX);
-    let applier = Applier::new(Arc::clone(&store.state)).reading_chunks_once();
+    let applier = Applier::new(Arc::clone(&store.state))
+        .reading_chunks_once()
+        .charging(handle.quotas.write_answers.clone());
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (
@@ -242,7 +244,7 @@ pub async fn open_probed(
         peers: Default::default(),
         unclaimed: Default::default(),
         callers: Default::default(),
-        client_answers: AtomicQuota::new(CLIENT_ANSWERS_BYTES_MAX),
+        client_answers: handle.quotas.native_answers.clone(),
         ending: None,
         not_applying: Default::default(),
         told: Default::default(),

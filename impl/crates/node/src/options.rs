@@ -278,6 +278,8 @@ pub struct NodeOptions {
     pub threads: Option<usize>,
     /// The memory budget for replication and databases. `None` derives it from the cgroup's limit.
     pub memory_bytes: Option<u64>,
+    /// What all clients together may make the node hold. It follows from the memory budget.
+    pub client_memory_bytes: usize,
     /// How many nodes share the cgroup's memory limit; `None` if an application embeds the node.
     pub cgroup_nodes: Option<NonZero<u64>>,
     /// The total rate at which the node sends data to new members.
@@ -332,6 +334,7 @@ impl NodeOptions {
             priorities: Priorities::default(),
             threads: None,
             memory_bytes: None,
+            client_memory_bytes: usize::MAX,
             cgroup_nodes: None,
             copy_bytes_per_second: COPY_BYTES_PER_SECOND,
             listeners: Listeners::default(),
@@ -393,6 +396,7 @@ impl From<NodeConfig> for NodeOptions {
             priorities: config.priorities,
             threads: config.threads,
             memory_bytes: config.memory_bytes,
+            client_memory_bytes: usize::MAX,
             cgroup_nodes: config.cgroup_nodes,
             copy_bytes_per_second: config.copy_bytes_per_second,
             listeners: config.listeners,

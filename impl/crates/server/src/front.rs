@@ -28,9 +28,7 @@ use flow::Flow;
 use glue::LocalExecutor;
 use hyper::{body::Incoming, service::Service};
 use hyper_util::{rt::TokioIo, server::conn::auto, service::TowerToHyperService};
-use roadstead_base::{
-    env::clock, flow::AtomicQuota, memory::HTTP_SERVICES_BYTES_MAX, settings::Timers,
-};
+use roadstead_base::{env::clock, flow::AtomicQuota, settings::Timers};
 #[cfg(feature = "etcd")]
 use roadstead_etcd as etcd;
 use roadstead_http::{
@@ -260,7 +258,7 @@ impl Front {
                 hosts,
             }),
             routes: TowerToHyperService::new(routes),
-            memory: AtomicQuota::new(HTTP_SERVICES_BYTES_MAX),
+            memory: handle.internal().quotas().http_services.clone(),
             #[cfg(feature = "etcd")]
             grpc: etcd::Services::new(&etcd),
         }

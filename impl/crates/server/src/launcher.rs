@@ -315,7 +315,8 @@ impl LauncherBuilder {
     }
 
     /// Sets the memory budget for replication queues, memtables and caches. If their minimum sizes
-    /// exceed it, the node uses those and logs a warning.
+    /// exceed it, the node uses those and logs a warning. Requests, responses and watches may take
+    /// half as much again.
     ///
     /// By default, the budget is at most half of the cgroup's memory limit. If a process runs
     /// several nodes, give each its own budget.

@@ -9,16 +9,20 @@ use roadstead_node::NodeOptions;
 use tracing::{info, warn};
 
 pub(crate) fn apply_budget(options: &mut NodeOptions) {
-    if let Some(fitted) = fit(options) {
-        options.limits = fitted.limits;
-        options.engines.set_sizes(fitted.databases);
-    }
-}
-
-fn fit(options: &NodeOptions) -> Option<Fitted> {
-    let peers = options.peers.len() as u64;
     // A simulation must not depend on the machine that runs it.
     let limit = env::simulator().is_none().then(|| MemoryLimit::read("/".as_ref())).flatten();
+    let Some(fitted) = fit(options, limit) else { return };
+    options.limits = fitted.limits;
+    options.engines.set_sizes(fitted.databases);
+    // Half of what the budget leaves: the rest is for key indexes, and answers that are being built.
+    let share =
+        limit.filter(|_| options.memory_bytes.is_none()).map(|it| it.share(options.cgroup_nodes));
+    let spare = share.map_or(0, |it| it.saturating_sub(fitted.bytes)).max(fitted.bytes);
+    options.client_memory_bytes = usize::try_from(spare / 2).unwrap_or(usize::MAX);
+}
+
+fn fit(options: &NodeOptions, limit: Option<MemoryLimit>) -> Option<Fitted> {
+    let peers = options.peers.len() as u64;
     let usual = memory::bound(&options.limits, peers);
     let derived =
         limit.map(|it| it.budget(usual.replication + usual.databases, options.cgroup_nodes));

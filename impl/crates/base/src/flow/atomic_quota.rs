@@ -9,9 +9,14 @@ use bytes::Bytes;
 
 /// See the [module](self). Clones are the same quota.
 #[derive(Clone, Debug)]
-pub struct AtomicQuota {
-    used: Arc<AtomicUsize>,
+pub struct AtomicQuota(Arc<Level>);
+
+#[derive(Debug)]
+struct Level {
+    used: AtomicUsize,
     max: usize,
+    /// The quota that this one is a part of.
+    whole: Option<AtomicQuota>,
 }
 
 /// One user of a quota, whose permits count together. Clones are the same account.
@@ -40,7 +45,18 @@ pub struct Exceeded;
 impl AtomicQuota {
     /// A quota of `max` bytes, all available.
     pub fn new(max: usize) -> Self {
-        Self { used: Arc::new(AtomicUsize::new(0)), max }
+        Self(Arc::new(Level { used: AtomicUsize::new(0), max, whole: None }))
+    }
+
+    /// A quota of at most `max` bytes, which also count against this one.
+    #[must_use]
+    pub fn part(&self, max: usize) -> Self {
+        let (used, max) = (AtomicUsize::new(0), max.min(self.0.max));
+        Self(Arc::new(Level { used, max, whole: Some(self.clone()) }))
+    }
+
+    fn levels(&self) -> impl Iterator<Item = &Level> {
+        std::iter::successors(Some(&*self.0), |it| it.whole.as_ref().map(|whole| &*whole.0))
     }
 
     /// A new account.
@@ -52,20 +68,25 @@ impl AtomicQuota {
         Account(Arc::new(Balance { quota: self.clone(), held: AtomicUsize::new(0), parent }))
     }
 
-    /// Bytes that are not charged.
+    /// Bytes that are charged.
+    pub fn used(&self) -> usize {
+        self.0.used.load(Relaxed)
+    }
+
+    /// Bytes that can still be charged.
     pub fn available(&self) -> usize {
-        self.max.saturating_sub(self.used.load(Relaxed))
+        self.levels().map(|it| it.max.saturating_sub(it.used.load(Relaxed))).min().unwrap_or(0)
     }
 
     /// Counts bytes, also if they exceed the quota: so two threads never get the same room.
     pub fn charge(&self, bytes: usize) -> Result<(), Exceeded> {
-        let before = self.used.fetch_add(bytes, Relaxed);
-        if before.saturating_add(bytes) > self.max { Err(Exceeded) } else { Ok(()) }
+        let exceeds = |it: &Level| it.used.fetch_add(bytes, Relaxed).saturating_add(bytes) > it.max;
+        if self.levels().filter(|it| exceeds(it)).count() > 0 { Err(Exceeded) } else { Ok(()) }
     }
 
     /// Stops counting bytes that were charged.
     pub fn release(&self, bytes: usize) {
-        self.used.fetch_sub(bytes, Relaxed);
+        self.levels().for_each(|it| _ = it.used.fetch_sub(bytes, Relaxed));
     }
 }
 
@@ -90,6 +111,11 @@ impl Account {
     /// The most that [`Self::acquire`] would grant now.
     pub fn available(&self) -> usize {
         self.unused().saturating_sub(self.held()) / 2
+    }
+
+    /// The most that [`Self::acquire`] can ever grant.
+    pub fn capacity(&self) -> usize {
+        self.0.quota.0.max / if self.0.parent.is_some() { 4 } else { 2 }
     }
 
     /// A permit for `bytes`, if [`Permit::add_fairly`] admits them.

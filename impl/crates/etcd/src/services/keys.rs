@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, Request, Response, Version, header::CONTENT_TYPE, re
 use bytes::Bytes;
 use futures_util::stream;
 use prost_reflect::prost::Message;
-use roadstead_base::{flow::Permit, memory::ETCD_CALLS_BYTES_MAX};
+use roadstead_base::flow::Permit;
 use roadstead_kv as kv;
 use roadstead_proto::etcdserverpb::{self as pb, response_op};
 use roadstead_rt::time::Instant;
@@ -139,7 +139,7 @@ async fn serve(
     let (shared, limiter) = (&etcd.0, share.charged().cloned());
     let call = share.calls.acquire(head.call_bytes).map_err(error::exceeded)?;
     let bytes_max = shared.message_bytes_max();
-    let has_room = shared.calls.available() > ETCD_CALLS_BYTES_MAX - BORROWING_BYTES_MAX;
+    let has_room = shared.calls.used() < BORROWING_BYTES_MAX;
     let read = Messages::new(&mut head.headers, body, &share.calls, bytes_max)?
         .borrowing(head.is_grpc && has_room)
         .only()

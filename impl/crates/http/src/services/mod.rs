@@ -108,7 +108,7 @@ pub fn router(handle: &Handle, options: &NodeOptions, logins: Logins) -> Router 
         default_group: options.default_group(),
         logins,
         #[cfg(feature = "evm")]
-        chains: eth::Chains::new(),
+        chains: eth::Chains::new(handle.internal().quotas().eth_kept.clone()),
         thread: OnceLock::new(),
     }))
 }

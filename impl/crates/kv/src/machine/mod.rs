@@ -56,6 +56,8 @@ pub struct Kv {
     size: SizeGauge,
     /// See [`StateMachine::take_omitted`].
     omitted: Vec<(roadstead_spec::Index, u64)>,
+    /// See [`StateMachine::limit_answers`].
+    answers_bytes_max: usize,
 }
 
 impl Default for Kv {
@@ -67,6 +69,7 @@ impl Default for Kv {
             compaction: Compaction::default(),
             tail: Tail::default(),
             omitted: Vec::new(),
+            answers_bytes_max: usize::MAX,
             sweeps: Sweeps::default(),
             leases: Leases::default(),
             auth: Auth::default(),
@@ -168,7 +171,7 @@ impl StateMachine for Kv {
         answers: &mut Vec<Bytes>,
     ) -> Result<(), StateMachineError> {
         answers.reserve(commands.len());
-        let mut batch = AnswerBatch::default();
+        let mut batch = AnswerBatch::new(self.answers_bytes_max);
         for command in commands {
             if let Some(request) = NodeRequest::decode(&command.payload) {
                 let answer = self.node_command(request, state, command.id.index.0);
@@ -185,6 +188,10 @@ impl StateMachine for Kv {
         }
         self.publish_size(self.index.bytes());
         Ok(())
+    }
+
+    fn limit_answers(&mut self, bytes: usize) {
+        self.answers_bytes_max = bytes;
     }
 
     fn take_omitted(&mut self) -> Vec<(roadstead_spec::Index, u64)> {

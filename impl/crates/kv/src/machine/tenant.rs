@@ -50,7 +50,8 @@ impl StateMachine for Tenant {
         state: &mut dyn StateWrite,
         answers: &mut Vec<Bytes>,
     ) -> Result<(), StateMachineError> {
-        let (mut batch, was_full) = (AnswerBatch::default(), self.kv.alarms.is_out_of_space());
+        let mut batch = AnswerBatch::new(self.kv.answers_bytes_max);
+        let was_full = self.kv.alarms.is_out_of_space();
         for command in commands {
             answers.push(match self.admit(&command.payload) {
                 Ok(request) => {
@@ -70,6 +71,10 @@ impl StateMachine for Tenant {
             }
         }
         Ok(())
+    }
+
+    fn limit_answers(&mut self, bytes: usize) {
+        self.kv.limit_answers(bytes);
     }
 
     fn take_omitted(&mut self) -> Vec<(roadstead_spec::Index, u64)> {

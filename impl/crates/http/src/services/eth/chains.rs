@@ -1,10 +1,7 @@
 //! What a node keeps in memory for the clients of each contract group. None of it is replicated.
 
 use super::{filters::Filters, lock, pool::Pool};
-use roadstead_base::{
-    flow::{Account, AtomicQuota},
-    memory::ETH_KEPT_BYTES_MAX,
-};
+use roadstead_base::flow::{Account, AtomicQuota};
 use roadstead_rt::time::Instant;
 use roadstead_services::contract::B256;
 use roadstead_spec::GroupId;
@@ -43,8 +40,7 @@ pub(super) struct Chain {
 }
 
 impl Chains {
-    pub(in crate::services) fn new() -> Self {
-        let memory = AtomicQuota::new(ETH_KEPT_BYTES_MAX);
+    pub(in crate::services) fn new(memory: AtomicQuota) -> Self {
         let sockets = Arc::new(Semaphore::new(ETH_SOCKETS_MAX));
         Self { all: Mutex::default(), swept: Mutex::new(Instant::now()), memory, sockets }
     }
