@@ -81,7 +81,10 @@ async fn main() -> Outcome {
             Load::Ranges => repeat(tasks, 16, |_| noisy::read(channel.clone())),
             Load::Watches => {
                 for _ in 0..1_000 {
-                    tasks.spawn(receive(watch(channel.clone(), of_key(noisy::HOT_KEY)).await?));
+                    match watch(channel.clone(), of_key(noisy::HOT_KEY)).await {
+                        Ok(stream) => _ = tasks.spawn(receive(stream)),
+                        Err(_) => count("rejections", 1),
+                    }
                 }
                 repeat(tasks, 16, |_| noisy::write(channel.clone(), 100));
             }
