@@ -36,7 +36,7 @@ struct Arguments {
 enum Load {
     /// A lease, a watch, and five writes per second
     Light,
-    /// 1 MiB of values, one of which is replaced every two seconds, with compaction
+    /// 1 MiB of values, one of which is replaced every five seconds, with compaction
     Churn,
     /// 200 writes, 200 reads and 40 lists of 100 keys per second, with their latencies
     Probe,

@@ -21,7 +21,7 @@ const PROBE_INTERVAL: Duration = Duration::from_micros(2_273);
 const LIST_KEYS: usize = 100;
 const CHURN_KEYS: usize = 128;
 const CHURN_VALUE_BYTES: usize = 8 << 10;
-const CHURN_INTERVAL: Duration = Duration::from_secs(2);
+const CHURN_INTERVAL: Duration = Duration::from_secs(5);
 /// Writes between two compactions.
 const CHURN_HISTORY: usize = 30;
 
