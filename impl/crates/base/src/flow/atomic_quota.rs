@@ -210,7 +210,7 @@ mod tests {
         greedy[0].release(100);
         late.add_fairly(50).unwrap();
         drop((greedy, late));
-        assert_eq!(quota.used.load(Relaxed), 0);
+        assert_eq!(quota.used(), 0);
     }
 
     #[test]
@@ -226,7 +226,7 @@ mod tests {
         assert_eq!(parts.len(), 5);
         quota.account().permit().add_fairly(200).unwrap();
         drop(parts);
-        assert_eq!((greedy.held(), quota.used.load(Relaxed)), (0, 0));
+        assert_eq!((greedy.held(), quota.used()), (0, 0));
     }
 
     #[test]
