@@ -73,6 +73,9 @@ fn read_s3(backup: &Section<'_>) -> Result<S3Options, ConfigError> {
         return Err(refuse_url(backup, "s3_endpoint", ENDPOINT));
     }
     s3.region = text("s3_region", "a region such as \"eu-west-1\"")?;
+    s3.addressing = text("s3_addressing", "\"path\" or \"virtual\"")?;
+    s3.encryption = text("s3_encryption", "\"AES256\", \"aws:kms\" or \"aws:kms:dsse\"")?;
+    s3.kms_key_id = text("s3_kms_key_id", "the id or ARN of a KMS key")?;
     s3.ca = backup.path("s3_ca", "the path of a PEM file")?;
     s3.temp_dir = backup.path("s3_temp_dir", "the path of a directory")?;
     let seconds = backup.integer("s3_timeout_seconds", 1, S3_TIMEOUT_SECONDS_MAX)?;

@@ -2,21 +2,16 @@
 
 use super::{
     credentials,
-    error::{invalid, root_cause},
+    error::{explain, invalid},
+    transport::Transport,
 };
 use object_store::{
-    ClientOptions, RetryConfig,
-    aws::AmazonS3Builder,
-    client::{HttpClient, HttpConnector},
+    RetryConfig,
+    aws::{AmazonS3Builder, Checksum},
 };
-use reqwest::{Certificate, Url, redirect::Policy};
+use reqwest::Url;
 use roadstead_base::{input, settings::S3Options};
-use std::{
-    io,
-    net::IpAddr,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{io, path::PathBuf, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const TIMEOUT_MAX: Duration = Duration::from_secs(3600);
@@ -27,17 +22,29 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// Returns the value of a variable, unless it is unset or empty.
 pub(super) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Sets everything but the bucket.
 pub(super) fn builder(
+    bucket: &str,
     options: &S3Options,
     variable: Environment<'_>,
 ) -> io::Result<AmazonS3Builder> {
-    let setting = |configured: &Option<String>, names: [&str; 2]| {
-        configured.clone().or_else(|| names.into_iter().find_map(variable))
+    let setting = |configured: &Option<String>, names: &[&str]| {
+        configured.clone().or_else(|| names.iter().copied().find_map(variable))
     };
-    let endpoint = setting(&options.endpoint, ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
-    let endpoint = endpoint.as_deref().map(parse_endpoint).transpose()?;
-    let region = match setting(&options.region, ["AWS_REGION", "AWS_DEFAULT_REGION"]) {
+    let endpoint = setting(&options.endpoint, &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]);
+    let mut endpoint = endpoint.as_deref().map(parse_endpoint).transpose()?;
+    let is_virtual = match setting(&options.addressing, &["ROADSTEAD_S3_ADDRESSING"]).as_deref() {
+        None | Some("path") => false,
+        Some("virtual") => true,
+        Some(_) => {
+            return Err(invalid(
+                "ROADSTEAD_S3_ADDRESSING and `[backup] s3_addressing` must be path or virtual",
+            ));
+        }
+    };
+    if is_virtual {
+        endpoint = endpoint.map(|it| virtual_host(it, bucket)).transpose()?;
+    }
+    let region = match setting(&options.region, &["AWS_REGION", "AWS_DEFAULT_REGION"]) {
         Some(it) if it.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it)) => it,
         Some(it) => return Err(invalid(format!("{it:?} is not a region such as eu-west-1"))),
         None if endpoint.is_some() => DEFAULT_REGION.to_owned(),
@@ -61,16 +68,23 @@ pub(super) fn builder(
     // Long enough to retry once after a timeout.
     let retry_timeout = timeout.saturating_mul(2);
 
-    let builder = credentials::builder(options.credentials.as_ref(), variable)?
+    let mut builder = credentials::builder(options.credentials.as_ref(), variable)?
+        .with_bucket_name(bucket)
+        .with_virtual_hosted_style_request(is_virtual)
         .with_region(region)
-        .with_http_connector(Connector::new(endpoint.as_ref(), ca.as_deref(), timeout)?)
+        .with_http_connector(Transport::new(endpoint.as_ref(), ca.as_deref(), timeout)?)
         .with_retry(RetryConfig { max_retries: RETRIES_MAX, retry_timeout, ..Default::default() })
         // Not every store implements DeleteObjects.
         .with_disable_bulk_delete(true);
-    Ok(match endpoint {
-        Some(endpoint) => builder.with_endpoint(endpoint),
-        None => builder,
-    })
+    // A bucket with Object Lock takes no upload without a checksum.
+    if !variable("AWS_REQUEST_CHECKSUM_CALCULATION").is_some_and(|it| it.eq_ignore_ascii_case("when_required")) {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    if let Some(endpoint) = endpoint {
+        builder = builder.with_endpoint(endpoint.as_str().trim_end_matches('/'));
+    }
+    let method = setting(&options.encryption, &["AWS_SERVER_SIDE_ENCRYPTION"]);
+    with_encryption(builder, method, setting(&options.kms_key_id, &["AWS_SSE_KMS_KEY_ID"]))
 }
 
 /// The error does not quote the text, which may contain a password.
@@ -84,54 +98,33 @@ fn parse_endpoint(text: &str) -> io::Result<Url> {
     })
 }
 
-/// Unlike the default connector, it follows no redirects: they would carry the backup and the
-/// session token to a host that the operator did not name.
-#[derive(Debug)]
-struct Connector(reqwest::Client);
+/// The address of a bucket below the host name of its store.
+fn virtual_host(mut endpoint: Url, bucket: &str) -> io::Result<Url> {
+    let host = endpoint.domain().map(|domain| format!("{bucket}.{domain}"));
+    match host.map(|host| endpoint.set_host(Some(&host))) {
+        Some(Ok(())) => Ok(endpoint),
+        _ => Err(invalid("virtual-hosted addressing needs an S3 endpoint with a host name")),
+    }
+}
 
-impl Connector {
-    fn new(endpoint: Option<&Url>, ca: Option<&Path>, timeout: Duration) -> io::Result<Self> {
-        // reqwest needs a process-wide provider. One that the application has installed is kept.
-        #[allow(deprecated, reason = "ring is the only provider in this build")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let roots = ca.map(read_ca).transpose()?.unwrap_or_default();
-        let mut builder = reqwest::Client::builder()
-            .user_agent(concat!("roadstead/", env!("CARGO_PKG_VERSION")))
-            .redirect(Policy::none())
-            .timeout(timeout);
-        if endpoint.is_some_and(is_loopback) {
-            builder = builder.no_proxy();
+fn with_encryption(
+    builder: AmazonS3Builder,
+    method: Option<String>,
+    key: Option<String>,
+) -> io::Result<AmazonS3Builder> {
+    let method = method.or_else(|| key.is_some().then(|| "aws:kms".to_owned()));
+    match (method.as_deref(), &key) {
+        (None | Some("AES256"), None) | (Some("aws:kms" | "aws:kms:dsse"), _) => {}
+        _ => {
+            return Err(invalid(
+                "the encryption must be AES256, or else aws:kms or aws:kms:dsse with an optional \
+                 key; check AWS_SERVER_SIDE_ENCRYPTION and `[backup] s3_encryption`",
+            ));
         }
-        // Plain HTTP must work on a system that has no CA certificates.
-        builder = match endpoint.map(Url::scheme) {
-            Some("http") => builder.tls_certs_only(roots),
-            _ => builder.tls_certs_merge(roots),
-        };
-        builder.build().map(Self).map_err(|error| {
-            invalid(format!(
-                "cannot set up TLS for S3: {}; install the system's CA certificates, or name a PEM \
-                 file in AWS_CA_BUNDLE or `[backup] s3_ca`",
-                root_cause(&error)
-            ))
-        })
     }
-}
-
-impl HttpConnector for Connector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.0.clone()))
-    }
-}
-
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
-}
-
-fn read_ca(file: &Path) -> io::Result<Vec<Certificate>> {
-    let shown = file.display();
-    let text = input::read_text(file)
-        .map_err(|error| invalid(format!("cannot read the PEM file {shown}: {error}")))?;
-    let roots = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|it| !it.is_empty());
-    roots.ok_or_else(|| invalid(format!("{shown} contains no certificate in PEM format")))
+    let settings = [("aws_server_side_encryption", method), ("aws_sse_kms_key_id", key)];
+    settings.into_iter().try_fold(builder, |builder, (name, value)| match value {
+        Some(value) => Ok(builder.with_config(name.parse().map_err(explain)?, value)),
+        None => Ok(builder),
+    })
 }

@@ -75,7 +75,8 @@ fn from_file(file: &Path, variable: Environment<'_>) -> io::Result<AmazonS3Build
         .map_err(|why| invalid(format!("{}, profile [{profile}]: {why}", file.display())))
 }
 
-/// Lines before the first section apply to every profile, so a file of variables works too.
+/// Lines before the first section apply to every profile, so a file of variables works too. As in
+/// AWS's SDKs, a comment after a value needs a space before it.
 fn ini_value<'a>(text: &'a str, profile: &str, name: &str) -> Option<&'a str> {
     let (mut applies, mut found) = (true, None);
     for line in text.lines().map(str::trim) {
@@ -85,6 +86,7 @@ fn ini_value<'a>(text: &'a str, profile: &str, name: &str) -> Option<&'a str> {
             && applies
             && key.trim_start_matches("export ").trim().eq_ignore_ascii_case(name)
         {
+            let value = [" #", " ;", "\t#", "\t;"].iter().fold(value, |it, comment| it.split(comment).next().unwrap_or(it));
             found = Some(value.trim().trim_matches(['"', '\'']));
         }
     }

@@ -1,17 +1,26 @@
 //! Turns the errors of `object_store` into advice.
-//!
-//! Their own text is never shown for a rejected request: it includes the response body, in which S3
-//! repeats the access key id and the session token.
 
 use object_store::{
     RetryError,
     client::{HttpError, HttpErrorKind},
 };
 use reqwest::StatusCode;
+use serde::Deserialize;
 use std::{
     error::Error,
     io::{self, ErrorKind},
 };
+
+const MESSAGE_CHARS_MAX: usize = 400;
+
+/// The body of an error, from which the transport has removed the credentials.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Rejection {
+    /// Such as `AccessDenied`.
+    code: Option<String>,
+    message: Option<String>,
+}
 
 pub(super) fn invalid(message: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, message.into())
@@ -24,7 +33,7 @@ pub(super) fn status(error: &object_store::Error) -> Option<StatusCode> {
 pub(super) fn explain(error: object_store::Error) -> io::Error {
     if let Some(status) = status(&error) {
         let body = cause::<RetryError>(&error).and_then(RetryError::body);
-        return rejected(status, body.and_then(code));
+        return rejected(status, body.and_then(|it| quick_xml::de::from_str(it).ok()).unwrap_or_default());
     }
     let root = root_cause(&error);
     match cause::<HttpError>(&error).map(HttpError::kind) {
@@ -41,8 +50,8 @@ pub(super) fn explain(error: object_store::Error) -> io::Error {
     }
 }
 
-fn rejected(status: StatusCode, code: Option<&str>) -> io::Error {
-    let (kind, advice) = match (status.as_u16(), code) {
+fn rejected(status: StatusCode, Rejection { code, message }: Rejection) -> io::Error {
+    let (kind, advice) = match (status.as_u16(), code.as_deref()) {
         (_, Some("NoSuchBucket")) => (ErrorKind::Other, "check the bucket's name, or create it"),
         (_, Some("NoSuchKey")) => {
             (ErrorKind::NotFound, "`roadstead backup list` shows the backups below a prefix")
@@ -57,17 +66,17 @@ fn rejected(status: StatusCode, code: Option<&str>) -> io::Error {
         (401 | 403, _) => {
             (ErrorKind::PermissionDenied, "check the credentials and the bucket's policy")
         }
+        (501, _) | (_, Some("InvalidArgument")) => (
+            ErrorKind::Other,
+            "if the store has no checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required",
+        ),
         (200 | 408 | 429 | 500.., _) => (ErrorKind::Other, "try again later"),
         _ => (ErrorKind::Other, "check the endpoint and the region"),
     };
-    let code = code.map_or_else(String::new, |code| format!(" ({code})"));
-    io::Error::new(kind, format!("the object store responded with {status}{code}; {advice}"))
-}
-
-/// The error code in a response body, such as `AccessDenied`.
-fn code(body: &str) -> Option<&str> {
-    let (code, _) = body.split_once("<Code>")?.1.split_once("</Code>")?;
-    (code.len() <= 64 && code.bytes().all(|it| it.is_ascii_alphanumeric())).then_some(code)
+    let said = Vec::from_iter(code.into_iter().chain(message)).join(": ");
+    let said = String::from_iter(said.replace(char::is_control, " ").chars().take(MESSAGE_CHARS_MAX));
+    let said = if said.is_empty() { said } else { format!(" ({said})") };
+    io::Error::new(kind, format!("the object store responded with {status}{said}; {advice}"))
 }
 
 pub(super) fn root_cause(error: &(dyn Error + 'static)) -> String {

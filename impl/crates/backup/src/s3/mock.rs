@@ -32,6 +32,8 @@ pub(crate) struct State {
     /// The parts of unfinished uploads, by key and part number.
     pub(crate) uploads: BTreeMap<String, BTreeMap<u32, Vec<u8>>>,
     pub(crate) requests: usize,
+    /// The head of the last one.
+    pub(crate) head: String,
     fault: Option<(String, Fault, usize)>,
 }
 
@@ -86,7 +88,9 @@ impl Request {
     /// Like S3, it repeats the request, credentials included.
     fn reject(&self, status: u16, code: &str) -> Vec<u8> {
         let echo = self.head.replace('&', "&amp;");
-        response(status, "", format!("<Error><Code>{code}</Code><Request>{echo}</Request></Error>"))
+        let [key, token] = ["authorization", "x-amz-security-token"].map(|it| self.header(it).unwrap());
+        let message = format!("<Message>it&apos;s\nno: {token}, {key}</Message>");
+        response(status, "", format!("<Error><Code>{code}</Code>{message}<Request>{echo}</Request></Error>"))
     }
 }
 
@@ -128,6 +132,7 @@ impl State {
 
     fn respond(&mut self, request: Request, fault: Option<Fault>) -> Vec<u8> {
         self.requests += 1;
+        self.head.clone_from(&request.head);
         if !request.head.contains(&format!("Credential={ACCESS_KEY}/")) {
             return request.reject(403, "InvalidAccessKeyId");
         }
@@ -139,6 +144,10 @@ impl State {
             Some(Fault::Reject(status, code)) => return request.reject(status, code),
             Some(Fault::Replace) => self.objects.get_mut(&key).unwrap()[0] ^= 1,
             _ => {}
+        }
+        // The rule of a bucket with Object Lock.
+        if request.head.starts_with("PUT") && request.header("x-amz-checksum-sha256").is_none() {
+            return request.reject(400, "InvalidRequest");
         }
         match (request.head.split(' ').next().unwrap(), request.parameter("uploadId").is_some()) {
             ("GET", _) if key.is_empty() => return self.list(&request),
@@ -188,6 +197,7 @@ impl State {
                 object.len()
             );
         }
+        page += &format!("<CommonPrefixes><Prefix>{prefix}/</Prefix></CommonPrefixes>");
         if let Some((next, _)) = objects.next() {
             page += &format!("<NextContinuationToken>{next}</NextContinuationToken>");
         }

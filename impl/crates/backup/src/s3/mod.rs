@@ -14,6 +14,10 @@ mod mock;
 mod object;
 #[cfg(all(test, feature = "s3"))]
 mod tests;
+#[cfg(feature = "s3")]
+mod transport;
+#[cfg(feature = "s3")]
+mod trust;
 
 #[cfg(not(feature = "s3"))]
 pub(crate) use disabled::Object;

@@ -44,8 +44,8 @@ impl Object {
         let variable = |name: &str| {
             Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty())
         };
-        let builder = client::builder(options, &variable)?;
-        Ok(Self { store: builder.with_bucket_name(bucket).build().map_err(explain)?, key })
+        let builder = client::builder(bucket, options, &variable)?;
+        Ok(Self { store: builder.build().map_err(explain)?, key })
     }
 
     /// Creates or replaces the object atomically.

@@ -167,6 +167,9 @@ fn a_listing_has_all_pages_or_fails() {
     for key in ["dir/", "dir/a", "dir/b", "dir/c", "dir/d", "dir/e", "dir/sub/f", "dir2/g", "h"] {
         store.insert(key, "");
     }
+    for foreign in ["dir/a\tb", "dir/."] {
+        store.insert(foreign, "");
+    }
     for (prefix, expected) in [("dir", "abcde"), ("dir/", "abcde"), ("", "h"), ("none", "")] {
         let names = store.at(prefix).list().unwrap().into_iter().map(|it| it.name);
         assert_eq!(String::from_iter(names), expected);
@@ -182,7 +185,7 @@ fn wrong_credentials_are_not_shown_and_can_be_rotated() {
     store.set_access_key("hunter2");
     let (location, advice) = (store.at("a"), "check the credentials");
     assert_fails(store.stage("a", b"new").keep(), advice);
-    assert_fails(location.open(), advice);
+    assert_fails(location.open(), "(InvalidAccessKeyId: it's no: [redacted], AWS4");
     assert_fails(location.list(), advice);
     assert_fails(location.exists(), advice);
     assert_fails(location.remove(), advice);
@@ -210,7 +213,7 @@ fn a_wrong_url_or_temporary_directory_is_explained() {
 
 /// Only reads the settings. The store is never built, so nothing can be sent.
 fn configure(options: &S3Options, variables: &str) -> io::Result<AmazonS3Builder> {
-    client::builder(options, &|name| {
+    client::builder("bucket", options, &|name| {
         let mut all = variables.split(' ').filter_map(|it| it.split_once('='));
         all.rfind(|it| it.0 == name).map(|it| it.1.to_owned())
     })
@@ -229,6 +232,9 @@ fn missing_settings_are_an_error_instead_of_a_fallback() {
         ("AWS_SHARED_CREDENTIALS_FILE=missing", "cannot read missing"),
         ("ROADSTEAD_S3_CREDENTIALS=hunter2", "must be `role`"),
         ("ROADSTEAD_S3_TIMEOUT=0", "such as 30s"),
+        ("ROADSTEAD_S3_ADDRESSING=auto", "path or virtual"),
+        ("ROADSTEAD_S3_ADDRESSING=virtual", "with a host name"),
+        ("AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b AWS_SERVER_SIDE_ENCRYPTION=kms", "AES256"),
         ("AWS_ENDPOINT_URL=localhost:1", "must be https://HOST"),
         ("AWS_ENDPOINT_URL=http://user:hunter2@127.0.0.1:1", "without credentials"),
     ] {
@@ -240,15 +246,36 @@ fn missing_settings_are_an_error_instead_of_a_fallback() {
 #[test]
 fn the_configuration_overrides_the_environment() {
     let store = Store::new();
-    let text = "\u{feff}[default]\r\naws_access_key_id = a\r\naws_secret_access_key = b=\r\n\
+    let text = "\u{feff}[default]\r\naws_access_key_id = a # ci\r\naws_secret_access_key = b=;\t; old\r\n\
                 [other] # comment\r\nexport AWS_ACCESS_KEY_ID=c\r\nAWS_SECRET_ACCESS_KEY=\"d\"\r\n";
     fs::write(store.dir.path().join("credentials"), text).unwrap();
     let ignored = "AWS_ENDPOINT_URL_S3=http://127.0.0.1:1 AWS_ACCESS_KEY_ID=x AWS_SESSION_TOKEN=x";
-    for (variables, expected) in [(ignored, "ab="), ("AWS_PROFILE=other", "cd")] {
+    for (variables, expected) in [(ignored, "ab=;"), ("AWS_PROFILE=other", "cd")] {
         let builder = configure(&store.options, variables).unwrap();
         let keys = [Key::Endpoint, Key::AccessKeyId, Key::SecretAccessKey, Key::Token];
         let values = String::from_iter(keys.iter().filter_map(|it| builder.get_config_value(it)));
-        assert_eq!(values, format!("{}/{expected}", store.mock.endpoint));
+        assert_eq!(values, format!("{}{expected}", store.mock.endpoint));
     }
     assert_fails(configure(&store.options, "AWS_PROFILE=none"), "profile [none]");
+}
+
+#[test]
+fn a_virtual_host_has_the_name_of_the_bucket() {
+    let variables = "AWS_ENDPOINT_URL=http://localhost:1 ROADSTEAD_S3_ADDRESSING=virtual \
+                     AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b";
+    let builder = configure(&S3Options::default(), variables).unwrap();
+    let values = [Key::Endpoint, Key::VirtualHostedStyleRequest];
+    let values = values.map(|it| builder.get_config_value(&it).unwrap());
+    assert_eq!(values, ["http://bucket.localhost:1", "true"]);
+}
+
+#[test]
+fn an_upload_asks_for_the_configured_encryption() {
+    let mut store = Store::new();
+    store.options.kms_key_id = Some("alias/backups".to_owned());
+    store.stage("a", b"secret").keep().unwrap();
+    let head = store.mock.state().head.clone();
+    for header in [": aws:kms", "-aws-kms-key-id: alias/backups"] {
+        assert!(head.contains(&format!("x-amz-server-side-encryption{header}\r\n")), "{head}");
+    }
 }

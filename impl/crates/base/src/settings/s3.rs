@@ -11,6 +11,12 @@ pub struct S3Options {
     pub endpoint: Option<String>,
     /// The bucket's region.
     pub region: Option<String>,
+    /// `path`, or `virtual` for the bucket's name in the host name.
+    pub addressing: Option<String>,
+    /// How the store is to encrypt objects: `AES256`, `aws:kms` or `aws:kms:dsse`.
+    pub encryption: Option<String>,
+    /// The key for `aws:kms`.
+    pub kms_key_id: Option<String>,
     /// A PEM file of CAs to trust in addition to the system's.
     pub ca: Option<PathBuf>,
     /// Where the credentials come from.
