@@ -82,15 +82,20 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     assert_eq!(read(&acme).unwrap(), "next");
 
     fixture.does("tenant set other --quota 512KiB");
-    fixture.refuses("tenant restore other full.db --yes", "tenant set other --quota 2MiB");
+    let id = field(fixture, "acme", "id");
+    let from = format!("--from-id {}", id.as_str().unwrap());
+    for options in ["", "--from-group 1"] {
+        fixture.refuses(&format!("tenant restore other good.db --yes {options}"), &from);
+    }
+    fixture.refuses(&format!("tenant restore other full.db --yes {from}"), "set other --quota 2MiB");
     assert_eq!(read(&other).unwrap(), "mine");
 
-    let id = field(fixture, "acme", "id");
     fixture.does("tenant delete acme --yes");
     fixture.refuses("tenant restore acme good.db --yes", "is deleted");
     fixture.does("tenant create acme --out second");
     fixture.does(&format!("tenant backup acme last.db --id {}", id.as_str().unwrap()));
-    fixture.does("tenant restore acme last.db --yes");
+    fixture.refuses("tenant restore acme last.db --yes", &from);
+    fixture.does(&format!("tenant restore acme last.db --yes {from}"));
     let second = fixture.client("second");
     assert_eq!(read(&second).unwrap(), "next");
     assert_eq!(call(&second, "auth/user/list", &json!({})).unwrap()["users"], json!(["ann"]));
@@ -180,7 +185,10 @@ fn a_scheduled_backup_restores_a_tenant_and_never_another_with_its_group_id() {
     target.refuses("tenant restore other all.backup --yes", "has no tenant other");
     assert_eq!(read(&other).unwrap(), Value::Null);
     let acme = target.create("acme", "");
-    target.does("tenant restore acme all.backup --yes");
+    let from = format!("--from-id {}", field(&source, "acme", "id").as_str().unwrap());
+    target.refuses("tenant restore acme all.backup --yes", &from);
+    assert_eq!(read(&acme).unwrap(), Value::Null);
+    target.does(&format!("tenant restore acme all.backup --yes {from}"));
     assert_eq!(read(&acme).unwrap(), "kept");
 }
 

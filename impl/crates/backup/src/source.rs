@@ -14,7 +14,7 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{catalog::Catalog, env::fs};
 use roadstead_kv::restore::Opening;
-use roadstead_spec::{cluster::Tenant, tenant::TENANT};
+use roadstead_spec::{cluster::Tenant, tenant::{TENANT, TenantId}};
 use std::{
     collections::BTreeMap,
     io::{BufReader, Read},
@@ -54,6 +54,8 @@ pub struct Part {
     pub provenance: Option<Provenance>,
     /// The tenant whose data it is.
     pub tenant: Option<Box<Tenant>>,
+    /// The id of the tenant that it was saved from, which a snapshot knows without its policy.
+    pub tenant_id: Option<TenantId>,
     service: String,
     /// The index of its file, and its place among the groups of that file.
     place: (usize, usize),
@@ -66,6 +68,7 @@ impl Part {
             saved: None,
             provenance: None,
             tenant: None,
+            tenant_id: None,
             service: KV.to_owned(),
             place: (0, place),
         }
@@ -179,6 +182,7 @@ impl Source {
                 saved: Some((header, totals?)),
                 provenance: provenances.get(&place).cloned(),
                 tenant: None,
+                tenant_id: None,
                 place: (0, place),
             })
         });
@@ -197,6 +201,7 @@ impl Source {
         }
         for part in &mut self.parts {
             part.tenant = part.find_tenant(self.catalog.as_ref().map(|it| &it.intent));
+            part.tenant_id = part.tenant.as_ref().map(|it| it.policy.id).or(part.tenant_id);
         }
         self
     }
@@ -208,7 +213,7 @@ impl Source {
 
     #[cfg(feature = "etcd")]
     pub(super) fn of_etcd(location: impl Into<Location>, snapshot: super::etcd::Snapshot) -> Self {
-        let part = Part::of_keys(0, snapshot.group().unwrap_or(1));
+        let part = Part { tenant_id: snapshot.tenant(), ..Part::of_keys(0, snapshot.group().unwrap_or(1)) };
         let source = Self::new(location.into(), Format::Etcd, vec![part]);
         Self { etcd: Some(snapshot), ..source }
     }

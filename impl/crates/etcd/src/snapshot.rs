@@ -2,7 +2,7 @@
 
 use super::{Etcd, anywhere::QUORUM_WAIT, asked::Asked, error};
 use futures_util::{StreamExt, stream};
-use roadstead_backup::{EtcdInput, Fault, write_etcd_snapshot};
+use roadstead_backup::{EtcdInput, Fault, SnapshotOwner, write_etcd_snapshot};
 use roadstead_kv::{AuthRequest, Request};
 use roadstead_node::{Chunks, Handle};
 use roadstead_proto::etcdserverpb::SnapshotResponse;
@@ -89,8 +89,8 @@ impl Etcd {
             // The view may be newer than a revocation that the first check has missed.
             self.0.revision(asked, group, true).await?;
         }
-        let named = (!self.0.is_tenant()).then_some(group.get());
-        write_etcd_snapshot(input, named, to).map(drop).map_err(failed)
+        let tenant = self.0.tenancy.as_ref().map(|it| SnapshotOwner::Tenant(it.id));
+        write_etcd_snapshot(input, tenant.or(Some(SnapshotOwner::Group(group.get()))), to).map(drop).map_err(failed)
     }
 
     /// Ends a transfer with an error when its client loses its tenant.

@@ -17,7 +17,7 @@ pub(super) const BRANCH: u64 = 1;
 pub(super) const LEAF: u64 = 2;
 /// The fields of a meta page end here; their checksum follows.
 const META_END: usize = 72;
-/// Eight bytes in the unused part of a meta page. bbolt zeroes them when it writes the page.
+/// Two numbers in the unused part of a meta page. bbolt zeroes them when it writes the page.
 pub(super) const NOTE_AT: usize = 256;
 /// A page with all its further ones. bbolt puts up to four items into one whatever their size.
 const PAGE_BYTES_MAX: u64 = 5 * VALUE_BYTES_MAX as u64;
@@ -34,7 +34,7 @@ pub(super) struct Database {
     pages: u64,
     root: u64,
     /// The bytes at [`NOTE_AT`].
-    pub(super) note: u64,
+    pub(super) note: [u64; 2],
 }
 
 /// A little-endian number of so many bytes.
@@ -57,12 +57,12 @@ impl Database {
     /// Of the two meta pages the newer one counts, if it is intact.
     pub(super) fn open(file: File) -> Result<Self, Error> {
         let meta = |at| {
-            let mut page = [0; NOTE_AT + 8];
+            let mut page = [0; NOTE_AT + 16];
             file.read_exact_at(&mut page, at).map(|()| page)
         };
         let first = meta(0)?;
         let page_bytes = number(&first, 24, 4)?;
-        let is_intact = |page: &&[u8; NOTE_AT + 8]| {
+        let is_intact = |page: &&[u8; NOTE_AT + 16]| {
             page[META_END..].starts_with(&checksum(&page[HEADER..META_END]))
         };
         let both = [first, meta(page_bytes)?];
@@ -79,7 +79,8 @@ impl Database {
         if pages.saturating_mul(page_bytes) > file.size()? {
             return Err(Error::Cut);
         }
-        Ok(Self { file, page_bytes, pages, root, note: number(meta, NOTE_AT, 8)? })
+        let note = [number(meta, NOTE_AT, 8)?, number(meta, NOTE_AT + 8, 8)?];
+        Ok(Self { file, page_bytes, pages, root, note })
     }
 
     /// Visits all of a bucket, in the order of its keys. Says whether there is such a bucket.

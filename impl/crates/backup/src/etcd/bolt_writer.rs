@@ -33,7 +33,7 @@ pub(super) struct Pages<'a> {
 
 impl<'a> Pages<'a> {
     /// `layout` comes from a dry run with the same content. bbolt ignores the `note`.
-    pub(super) fn begin(to: &'a mut dyn Write, layout: Layout, note: u64) -> io::Result<Self> {
+    pub(super) fn begin(to: &'a mut dyn Write, layout: Layout, note: [u64; 2]) -> io::Result<Self> {
         let mut pages = Self { to, next: 0 };
         for transaction in 0..2 {
             let (mut meta, flags, sequence) = (MAGIC.to_vec(), 0, 0);
@@ -45,7 +45,7 @@ impl<'a> Pages<'a> {
             }
             meta.extend(checksum(&meta));
             meta.resize(NOTE_AT - HEADER, 0);
-            pages.write(META, 0, [&meta, &note.to_le_bytes()])?;
+            pages.write(META, 0, [&meta, note.map(u64::to_le_bytes).as_flattened()])?;
         }
         pages.write(FREELIST, 0, [&[], &[]])?;
         Ok(pages)
@@ -192,7 +192,7 @@ mod tests {
         for (count, key_bytes) in (0..70).flat_map(|count| [(count, 900), (count, 5000)]) {
             let entries = (0..count).map(|it| (vec![it; key_bytes], vec![it; 99 * it as usize]));
             let write = |to: &mut dyn Write, layout| {
-                let mut pages = Pages::begin(to, layout, 7).unwrap();
+                let mut pages = Pages::begin(to, layout, [7, 8]).unwrap();
                 let root = pages.bucket(entries.clone()).unwrap();
                 pages.finish(vec![("bucket", root)]).unwrap()
             };
@@ -204,7 +204,7 @@ mod tests {
                 read.push((key.to_vec(), value.to_vec()));
                 Ok(())
             });
-            assert!(found.unwrap() && entries.eq(read) && database.note == 7, "{count} keys");
+            assert!(found.unwrap() && entries.eq(read) && database.note == [7, 8], "{count} keys");
 
             let mut rest = &bytes[..];
             while let Some(mut header) = rest.get(8..HEADER) {

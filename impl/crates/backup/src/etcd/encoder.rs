@@ -3,7 +3,7 @@
 //! A bbolt file begins with its own size. A stream therefore takes two passes over the data, or a
 //! temporary file.
 
-use super::{
+use super::{SnapshotOwner,
     Lease,
     bolt_writer::{Layout, PREAMBLE_BYTES, Pages, Tree},
 };
@@ -37,15 +37,14 @@ pub enum EtcdInput<'a> {
     Part(&'a Source, usize),
 }
 
-/// Writes what `etcdctl snapshot save` would, and returns its revision. Roadstead restores the file
-/// as `group`, if that is given; etcd ignores it.
+/// Writes what `etcdctl snapshot save` would, and returns its revision. etcd ignores the `owner`.
 pub fn write_etcd_snapshot(
     input: EtcdInput<'_>,
-    group: Option<i32>,
+    owner: Option<SnapshotOwner>,
     to: impl Write,
 ) -> Result<i64, Error> {
     let (mut to, unknown) = (WithTrailer::new(to), Layout::default());
-    let note = super::note_of(group);
+    let note = owner.map_or([0; 2], SnapshotOwner::note);
     let (measured, written) = match input {
         EtcdInput::Twice(exports) => {
             let [first, second] = *exports;
@@ -92,7 +91,7 @@ struct Encoder<'a> {
 }
 
 impl<'a> Encoder<'a> {
-    fn begin(to: &'a mut dyn Write, layout: Layout, note: u64) -> io::Result<Self> {
+    fn begin(to: &'a mut dyn Write, layout: Layout, note: [u64; 2]) -> io::Result<Self> {
         Ok(Self {
             pages: Pages::begin(to, layout, note)?,
             keys: Tree::default(),

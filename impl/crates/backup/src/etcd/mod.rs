@@ -23,13 +23,28 @@ use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
 use sha2::{Digest, Sha256};
+use roadstead_spec::tenant::TenantId;
 use std::{collections::BTreeMap, io::Read};
 
 /// Marks a database's note as the id of the group that a node has saved.
 const GROUP_NOTE: u64 = u64::from_le_bytes(*b"\0\0\0\0road");
 
-fn note_of(group: Option<i32>) -> u64 {
-    group.map_or(0, |it| GROUP_NOTE | it as u64)
+/// Whose data an etcd snapshot holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotOwner {
+    /// It is restored as this group.
+    Group(i32),
+    /// Another tenant takes it only on request.
+    Tenant(TenantId),
+}
+
+impl SnapshotOwner {
+    const fn note(self) -> [u64; 2] {
+        match self {
+            Self::Group(id) => [GROUP_NOTE | id as u64, 0],
+            Self::Tenant(id) => [0, id.get()],
+        }
+    }
 }
 
 /// Whether a file that begins so is a database of bbolt.
@@ -117,7 +132,12 @@ impl Snapshot {
 
     /// The group that it was saved from; `None` if etcd or `backup export` has written it.
     pub(super) fn group(&self) -> Option<i32> {
-        (self.database.note ^ GROUP_NOTE).try_into().ok()
+        (self.database.note[0] ^ GROUP_NOTE).try_into().ok()
+    }
+
+    /// The tenant that it was saved from; `None` also if release 0.4 has written it.
+    pub(super) fn tenant(&self) -> Option<TenantId> {
+        Some(self.database.note[1]).filter(|it| *it != 0).map(TenantId::new)
     }
 
     fn small_bucket(&self, name: &str) -> Result<BTreeMap<Bytes, Bytes>, Error> {

@@ -1,9 +1,9 @@
 //! `roadstead backup export`: writes one `kv` group in another system's format.
 
 use crate::{endpoints::Writer, failure::Failure, kv::Freshness, output::Output};
-use roadstead_backup::{Destination, Error, EtcdInput, Source, write_etcd_snapshot};
+use roadstead_backup::{Destination, Error, EtcdInput, SnapshotOwner, Source, write_etcd_snapshot};
 use roadstead_command::terminal;
-use roadstead_spec::tenant::TenantName;
+use roadstead_spec::tenant::Policy;
 use std::path::{Path, PathBuf};
 
 const AFTER_HELP: &str = "\
@@ -63,12 +63,13 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 pub(crate) fn write(
     input: EtcdInput<'_>,
     (file, mut destination): (&Path, Destination),
-    (group, tenant): (i32, Option<&TenantName>),
+    (group, tenant): (i32, Option<&Policy>),
     output: Output,
 ) -> Result<(), Failure> {
-    let what = tenant.map_or_else(|| format!("group {group}"), |name| format!("tenant {name}"));
+    let what = tenant.map_or_else(|| format!("group {group}"), |it| format!("tenant {}", it.name));
+    let owner = tenant.map(|it| SnapshotOwner::Tenant(it.id));
     let revision =
-        write_etcd_snapshot(input, None, &mut destination).map_err(|error| match error {
+        write_etcd_snapshot(input, owner, &mut destination).map_err(|error| match error {
             Error::Io(_) => Failure::of_file(file, &error),
             _ => Failure::failed(format!("cannot export {what}: {error}")),
         })?;

@@ -66,8 +66,10 @@ pub(crate) struct Restore {
     /// An etcd snapshot, or a file written by `backup save`: a path or s3://BUCKET/KEY
     #[arg(required_unless_present = "Kept", conflicts_with = "Kept")]
     file: Option<PathBuf>,
-    /// Tenant group or kv group to read from a `backup save` file [default: the tenant of the same
-    /// name]
+    /// Restore the data of the tenant with this id: another tenant, or an earlier one of this name
+    #[arg(long, value_name = "ID", conflicts_with = "from_group")]
+    from_id: Option<TenantId>,
+    /// Restore the data of this kv group, or tenant's group, in a `backup save` file
     #[arg(long, value_name = "ID")]
     from_group: Option<i32>,
     /// Confirm the restore, or --discard
@@ -84,7 +86,7 @@ pub(crate) struct Restore {
 }
 
 #[derive(clap::Args, Debug)]
-#[group(multiple = false, conflicts_with_all = ["from_group", "bump_revision", "skip_hash_check", "start_over"])]
+#[group(multiple = false, conflicts_with_all = ["from_id", "from_group", "bump_revision", "skip_hash_check", "start_over"])]
 struct Kept {
     /// Undo the last restore
     #[arg(long)]
@@ -109,7 +111,7 @@ pub(super) fn backup(args: &Backup, output: Output) -> Result<(), Failure> {
     }
     let data = save::fetch(&downloader, &inventory, group)?;
     let input = roadstead_backup::EtcdInput::Once(Box::new(data));
-    export::write(input, (file, destination), (group, Some(name)), output)
+    export::write(input, (file, destination), (group, Some(policy)), output)
 }
 
 pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
@@ -146,7 +148,7 @@ async fn replace(
         )));
     }
     let source = args.reading.open(file)?;
-    let part = select(&source, args)?.clone();
+    let part = select(&source, args, policy)?.clone();
     let plan = plan(loader, (file, source, part), (group, policy), &args.reading).await?;
     if !args.yes {
         return Err(Failure::Usage(format!(
@@ -220,20 +222,27 @@ pub(super) fn find<'a>(
 }
 
 /// A backup holds the data and password hashes of others, so no part is chosen by a guess.
-fn select<'a>(source: &'a Source, args: &Restore) -> Result<&'a Part, Failure> {
-    let is_wanted = |part: &&Part| match (args.from_group, &part.tenant) {
-        (Some(group), _) => part.group == group && part.has_keys(),
-        (None, Some(tenant)) => tenant.policy.name == args.name,
-        (None, None) => source.format == Format::Etcd,
+fn select<'a>(source: &'a Source, args: &Restore, tenant: &Policy) -> Result<&'a Part, Failure> {
+    let (name, id) = (&tenant.name, args.from_id.unwrap_or(tenant.id));
+    let is_snapshot = source.format == Format::Etcd;
+    let is_wanted = |part: &&Part| match args.from_group.filter(|_| !is_snapshot) {
+        Some(group) => part.group == group && part.has_keys(),
+        None => part.tenant_id.map_or(is_snapshot, |it| it == id),
     };
-    let why = match (&Vec::from_iter(source.parts.iter().filter(is_wanted))[..], args.from_group) {
-        (&[part], _) => return Ok(part),
-        (_, Some(group)) => format!("no tenant or kv group {group}"),
-        ([], None) => format!("no tenant {}", args.name),
-        (_, None) => format!("several tenants named {}", args.name),
-    };
-    Err(Failure::Usage(format!(
-        "the file has {why}; list its groups with `roadstead backup show`, and choose one with \
-         --from-group"
-    )))
+    if let Some(part) = source.parts.iter().find(is_wanted) {
+        return Ok(part);
+    }
+    let similar = source.parts.iter().filter(|it| it.tenant.as_ref().is_none_or(|it| it.policy.name == *name));
+    let similar = Vec::from_iter(similar.filter_map(|it| Some(format!("--from-id {}", it.tenant_id?))));
+    let list = "list its groups with `roadstead backup show`, and choose one with --from-group";
+    Err(Failure::Usage(match args.from_group.filter(|_| !is_snapshot) {
+        Some(group) => format!("the file has no tenant or kv group {group}; {list}"),
+        None if similar.is_empty() => format!("the file has no tenant {name} with the id {id}; {list}"),
+        None => format!(
+            "the file has the data of another tenant{}, so nothing was changed; to give that data \
+             to the current tenant {name}, add {}",
+            if is_snapshot { "" } else { " of this name" },
+            similar.join(" or ")
+        ),
+    }))
 }

@@ -30,7 +30,7 @@ pub(super) struct Tenant(Services);
 /// What confines a [`Shared`] to a tenant.
 #[derive(Clone, Debug)]
 pub(super) struct Tenancy {
-    id: TenantId,
+    pub(super) id: TenantId,
     pub(super) group: GroupId,
     /// `None` for work that all clients share, which must outlast each one's certificate.
     caller: Option<Caller>,
