@@ -1,6 +1,11 @@
 //! A purge erases a tenant's data from the files of all nodes.
 
-use crate::support::{Fixture, until};
+use crate::{
+    small_disk::SmallDisks,
+    support::{Fixture, put, until},
+};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use roadstead_proto::etcdserverpb::PutRequest;
 use std::{fs, path::Path};
 
 const SECRET: &[u8] = b"Zq7#xK2!vW9$mB4%";
@@ -78,4 +83,31 @@ fn the_command_line_collects_the_approvals_of_a_pbft_tenant() {
     create(&mut f, "--protocol pbft", 4);
     f.does("tenant delete acme --grace 2s --yes");
     wait_until_erased(&mut f, 4);
+}
+
+/// A flush sorts by tenant, so the purged one has much of a few files, and nothing of the others.
+#[tokio::test]
+#[ignore = "long tier"]
+async fn a_purge_frees_its_space_on_a_disk_without_room_for_a_copy_of_the_data() {
+    let mut disks = None;
+    let f = Fixture::prepared(1, "", |it| disks = Some(SmallDisks::mount(it, 256)));
+    let (disks, data) = (disks.unwrap(), f.cluster.nodes[0].data());
+    let mut clients = Vec::from_iter((0..12).map(|it| f.create(&format!("t{it}"), "").kv(1)));
+    let (mut rng, mut value) = (StdRng::seed_from_u64(1), vec![0_u8; 64 << 10]);
+    for key in 0..160 {
+        for client in &mut clients {
+            rng.fill(&mut value[..]);
+            let request = PutRequest { value: value.clone().into(), ..put(&key.to_string(), "") };
+            client.put(request).await.unwrap();
+        }
+    }
+    let blobs = disks.filler(&data).with_file_name("state/fjall/keyspaces/1/blobs");
+    let mib = || {
+        let files = fs::read_dir(&blobs).unwrap().flatten();
+        files.filter_map(|it| Some(it.metadata().ok()?.len())).sum::<u64>() >> 20
+    };
+    until("the flush", || (mib() >= 120).then_some(()));
+    disks.leave(&data, 56 << 10);
+    f.does("tenant delete t5 --purge --yes");
+    until("seven of its ten MiB are free", || (mib() <= 113).then_some(()));
 }

@@ -111,8 +111,9 @@ impl Engine for StateEngine {
     }
 
     fn erase(&self, spare: u64) -> Result<bool, EngineError> {
-        let _upkeep = lock(&self.upkeep);
-        garbage::erase(&self.writer, spare).map_err(self.failed("erasure of deleted data"))
+        lock(&self.upkeep)
+            .erase(&self.writer, spare)
+            .map_err(self.failed("erasure of deleted data"))
     }
 
     fn flush_early(&self) {

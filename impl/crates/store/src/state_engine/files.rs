@@ -43,6 +43,8 @@ pub(super) struct Files {
     pub(super) dir: PathBuf,
     pub(super) state: Keyspace,
     pub(super) database: Database,
+    /// fjall rewrites one of so many stale blob files in a merge, and none of fewer.
+    pub(super) stale_files_min: u64,
 }
 
 impl Files {
@@ -69,7 +71,7 @@ impl Files {
             discard_journals(dir)?;
             state.path().ancestors().take(4).try_for_each(|it| File::open(it)?.sync_all())?;
         }
-        Ok(Self { dir: dir.into(), state, database })
+        Ok(Self { dir: dir.into(), state, database, stale_files_min: stale_files_min(disk) })
     }
 }
 
@@ -95,17 +97,23 @@ fn prepare(path: &Path) -> io::Result<()> {
     create("lock").map(drop)
 }
 
+fn default_reserve(disk: Disk) -> u64 {
+    Reserve::choose(None, disk).map_or(0, Reserve::bytes)
+}
+
+/// Any compaction may rewrite that share of the blob files, which must fit into the reserve.
+fn stale_files_min(disk: Disk) -> u64 {
+    (2 * disk.total).div_ceil(default_reserve(disk).max(1)).max(1)
+}
+
 /// fjall stores them when it creates the keyspace, and ignores later ones.
 fn options(disk: Disk) -> KeyspaceCreateOptions {
-    let reserve = Reserve::choose(None, disk).map_or(0, Reserve::bytes);
-    // Any compaction may rewrite this share of the blob files, which must fit into the reserve.
-    let share = reserve as f64 / (2 * disk.total).max(1) as f64;
     let blobs = KvSeparationOptions::default()
         .separation_threshold(BLOB_BYTES)
-        .file_target_size((reserve / 16).max(1 << 20))
+        .file_target_size((default_reserve(disk) / 16).max(1 << 20))
         // Low enough for the data of one among many tenants.
         .staleness_threshold(0.05)
-        .age_cutoff(share as f32);
+        .age_cutoff(1.0 / stale_files_min(disk) as f32);
     KeyspaceCreateOptions::default()
         // The writer seals memtables itself, at a size that each start chooses.
         .max_memtable_size(u64::MAX)

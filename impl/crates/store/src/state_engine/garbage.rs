@@ -5,7 +5,11 @@
 //! the second drops the files that have no others. The remaining blobs are then moved to new files:
 //! all of them if they fit, or else a few files in each further merge.
 
-use super::{files::BLOB_BYTES, mover::move_blobs, writer::Writer};
+use super::{
+    files::BLOB_BYTES,
+    mover::{move_blobs, move_some},
+    writer::Writer,
+};
 use roadstead_base::{
     engine::{Batch, Change},
     env::{Instant, random},
@@ -31,7 +35,11 @@ const POSTPONED_MAX: u32 = 30;
 /// Each sync may create a blob file. They are merged when there are so many more than one per MiB.
 const SMALL_FILES_MAX: u64 = 1_000;
 /// How many merges in a row may move a few blob files each.
-const MERGES_MAX: usize = 16;
+const MERGES_MAX: usize = 32;
+/// A file is stale once one of so many of its blobs has moved.
+const STALE_ONE_OF: u64 = 16;
+/// The second time is for the newest files, which the first leaves.
+const STALINGS_MAX: u32 = 2;
 /// The blobs that one merge moves. No other compaction runs meanwhile, so commits would stall behind
 /// a long one.
 const MOVED_BYTES: u64 = if cfg!(test) { 128 << 10 } else { 256 << 20 };
@@ -79,6 +87,8 @@ pub(super) struct Upkeep {
     largest: u64,
     /// When the live data last did not fit on the disk.
     did_not_fit: Option<Instant>,
+    /// How often all blob files may still be made stale, until there are new deletions.
+    stalings_left: u32,
 }
 
 impl Default for Upkeep {
@@ -93,6 +103,7 @@ impl Default for Upkeep {
             postponed: 0,
             largest: 0,
             did_not_fit: None,
+            stalings_left: STALINGS_MAX,
         }
     }
 }
@@ -134,7 +145,7 @@ impl Upkeep {
         let is_worthwhile = dead
             >= (live.inline * DEAD_UNASKED / 100).max(stored / 5).max(freed_min(is_busy, spare));
         if (is_worthwhile || live.is_scattered(writer)) && live.inline <= spare {
-            live.rewrite(writer, DEAD_UNASKED, spare)?;
+            live.rewrite(writer, DEAD_UNASKED, spare, &mut 0)?;
         }
         // What a busy database tolerates is measured again when it has become quiet.
         self.unmeasured = Written { deletions: is_busy.into(), ..Written::default() };
@@ -157,9 +168,22 @@ impl Upkeep {
         self.unmeasured = Written::default();
         self.did_not_fit = (live.inline > spare).then(Instant::now);
         if live.inline <= spare && writer.bytes() > live.inline + live.blobs {
-            live.rewrite(writer, DEAD_ON_REQUEST, spare)?;
+            live.rewrite(writer, DEAD_ON_REQUEST, spare, &mut self.stalings_left)?;
         }
         Ok(())
+    }
+
+    /// See [`Engine::erase`](roadstead_base::engine::Engine::erase).
+    pub(super) fn erase(&mut self, writer: &Writer, spare: u64) -> fjall::Result<bool> {
+        // Earlier readers keep the deleted data, and those during the rewrite keep the replaced files.
+        if !writer.outlast_readers()? {
+            return Ok(false);
+        }
+        self.count(writer);
+        let live = Live::measure(writer)?;
+        Ok(live.inline <= spare
+            && live.rewrite(writer, 0, spare, &mut self.stalings_left)?
+            && writer.outlast_readers()?)
     }
 
     /// Counts what was written since the last call.
@@ -168,6 +192,9 @@ impl Upkeep {
         self.unmeasured.bytes += written.bytes;
         self.unmeasured.deletions += written.deletions;
         self.unreleased += written.bytes;
+        if written.deletions > 0 {
+            self.stalings_left = STALINGS_MAX;
+        }
         self.largest = self.largest.max(writer.bytes());
         written
     }
@@ -222,7 +249,13 @@ impl Live {
     }
 
     /// The tables must fit into `spare` bytes. Returns whether no dead blob is left.
-    fn rewrite(&self, writer: &Writer, dead_percent: u64, spare: u64) -> fjall::Result<bool> {
+    fn rewrite(
+        &self,
+        writer: &Writer,
+        dead_percent: u64,
+        spare: u64,
+        stalings_left: &mut u32,
+    ) -> fjall::Result<bool> {
         // Returns the bytes of dead blobs.
         let merge = || {
             // Whoever drops a replaced file last deletes it. That takes seconds for gigabytes, and
@@ -245,22 +278,26 @@ impl Live {
             return moved.and_then(|()| merge()).map(|_| true);
         }
         for _ in 0..MERGES_MAX {
-            if std::mem::replace(&mut dead, merge()?) <= dead {
+            if std::mem::replace(&mut dead, merge()?) > dead {
+                continue;
+            }
+            if *stalings_left == 0 || !self.gains_from_staling(writer, dead, spare) {
                 break;
             }
+            *stalings_left -= 1;
+            dead = move_some(STALE_ONE_OF, merge)?;
         }
         Ok(dead == 0)
     }
-}
 
-/// See [`Engine::erase`](roadstead_base::engine::Engine::erase).
-pub(super) fn erase(writer: &Writer, spare: u64) -> fjall::Result<bool> {
-    // Earlier readers keep the deleted data, and those during the rewrite keep the replaced files.
-    if !writer.outlast_readers()? {
-        return Ok(false);
+    /// fjall leaves the newest stale files alone, even if they have all the dead blobs. If every file
+    /// is stale, it rewrites those, and leaves files with few dead blobs instead.
+    fn gains_from_staling(&self, writer: &Writer, dead: u64, spare: u64) -> bool {
+        let (files, left) =
+            (writer.files.state.blob_file_count() as u64, writer.files.stale_files_min);
+        let moved = self.blobs / STALE_ONE_OF;
+        files >= 2 * left && self.inline + moved <= spare && dead > 2 * (moved / files) * left
     }
-    let live = Live::measure(writer)?;
-    Ok(live.inline <= spare && live.rewrite(writer, 0, spare)? && writer.outlast_readers()?)
 }
 
 #[cfg(test)]

@@ -17,6 +17,9 @@ struct Slice {
     /// The last key that this one has moved.
     last: Option<UserKey>,
     bytes_left: u64,
+    /// How many blobs stay between two that move, and how many have stayed since the last.
+    stride: u64,
+    stayed: u64,
 }
 
 thread_local! {
@@ -34,12 +37,18 @@ pub(super) fn move_blobs(
     let mut after = None;
     // The last merge takes the rest, so that new writes cannot prolong this forever.
     for bytes_left in (0..bytes / slice_bytes).map(|_| slice_bytes).chain([u64::MAX]) {
-        SLICE.set(Some(Slice { after, last: None, bytes_left }));
+        SLICE.set(Some(Slice { after, bytes_left, ..Slice::default() }));
         let (merged, slice) = (merge(), SLICE.take().unwrap_or_default());
         merged?;
         after = slice.last.or(slice.after);
     }
     Ok(())
+}
+
+/// Moves one of so many blobs in a call of `merge`.
+pub(super) fn move_some<T>(one_of: u64, merge: impl FnOnce() -> T) -> T {
+    SLICE.set(Some(Slice { bytes_left: u64::MAX, stride: one_of - 1, ..Slice::default() }));
+    (merge(), SLICE.take()).0
 }
 
 pub(super) struct Mover;
@@ -65,6 +74,10 @@ impl CompactionFilter for Mover {
             let Some(slice) = slice.as_mut().filter(is_due) else { return Ok(Verdict::Keep) };
             let value = item.value()?;
             if value.len() < BLOB_BYTES as usize {
+                return Ok(Verdict::Keep);
+            }
+            slice.stayed = if slice.stayed < slice.stride { slice.stayed + 1 } else { 0 };
+            if slice.stayed > 0 {
                 return Ok(Verdict::Keep);
             }
             slice.bytes_left = slice.bytes_left.saturating_sub(value.len() as u64);

@@ -65,9 +65,15 @@ fn killed(dir: &Path) -> TempDir {
         fs::create_dir_all(to).unwrap();
         entries.flatten().for_each(|it| copy(&it.path(), &to.join(it.file_name())));
     }
-    let target = tempdir().unwrap();
-    copy(dir, target.path());
-    target
+    // A copy during which a compaction has ended is of no single moment.
+    let version = || fs::read(directory(dir).join("keyspaces/1/current")).ok();
+    loop {
+        let (target, before) = (tempdir().unwrap(), version());
+        copy(dir, target.path());
+        if version() == before {
+            return target;
+        }
+    }
 }
 
 pub(super) fn until(holds: impl Fn() -> bool) {

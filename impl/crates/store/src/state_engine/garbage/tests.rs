@@ -204,7 +204,9 @@ fn no_file_holds_deleted_data_once_it_is_reported_as_erased() {
 fn the_small_blob_files_of_many_syncs_are_merged() {
     let (_dir, engine) = filled(SMALL_FILES_MAX as u32 + 10, 5 << 10, 1);
     tidy_quietly(&engine);
-    assert!(engine.writer.files.state.blob_file_count() < 10);
+    // Each slice begins a file.
+    let slices = (SMALL_FILES_MAX + 10) * (5 << 10) / MOVED_BYTES;
+    assert!((engine.writer.files.state.blob_file_count() as u64) < slices + 10);
 }
 
 #[test]
