@@ -35,6 +35,8 @@ pub(super) struct Chain {
     /// For each piece, the link of the one behind it.
     pub(super) next: Vec<Hash>,
     items: u64,
+    #[serde(skip)]
+    bytes: u64,
 }
 
 impl Plan {
@@ -42,11 +44,15 @@ impl Plan {
     pub fn new(source: Source, bump: i64) -> Result<Self, Error> {
         let mut plan = Self { source, bump, chains: Vec::new() };
         let mut hashes = vec![Vec::<Hash>::new(); plan.parts().len()];
+        let mut sizes = vec![0; hashes.len()];
         let items = plan.pieces(&mut |part, body| {
+            sizes[part] += body.len() as u64;
             hashes[part].push(Sha256::digest(body).into());
             Ok(())
         })?;
-        for ((part, mut next), items) in plan.source.parts.iter().zip(hashes).zip(items) {
+        for (((part, mut next), items), bytes) in
+            plan.source.parts.iter().zip(hashes).zip(items).zip(sizes)
+        {
             // From the last piece back, each hash gives way to the link behind it.
             let first = next
                 .iter_mut()
@@ -57,7 +63,7 @@ impl Plan {
             let origin = saved.map(|(header, _)| header.origin.clone());
             let items =
                 items.ok_or_else(|| damaged(format!("group {} has no end marker", part.group)))?;
-            plan.chains.push(Chain { begin: Begin { first, origin }, next, items });
+            plan.chains.push(Chain { begin: Begin { first, origin }, next, items, bytes });
         }
         Ok(plan)
     }
@@ -95,6 +101,11 @@ impl Plan {
     /// How many items a part has. Of a group of keys, only the changes of keys count.
     pub fn items(&self, part: usize) -> u64 {
         self.chains[part].items
+    }
+
+    /// The size of a part's stored keys and values.
+    pub fn bytes(&self, part: usize) -> u64 {
+        self.chains[part].bytes
     }
 
     /// The number of all pieces.

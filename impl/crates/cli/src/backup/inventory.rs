@@ -8,7 +8,7 @@ use crate::{
     nodes::addresses,
 };
 use roadstead_base::{
-    api_types::{GroupList, GroupState, GroupStatus, NodeStatus},
+    api_types::{GroupList, GroupState, GroupStatus, NodeStatus, StorageStatus},
     settings::HostPort,
 };
 use roadstead_command::{catalog::Catalog, ids::Ids};
@@ -18,6 +18,8 @@ pub(crate) struct Inventory {
     pub(super) nodes: BTreeMap<u32, HostPort>,
     /// Nodes that have not said which groups they have.
     pub(super) silent: Vec<u32>,
+    /// Of the nodes that store their data on a disk.
+    pub(super) disks: BTreeMap<u32, StorageStatus>,
     pub(crate) groups: BTreeMap<i32, Found>,
     pub(crate) catalog: Option<Catalog>,
 }
@@ -53,10 +55,12 @@ impl Inventory {
         named: &[i32],
     ) -> Result<Self, Failure> {
         let mut nodes = addresses(admin, endpoints).await?;
-        let (mut unasked, mut silent) = (nodes.clone(), Vec::new());
+        let (mut unasked, mut silent, mut disks) = (nodes.clone(), Vec::new(), BTreeMap::new());
         while !unasked.is_empty() {
             let answers = ask_responsive::<NodeStatus>(admin, &unasked, "/v1/status").await;
             silent.extend(answers.silent);
+            let storage = answers.said.iter().map(|(node, status)| (*node, status.storage.clone()));
+            disks.extend(storage.filter(|(_, it)| it.disk_bytes > 0));
             let peers = answers.said.into_values().flat_map(|status| status.peers);
             let unknown = peers.filter(|peer| !nodes.contains_key(&peer.id));
             unasked = unknown.filter_map(|peer| Some((peer.id, peer.addr.parse().ok()?))).collect();
@@ -90,6 +94,6 @@ impl Inventory {
         };
         let groups = copies.into_iter().filter_map(found).collect();
         let catalog = Catalog::find(admin, &answering, Ids::ALL).await;
-        Ok(Self { nodes, silent, groups, catalog })
+        Ok(Self { nodes, silent, disks, groups, catalog })
     }
 }

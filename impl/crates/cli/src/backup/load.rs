@@ -6,6 +6,7 @@ use super::{
     inventory::{Found, Inventory},
     progress,
     remote::Remote,
+    space,
 };
 use crate::{admin::Admin, endpoints::Writer, failure::Failure, group, nodes, output::Output};
 use roadstead_backup::{Fault, Part, Plan, RestoreOptions, Source, file::Header};
@@ -226,6 +227,7 @@ impl<'a> Loader<'a> {
             intent::check_tenant(&self.inventory, part, how)?;
             targets.push(self.target(part, how.new_groups.as_ref(), &client, output).await?);
         }
+        space::check(self, plan, &targets).await?;
         let mut options = self.options();
         (options.in_place, options.start_over) = (how.in_place, how.unfinished.start_over);
         let prepared = match plan.prepare(&targets, &options).await {

@@ -12,6 +12,7 @@ mod remote;
 mod restore;
 pub(crate) mod save;
 mod show;
+mod space;
 pub(crate) mod undo;
 
 use crate::{failure::Failure, output::Output, progress::progress};
