@@ -73,9 +73,10 @@ impl Fenced {
     pub(super) fn seal(
         &mut self,
         state: &mut Transaction<'_>,
+        keeps_history: bool,
         applied: EntryId,
     ) -> Result<Bytes, Failure> {
-        fence("seal its data", applied, || Ok(self.machine.seal_for_restore(state)))
+        fence("seal its data", applied, || Ok(self.machine.seal_for_restore(state, keeps_history)))
     }
 
     pub(super) fn resume(

@@ -36,31 +36,35 @@ impl Replacement {
         run > self.run && self.stage.next(event).is_some()
     }
 
-    /// Applies an order that it [accepts](Self::accepts).
+    /// Applies an order that it [accepts](Self::accepts), and seals the state machine if that closes
+    /// the group.
     pub(super) fn start(
         &mut self,
         event: Event,
         run: u64,
+        keeps_history: bool,
         at: &mut Place<'_, '_>,
     ) -> Result<(), Failure> {
         (self.run, self.boundary) = (run, self.pages.back);
         self.is_undone = event == Event::Undo && !self.is_undone;
-        self.enter_next(event, at)
-    }
-
-    /// Seals or resumes the state machine if the event closes or opens the group.
-    pub(super) fn enter_next(
-        &mut self,
-        event: Event,
-        at: &mut Place<'_, '_>,
-    ) -> Result<(), Failure> {
-        let Some(next) = self.stage.next(event) else { return Ok(()) };
-        match (std::mem::replace(&mut self.stage, next).is_closed(), next.is_closed()) {
-            (false, true) => self.seal = at.machine.seal(at.state, at.entry)?,
-            (true, false) => at.machine.resume(&self.seal, at.state, at.entry)?,
-            _ => {}
+        if self.enter_next(event) == (false, true) {
+            self.seal = at.machine.seal(at.state, keeps_history, at.entry)?;
         }
         Ok(())
+    }
+
+    /// Resumes the state machine if the next stage opens the group.
+    pub(super) fn finish_stage(&mut self, at: &mut Place<'_, '_>) -> Result<(), Failure> {
+        if self.enter_next(Event::Finished) == (true, false) {
+            at.machine.resume(&self.seal, at.state, at.entry)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the group was closed, and whether it is now.
+    fn enter_next(&mut self, event: Event) -> (bool, bool) {
+        let next = self.stage.next(event).unwrap_or(self.stage);
+        (std::mem::replace(&mut self.stage, next).is_closed(), next.is_closed())
     }
 
     /// Does one bounded step of the stage's work. `origin` is that of the live data.
@@ -81,7 +85,7 @@ impl Replacement {
                 }
                 match next {
                     Some(next) => self.cursor = next,
-                    None => self.enter_next(Event::Finished, at)?,
+                    None => self.finish_stage(at)?,
                 }
             }
             Some(Work::Pop) if has_pages => {
@@ -91,10 +95,10 @@ impl Replacement {
             }
             Some(Work::Pop) => {
                 at.machine.open(origin, at.state, at.entry)?;
-                self.enter_next(Event::Finished, at)?;
+                self.finish_stage(at)?;
             }
             Some(Work::DeleteKept) if has_pages => _ = self.pages.delete_front(at.state)?,
-            Some(Work::DeleteKept) => self.enter_next(Event::Finished, at)?,
+            Some(Work::DeleteKept) => self.finish_stage(at)?,
         }
         Ok(())
     }

@@ -165,14 +165,19 @@ impl Restore {
         command: &[u8],
         at: &mut Place<'_, '_>,
     ) -> Result<Bytes, Failure> {
-        let id = match Message::decode(command) {
+        let message = Message::decode(command);
+        let keeps_history = matches!(message, Some(Message::OrderKeepingHistory { .. }));
+        let id = match message {
             None | Some(Message::Status { .. } | Message::Users(_)) => return Ok(Bytes::new()),
             Some(Message::Advance { id }) => {
                 self.replacement.advance(self.origin.as_ref(), at)?;
                 return self.status(id, at.machine, at.state, at.entry);
             }
-            Some(Message::Order { order, founding }) => {
-                self.order(&order, founding, sha256::digest(command), at)?;
+            Some(
+                Message::Order { order, founding }
+                | Message::OrderKeepingHistory { order, founding },
+            ) => {
+                self.order(&order, founding, sha256::digest(command), keeps_history, at)?;
                 let id = order.begin().map(Begin::id).unwrap_or_default();
                 return self.status(id, at.machine, at.state, at.entry);
             }
@@ -219,6 +224,7 @@ impl Restore {
         order: &Order,
         founding: Option<Origin>,
         digest: Hash,
+        keeps_history: bool,
         at: &mut Place<'_, '_>,
     ) -> Result<(), Failure> {
         let (event, run) = match *order {
@@ -246,7 +252,7 @@ impl Restore {
             std::mem::swap(&mut self.origin, &mut self.replacement.origin);
             self.last = None;
         }
-        self.replacement.start(event, run, at)
+        self.replacement.start(event, run, keeps_history, at)
     }
 
     fn begin(&mut self, begin: &Begin, at: &mut Place<'_, '_>) -> Result<(), Failure> {
@@ -304,7 +310,7 @@ impl Restore {
                     let command = Command { id: at.entry, payload, awaited: false };
                     at.machine.apply(&[command], at.state, &mut Vec::new(), at.entry)?;
                 }
-                self.replacement.enter_next(Event::Finished, at)?;
+                self.replacement.finish_stage(at)?;
                 *stage = Stage::Done { changes: at.machine.changes(at.state, at.entry)? };
             }
             Err(_) => {}

@@ -61,6 +61,13 @@ pub enum Message {
     },
     /// Query: passes a query about users to the state machine, even if the group is closed.
     Users(Bytes),
+    /// Like [`Self::Order`], but an undo keeps the history. Members of release 0.4 cannot read it.
+    OrderKeepingHistory {
+        /// What the operator wants.
+        order: Order,
+        /// With [`Order::Replace`]: what the group was created with.
+        founding: Option<Origin>,
+    },
 }
 
 /// An operator's decision. `run` must exceed [`Status::run`], so a duplicate has no effect.
@@ -291,7 +298,7 @@ pub fn has_own_size_limit(bytes: &[u8]) -> bool {
 /// Whether a command is a step of an undo or a discard. These must work after a restore has filled
 /// the disk.
 pub fn may_use_reserve(bytes: &[u8]) -> bool {
-    matches!(bytes.strip_prefix(PREFIX), Some([5, ..] | [6, 0 | 1, ..]))
+    matches!(bytes.strip_prefix(PREFIX), Some([5, ..] | [6 | 8, 0 | 1, ..]))
 }
 
 /// Why a closed group serves nobody.
@@ -349,6 +356,10 @@ mod tests {
             (Message::Advance { id }, (false, true)),
             (order(Order::Undo { run: 1 }), (true, true)),
             (order(Order::Discard { run: 1 }), (true, true)),
+            (
+                Message::OrderKeepingHistory { order: Order::Undo { run: 1 }, founding: None },
+                (true, true),
+            ),
             (order(Order::Replace { run: 1, begin }), (true, false)),
             (Message::Users(Bytes::new()), (true, false)),
         ] {

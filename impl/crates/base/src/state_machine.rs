@@ -326,10 +326,10 @@ pub trait StateMachine: Send + 'static {
     }
 
     /// For the built-in services: the data is about to be replaced in place. Returns a few bytes for
-    /// [`StateMachine::resume_after_restore`].
+    /// [`StateMachine::resume_after_restore`]. With `keeps_history`, an undo must compact nothing.
     #[doc(hidden)]
-    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
-        let _ = state;
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite, keeps_history: bool) -> Bytes {
+        let _ = (state, keeps_history);
         Bytes::new()
     }
 

@@ -74,12 +74,19 @@ impl View<'_> {
         search: Search,
     ) -> Result<ChangesResponse, Failure> {
         let (revision, from) = (self.current, request.from.max(1));
-        if from < self.compacted {
-            let compact_revision = self.compacted;
+        let gap = self.gaps.at_or_after(from);
+        let compact_revision =
+            gap.filter(|it| it.last < from).map_or(0, |it| it.next).max(self.compacted);
+        if from < compact_revision {
             return Ok(ChangesResponse { revision, compact_revision, ..Default::default() });
         }
         let Page { mut changes, mut through, .. } =
             self.page(Span::new(request.key, request.range_end), from, search)?;
+        // The next page cancels the watch, since other clients have seen other data there.
+        if let Some(gap) = gap.filter(|it| through.is_none_or(|through| through > it.last)) {
+            changes.retain(|it| it.kv.mod_revision <= gap.last);
+            through = Some(gap.last);
+        }
         if request.prev_kv {
             if search == Search::Cheapest {
                 through = self.fit_previous(&mut changes)?.or(through);

@@ -31,6 +31,7 @@ mod describe;
 mod estimate;
 pub mod export;
 mod fetch;
+mod gaps;
 mod index;
 mod internal;
 mod item;

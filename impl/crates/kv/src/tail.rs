@@ -35,7 +35,8 @@ impl Tail {
     /// Reads the tail before a compaction at `revision`.
     pub(super) fn read(view: View<'_>, revision: i64) -> Result<Self, StateMachineError> {
         let (mut tail, mut room) = (Vec::new(), BYTES_MAX);
-        for main in (view.compacted.max(view.current - REVISIONS_MAX + 1).max(1)..=revision).rev() {
+        let first = view.compacted.max(view.gaps.end()).max(view.current - REVISIONS_MAX + 1);
+        for main in (first.max(1)..=revision).rev() {
             let Some(changes) = view.changes_at(main, room)? else { break };
             let encoded = codec::encode(&changes);
             let Some(left) = room.checked_sub(encoded.len()) else { break };

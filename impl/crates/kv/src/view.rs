@@ -10,6 +10,7 @@ use super::{
         Compare, CompareResult, CompareTarget, PutRequest, RangeRequest, SortOrder, SortTarget,
     },
     cost::Counting,
+    gaps::Gaps,
     index::{Generation, Index, Span},
     item::{Revision, corrupt, key_value},
     leases::Leases,
@@ -38,6 +39,7 @@ pub(super) struct View<'a> {
     pub(super) current: i64,
     /// Oldest readable revision; -1 before the first compaction.
     pub(super) compacted: i64,
+    pub(super) gaps: &'a Gaps,
 }
 
 impl View<'_> {
@@ -49,7 +51,9 @@ impl View<'_> {
         match revision {
             0 => Ok(()),
             _ if revision > self.current => Err(KvError::FutureRevision),
-            _ if revision < self.compacted => Err(KvError::Compacted),
+            _ if revision < self.compacted || self.gaps.contains(revision) => {
+                Err(KvError::Compacted)
+            }
             _ => Ok(()),
         }
     }

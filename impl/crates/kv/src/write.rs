@@ -2,6 +2,7 @@
 
 use super::{
     command::{DeleteRangeRequest, PutRequest, RangeRequest},
+    gaps::Gaps,
     index::{Generation, Index, Span},
     item::{Change, Item, Revision},
     leases::Leases,
@@ -18,6 +19,7 @@ pub(super) struct Writer<'a> {
     pub(super) leases: &'a mut Leases,
     current: i64,
     compacted: i64,
+    gaps: &'a Gaps,
     /// Whether somebody waits for the answer: if not, nothing is read for it.
     awaited: bool,
     /// Changes so far; the next one's sub-revision.
@@ -29,10 +31,10 @@ impl<'a> Writer<'a> {
     pub(super) fn new(
         index: &'a mut Index,
         (state, leases): (&'a mut dyn StateWrite, &'a mut Leases),
-        (current, compacted): (i64, i64),
+        (current, compacted, gaps): (i64, i64, &'a Gaps),
         awaited: bool,
     ) -> Self {
-        Self { index, state, leases, current, compacted, awaited, changes: 0 }
+        Self { index, state, leases, current, compacted, gaps, awaited, changes: 0 }
     }
 
     /// The data with this command's writes.
@@ -43,6 +45,7 @@ impl<'a> Writer<'a> {
             leases: self.leases,
             current: self.revision(),
             compacted: self.compacted,
+            gaps: self.gaps,
         }
     }
 

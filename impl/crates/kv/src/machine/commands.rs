@@ -203,7 +203,7 @@ impl Kv {
         let mut writer = Writer::new(
             &mut self.index,
             (state, &mut self.leases),
-            (self.current, self.compaction.revision()),
+            (self.current, self.compaction.revision(), &self.gaps),
             awaited,
         );
         let response = operation(&mut writer);

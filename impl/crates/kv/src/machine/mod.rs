@@ -31,6 +31,7 @@ use super::{
     txn::Plan,
     view::{Failure, View},
 };
+use crate::gaps::Gaps;
 use roadstead_base::answer::AnswerBatch;
 use roadstead_base::state_machine::{
     Command, Describes, Predicate, Rewrites, SizeGauge, StateMachine, StateMachineError, StateRead,
@@ -48,6 +49,7 @@ pub struct Kv {
     /// tombstone. It is stored only if a restore has raised it.
     current: i64,
     compaction: Compaction,
+    gaps: Gaps,
     tail: Tail,
     sweeps: Sweeps,
     leases: Leases,
@@ -67,6 +69,7 @@ impl Default for Kv {
             index: Index::default(),
             current: FIRST_REVISION,
             compaction: Compaction::default(),
+            gaps: Gaps::default(),
             tail: Tail::default(),
             omitted: Vec::new(),
             answers_bytes_max: usize::MAX,
@@ -85,6 +88,7 @@ impl StateMachine for Kv {
         *self = Self {
             current: raised.map_or(FIRST_REVISION, i64::from_be_bytes),
             compaction: Compaction::load(state)?,
+            gaps: Gaps::load(state)?,
             leases: Leases::load(state)?,
             auth: Auth::load(state)?,
             alarms: Alarms::load(state)?,
@@ -115,8 +119,8 @@ impl StateMachine for Kv {
         Self::query_stored_users(query, state)
     }
 
-    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
-        self.seal(state)
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite, keeps_history: bool) -> Bytes {
+        self.seal(state, keeps_history)
     }
 
     fn resume_after_restore(
@@ -377,6 +381,7 @@ impl Kv {
             leases: &self.leases,
             current: self.current,
             compacted: self.compaction.revision(),
+            gaps: &self.gaps,
         }
     }
 

@@ -5,6 +5,7 @@ use crate::{
     auth::{Auth, UsersVersion},
     codec,
     command::Request,
+    gaps::Gap,
     response::KvError,
     restore::{self, Opening, REVISION_MAX},
     view::Failure,
@@ -14,6 +15,8 @@ use roadstead_base::state_machine::{StateMachine, StateMachineError, StateRead, 
 
 /// The users at the time of sealing. Unlike their own record, this one is set aside with the data.
 const SEALED_USERS: &[u8] = b"\0sealed";
+/// Follows the seal. Release 0.4 writes none, and its members all compact after an undo.
+const KEEPS_HISTORY: &[u8] = &[1];
 
 impl Kv {
     pub(super) fn restored(
@@ -25,11 +28,7 @@ impl Kv {
         if let Some(users) = users {
             self.auth.restore(*users, state).map_err(KvError::from)?;
         }
-        let raised = self.current.max(revision).saturating_add(bump).min(REVISION_MAX);
-        if raised > self.current {
-            self.current = raised;
-            state.put(Bytes::from_static(restore::REVISION), raised.to_be_bytes().to_vec().into());
-        }
+        self.raise(self.current.max(revision).saturating_add(bump), state);
         let compacted = if bump > 0 { self.current } else { compacted.min(self.current) };
         if compacted > self.compaction.revision().max(0) {
             self.compaction.begin(compacted, state)?;
@@ -37,24 +36,41 @@ impl Kv {
         Ok(())
     }
 
-    pub(super) fn seal(&self, state: &mut dyn StateWrite) -> Bytes {
-        state.put(SEALED_USERS.into(), encode(&self.auth.users().unwrap_or_default()));
-        encode(&(self.current, self.auth.version()))
+    fn raise(&mut self, revision: i64, state: &mut dyn StateWrite) {
+        let raised = revision.min(REVISION_MAX);
+        if raised > self.current {
+            self.current = raised;
+            state.put(Bytes::from_static(restore::REVISION), raised.to_be_bytes().to_vec().into());
+        }
     }
 
-    /// Moves the revision past the sealed one, and compacts everything before it.
+    pub(super) fn seal(&self, state: &mut dyn StateWrite, keeps_history: bool) -> Bytes {
+        state.put(SEALED_USERS.into(), encode(&self.auth.users().unwrap_or_default()));
+        let mark = if keeps_history { KEEPS_HISTORY } else { &[] };
+        [&encode(&(self.current, self.auth.version())), mark].concat().into()
+    }
+
+    /// Moves the revision past the sealed one. A backup loses its history, whose revisions clients
+    /// have seen with other data. Data that returns loses only those that were used meanwhile.
     pub(super) fn resume(
         &mut self,
         seal: &[u8],
         state: &mut dyn StateWrite,
     ) -> Result<(), Failure> {
         let malformed = |_| KvError::Malformed;
-        let (sealed, version): (i64, UsersVersion) = codec::whole(seal).map_err(malformed)?;
+        let ((sealed, version), mark): ((i64, UsersVersion), _) =
+            postcard::take_from_bytes(seal).map_err(|_| KvError::Malformed)?;
         let kept =
             state.get(SEALED_USERS)?.map(|it| codec::whole(&it)).transpose().map_err(malformed)?;
         state.delete(SEALED_USERS.into());
         // An up-to-date watch waits for `sealed + 1`, so that revision must be compacted too.
-        self.restored(Opening { revision: sealed + 1, bump: 1, ..Opening::default() }, state)?;
+        if kept.is_some() && mark == KEEPS_HISTORY {
+            let last = self.current;
+            self.raise(last.max(sealed) + 2, state);
+            self.gaps.add(Gap { last, next: self.current }, self.compaction.revision(), state);
+        } else {
+            self.restored(Opening { revision: sealed + 1, bump: 1, ..Opening::default() }, state)?;
+        }
         Ok(self.auth.succeed(version, kept, state).map_err(KvError::from)?)
     }
 

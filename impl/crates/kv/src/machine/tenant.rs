@@ -156,8 +156,8 @@ impl StateMachine for Tenant {
         is_policy.then(|| self.load_policy(state).map(done)).transpose()
     }
 
-    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
-        self.kv.seal_for_restore(state)
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite, keeps_history: bool) -> Bytes {
+        self.kv.seal_for_restore(state, keeps_history)
     }
 
     fn resume_after_restore(

@@ -144,7 +144,7 @@ fn a_backup_neither_disables_authentication_nor_replaces_an_enabled_copy() {
 fn an_in_place_restore_continues_after_the_sealed_revisions() {
     let mut old = with_users(root("old", 5, None), Origin::Own, true);
     old.apply([put("a").encode(), put("b").encode()]);
-    let seal = old.machine.seal_for_restore(&mut old.store);
+    let seal = old.machine.seal_for_restore(&mut old.store, true);
     for (users, origin, is_private, expected) in [
         (root("old", 5, None), Origin::Own, true, (5, true)),
         (root("new", 2, Some(1)), Origin::Own, true, (6, false)),
@@ -166,11 +166,11 @@ fn an_in_place_restore_continues_after_the_sealed_revisions() {
 fn an_undo_brings_back_the_sealed_users() {
     for (key, expected_key) in [(Some(1), 1), (None, 2)] {
         let mut member = with_users(root("old", 5, key), Origin::Own, true);
-        member.machine.seal_for_restore(&mut member.store);
+        member.machine.seal_for_restore(&mut member.store, true);
         member.apply([
             Opening { users: Some(root("new", 8, Some(2))), ..Opening::default() }.command()
         ]);
-        let seal = member.machine.seal_for_restore(&mut Store::default());
+        let seal = member.machine.seal_for_restore(&mut Store::default(), true);
         member.machine.resume_after_restore(&seal, &mut member.store).unwrap();
         let users = users(&mut member);
         assert_eq!((users.revision(), version(&member).enabled), (9, key.is_some()));
@@ -187,4 +187,34 @@ fn a_closed_group_answers_only_queries_about_users() {
     let list = Request::Auth(AuthRequest::ListUsers);
     assert_eq!(query(&list), Response::encode(&member.query(&list)));
     assert!(query(&Request::Range(RangeRequest::key("a"))).is_empty());
+}
+
+#[test]
+fn an_undo_keeps_the_history_but_not_the_revisions_of_the_restored_data() {
+    for keeps_history in [true, false] {
+        let mut member = with_users(root("old", 5, None), Origin::Own, true);
+        member.apply([put("a").encode(), put("b").encode()]);
+        member.machine.seal_for_restore(&mut member.store, keeps_history);
+        let mut restored = with_users(root("old", 5, None), Origin::Own, true);
+        restored.apply(["1", "2", "3", "4", "5"].map(|key| put(key).encode()));
+        let seal = restored.machine.seal_for_restore(&mut restored.store, keeps_history);
+        member.machine.resume_after_restore(&seal, &mut member.store).unwrap();
+        member.apply([put("c").encode()]);
+        member.machine.open(&member.store).unwrap();
+
+        let is_readable = |revision| {
+            member
+                .query(&Request::Range(RangeRequest { revision, ..RangeRequest::key("a") }))
+                .is_ok()
+        };
+        let readable = Vec::from_iter((1..=10).filter(|it| is_readable(*it)));
+        assert_eq!(readable, if keeps_history { vec![1, 2, 3, 8, 9] } else { vec![8, 9] });
+        let page = |from| {
+            let all = ChangesRequest { key: "a".into(), ..ChangesRequest::following(from, false) };
+            let Ok(Response::Changes(it)) = member.query(&Request::Changes(all)) else { panic!() };
+            (it.changes.len(), it.through, it.compact_revision)
+        };
+        assert_eq!(page(2), if keeps_history { (2, 3, 0) } else { (0, 0, 8) });
+        assert_eq!([4, 7, 8].map(page), [(0, 0, 8), (0, 0, 8), (1, 9, 0)]);
+    }
 }

@@ -426,7 +426,7 @@ fn scheduling_of_sweeps_after_a_restore_stops_with_a_suspension() {
     let mut member = Member::new();
     let is_busy = |it: &Tenant| [it.has_background_work(), it.waits_for_time()];
     assert_eq!(is_busy(&member.machine), [false; 2]);
-    let seal = member.machine.seal_for_restore(&mut member.store);
+    let seal = member.machine.seal_for_restore(&mut Store::default(), true);
     member.machine.resume_after_restore(&seal, &mut member.store).unwrap();
     assert_eq!(is_busy(&member.machine), [true; 2]);
     member.set(|it| it.state = TenantState::Suspended);

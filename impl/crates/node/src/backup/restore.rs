@@ -15,7 +15,9 @@ use roadstead_base::{
     state_machine::Genesis,
 };
 use roadstead_shard::Operation;
-use roadstead_spec::{GroupId, Incarnation, tenant::TENANT, wire::body::Consistency};
+use roadstead_spec::{
+    GroupId, Incarnation, tenant::TENANT, version::Release, wire::body::Consistency,
+};
 use std::time::Duration;
 
 /// How long one step may take. The caller repeats it.
@@ -51,8 +53,11 @@ impl Restoring {
     pub async fn propose(&self, order: &Order) -> Result<Status, Fault> {
         let founding = Some(self.fits(order.begin()).await?)
             .filter(|_| matches!(order, Order::Replace { .. }));
-        let message = Message::Order { order: order.clone(), founding }.encode();
-        let status = self.step(Operation::Write(message), Status::decode).await?;
+        let message = match (order.clone(), self.handle.catalog_version() == Release::CURRENT) {
+            (order, true) => Message::OrderKeepingHistory { order, founding },
+            (order, false) => Message::Order { order, founding },
+        };
+        let status = self.step(Operation::Write(message.encode()), Status::decode).await?;
         self.await_unreserved(status).await;
         Ok(status)
     }

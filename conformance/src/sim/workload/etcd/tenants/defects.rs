@@ -129,8 +129,8 @@ impl StateMachine for Defective {
         self.inner.outlasts_restore(key)
     }
 
-    fn seal_for_restore(&mut self, state: &mut dyn StateWrite) -> Bytes {
-        self.inner.seal_for_restore(state)
+    fn seal_for_restore(&mut self, state: &mut dyn StateWrite, keeps_history: bool) -> Bytes {
+        self.inner.seal_for_restore(state, keeps_history)
     }
 
     fn resume_after_restore(
