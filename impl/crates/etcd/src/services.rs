@@ -215,7 +215,7 @@ impl Services {
                 };
                 let request = request
                     .map(|body| memory::counted(body.map_frame(count), call.clone(), bytes_max));
-                if audit::may_change(service, method) {
+                if audit::is_audited(service, method) {
                     Box::pin(self.call_audited((service, method), request.map(Body::new))).await?
                 } else {
                     self.call_counted(service, request).await?

@@ -90,7 +90,9 @@ impl Etcd {
             self.0.revision(asked, group, true).await?;
         }
         let tenant = self.0.tenancy.as_ref().map(|it| SnapshotOwner::Tenant(it.id));
-        write_etcd_snapshot(input, tenant.or(Some(SnapshotOwner::Group(group.get()))), to).map(drop).map_err(failed)
+        write_etcd_snapshot(input, tenant.or(Some(SnapshotOwner::Group(group.get()))), to)
+            .map(drop)
+            .map_err(failed)
     }
 
     /// Ends a transfer with an error when its client loses its tenant.

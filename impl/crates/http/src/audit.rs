@@ -1,9 +1,10 @@
-//! Logs administrative changes with their callers: every attempt in the node's log, and those that
-//! succeed in the catalog too.
+//! Logs administrative requests with their callers: every attempt in the node's log, and the changes
+//! that succeed in the catalog too.
 
 use crate::catalog::Caller;
 use roadstead_node::Handle;
 use roadstead_rt::time::Instant;
+use roadstead_spec::GroupId;
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
@@ -21,6 +22,10 @@ const TEXT_BYTES_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct DryRun;
+
+/// A response extension: what the request has done, in words.
+#[derive(Clone, Copy, Debug)]
+pub struct Done(pub &'static str);
 
 /// The audit log of a node.
 #[derive(Debug)]
@@ -79,6 +84,15 @@ impl Auditor {
     /// A name with the connection's address.
     pub fn caller(&self, name: &str) -> Caller {
         format!("{} from {}", truncated(name, NAME_BYTES_MAX), self.address).into()
+    }
+
+    /// A group as operators know it. The id tells a tenant from others that have had its name.
+    pub fn group(&self, group: GroupId) -> String {
+        let tenant = self.log.handle.internal().with_catalog(|it| {
+            let policy = &it.intent.groups().get(&group)?.tenant.as_ref()?.policy;
+            Some(format!("tenant {} (id {}, group {group})", policy.name, policy.id))
+        });
+        tenant.flatten().unwrap_or_else(|| format!("group {group}"))
     }
 
     /// To be called before the change is made.

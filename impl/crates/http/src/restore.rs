@@ -1,10 +1,10 @@
 //! The routes that begin, continue or undo a restore.
 
 use super::{
-    audit::DryRun,
+    audit::{Done, DryRun},
     backup::error,
     error::ApiError,
-    routes::{Admin, Answer, group_id},
+    routes::{Admin, group_id},
 };
 use axum::{
     Extension, Json,
@@ -39,6 +39,7 @@ pub(super) async fn begin(
     let progress = if check_only { group.check(&begin).await } else { group.begin(&begin).await };
     Ok((
         check_only.then_some(Extension(DryRun)),
+        Extension(Done("load a backup")),
         Json(Reached { progress: progress.map_err(error)? }),
     ))
 }
@@ -70,7 +71,7 @@ pub(super) async fn order(
     State(admin): State<Admin>,
     Path(id): Path<String>,
     body: Body<OrderRequest>,
-) -> Answer<Status> {
+) -> Result<(Extension<Done>, Json<Status>), ApiError> {
     let (request, group) = (parsed(body)?, group_id(&id)?);
     let status = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
     if Protocol::parse(&status.consensus_protocol) != Some(Protocol::Raft)
@@ -89,8 +90,14 @@ pub(super) async fn approve(
     State(admin): State<Admin>,
     Path(id): Path<String>,
     body: Body<OrderRequest>,
-) -> Answer<Status> {
+) -> Result<(Extension<Done>, Json<Status>), ApiError> {
     let OrderRequest { service, order } = parsed(body)?;
     let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
-    Ok(Json(group.propose(&order).await.map_err(error)?))
+    let done = match order {
+        Order::Begin(_) => "load a backup",
+        Order::Replace { .. } => "replace the data with a backup",
+        Order::Undo { .. } => "return to the kept data",
+        Order::Discard { .. } => "delete the kept data",
+    };
+    Ok((Extension(Done(done)), Json(group.propose(&order).await.map_err(error)?)))
 }

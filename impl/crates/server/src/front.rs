@@ -407,7 +407,11 @@ impl Visited {
         let claim = match self.front.access.admit(&self.remote, &mut request, interface.is_grpc()) {
             Ok(Admission::Granted(group)) => {
                 self.admitted.note(group, Shown::NOTHING);
-                return self.handled(interface, request, None);
+                if !audit::is_export(&request) {
+                    return self.handled(interface, request, None);
+                }
+                let name = self.remote.proof.client.as_ref().map(|it| format!("certificate {it}"));
+                return self.audited(interface, request, name.as_deref().unwrap_or("anonymous"));
             }
             Ok(Admission::Claimed(claim)) => claim,
             Err(refusal) => return at_once(interface.refuse(refusal)),
@@ -426,13 +430,20 @@ impl Visited {
                 };
             if !claim.is_administrative() {
                 visited.admitted.note(claim.group, shown);
-                return visited.handled(interface, request, None).await;
+                if !audit::is_export(&request) {
+                    return visited.handled(interface, request, None).await;
+                }
+                return visited.audited(interface, request, &name).await;
             }
             let change = audit::Change::begin(&visited.auditor, &name, &request);
-            let response = visited.handled(interface, request, Some(&name)).await?;
-            let Some(change) = change else { return Ok(response) };
-            Ok(change.end(response.into_response()).await.map(Body::new))
+            audit::ended(change, visited.handled(interface, request, Some(&name))).await
         })
+    }
+
+    /// Serves the export of a client who is no operator.
+    fn audited(&self, interface: Interface, request: Request<Incoming>, name: &str) -> Answering {
+        let change = audit::Change::begin(&self.auditor, name, &request);
+        audit::ended(change, self.handled(interface, request, None))
     }
 
     fn handled(

@@ -31,14 +31,18 @@ const FIELDS: [&str; 13] = [
 /// Decoding by reflection takes many times the memory that a call is charged.
 const DECODED_BYTES_MAX: usize = 64 << 10;
 
-pub(super) fn may_change(service: &str, method: &str) -> bool {
+const EXPORT: &str = "Snapshot";
+
+pub(super) fn is_audited(service: &str, method: &str) -> bool {
     match service {
         "etcdserverpb.Auth" => !matches!(
             method,
             "Authenticate" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList"
         ),
         "etcdserverpb.Cluster" => method != "MemberList",
-        "etcdserverpb.Maintenance" => matches!(method, "MoveLeader" | "Defragment" | "Alarm"),
+        "etcdserverpb.Maintenance" => {
+            matches!(method, EXPORT | "MoveLeader" | "Defragment" | "Alarm")
+        }
         _ => false,
     }
 }
@@ -55,19 +59,27 @@ impl super::Services {
         let (etcd, fields) = (self.0.etcd.clone(), fields(service, method, &body));
         let mut entry = None;
         if let Some(share) = head.extensions.get::<Share>()
+            // A tenant's users are its own affair.
+            && (share.tenant.is_none() || method == EXPORT)
             && (method != "Alarm" || fields.as_ref().is_none_or(|it| it.contains_key("action")))
         {
             let asked = Asked::of_headers(&head.headers, None, &etcd.0.policy, Instant::now())?;
             let name = etcd.caller(&asked, share.client.as_ref()).await;
             let group = asked.group.map(|it| format!(" in group {it}")).unwrap_or_default();
             let change = format!("{method}{group} {}", fields.map_or(Value::Null, Value::Object));
-            entry = share.audit.as_ref().map(|it| it.begin(&name, change));
+            entry = share.audit.as_ref().map(|auditor| match etcd.0.group_of(&asked) {
+                Ok(group) if method == EXPORT => {
+                    auditor.begin(&name, format!("export {}: {method}", auditor.group(group)))
+                }
+                _ => auditor.begin(&name, change),
+            });
         }
         let body = Full::new(body).map_err(|never| match never {});
         let response = self.call_counted(service, Request::from_parts(head, body)).await?;
         // The error of a unary call is in its headers.
         match (entry, Status::from_header_map(response.headers())) {
             (Some(entry), Some(status)) if status.code() != Code::Ok => entry.log(status.message()),
+            (Some(entry), _) if method == EXPORT => entry.log("ok"),
             (Some(entry), _) => entry.record(""),
             (None, _) => {}
         }

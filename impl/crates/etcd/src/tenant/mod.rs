@@ -72,7 +72,7 @@ impl Services {
         Ok(Share {
             tenant,
             client,
-            audit: None,
+            audit: share.audit.clone(),
             is_admin: false,
             ..node.0.tenant_share(share, &policy, certificate)
         })
