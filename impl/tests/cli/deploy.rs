@@ -156,3 +156,27 @@ fn kv_stays_inside_the_tenant_whose_env_is_loaded() {
     }
     assert_eq!(kv(operator, "get card"), "");
 }
+
+#[test]
+fn a_lost_cluster_returns_on_fewer_nodes_and_its_clients_keep_their_files() {
+    let mut site = Site::new(3, "");
+    let nodes = site.start();
+    site.does(". cluster/env; roadstead tenant create acme --out acme/ --timeout 60");
+    site.does(". acme/env; roadstead kv put key kept --timeout 60");
+    site.does(". cluster/env; roadstead backup save all.backup --timeout 60");
+    drop(nodes);
+    for lost in ["n1", "n2", "n3"] {
+        fs::remove_dir_all(site.dir.path().join(lost)).unwrap();
+    }
+    fs::rename(site.dir.path().join("cluster"), site.dir.path().join("old")).unwrap();
+    site.addresses.truncate(1);
+    let init = format!("roadstead cluster init --nodes {} --ca", site.addresses[0]);
+    site.refuses(&format!("{init} acme"), "ca-key.pem");
+    site.does(&format!("{init} old/tls; {init} old/tls"));
+    site.refuses(&format!("roadstead certs init other; {init} other"), "does not match");
+    let restore = "roadstead backup restore all.backup --config cluster/n1/node.toml";
+    site.refuses(restore, "--members");
+    site.does(&format!("{restore} --members 1"));
+    let _nodes = site.start();
+    assert!(site.does(". acme/env; roadstead kv get key --timeout 60").contains("kept"));
+}

@@ -80,6 +80,9 @@ pub(crate) struct Init {
     /// *.DOMAIN
     #[arg(long, value_name = "DOMAIN")]
     tenant_domain: Option<Domain>,
+    /// Reuse the CA in this directory (ca.pem and ca-key.pem), so that clients keep their files
+    #[arg(long, value_name = "DIR", conflicts_with = "insecure")]
+    ca: Option<PathBuf>,
     /// Validity of the certificates, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(i32).range(1..=3650))]
     days: i32,
@@ -174,16 +177,18 @@ fn on_next_port(host: &str, before: &[HostPort]) -> Result<HostPort, NotHostPort
 
 /// Whether the folder is what this very command has written before.
 fn is_same(init: &Init, nodes: &[HostPort]) -> bool {
-    (1..).zip(nodes).all(|(id, address)| {
-        let loaded = NodeConfig::load(&init.dir.join(format!("n{id}")).join(CONFIG));
-        loaded.is_ok_and(|config| {
-            (config.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
-                == (Some(address), nodes.len(), !init.insecure)
-                && config.tenant_domain == init.tenant_domain
-                && (config.store.is_some() || !init.create_data)
-                && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
+    let ca = |dir: &Path| Authority::load(dir).ok().map(|it| it.own().cert);
+    init.ca.as_ref().is_none_or(|it| ca(it) == ca(&init.dir.join("tls")))
+        && (1..).zip(nodes).all(|(id, address)| {
+            let loaded = NodeConfig::load(&init.dir.join(format!("n{id}")).join(CONFIG));
+            loaded.is_ok_and(|config| {
+                (config.advertised.as_ref(), config.peers.len() + 1, config.tls.is_some())
+                    == (Some(address), nodes.len(), !init.insecure)
+                    && config.tenant_domain == init.tenant_domain
+                    && (config.store.is_some() || !init.create_data)
+                    && config.groups.first().is_some_and(|group| group.protocol == init.protocol)
+            })
         })
-    })
 }
 
 fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
@@ -199,8 +204,12 @@ fn write(init: &Init, dir: &Path, nodes: &[HostPort]) -> Result<(), Failure> {
         let _ = write!(peers, "\n[[peer]]\nid = {id}\naddr = \"{address}\"\nkey = \"{key}\"\n");
         folders.push(own);
     }
-    let authority =
-        (!init.insecure).then(Authority::new).transpose().map_err(authority::InitError::from)?;
+    let authority = match &init.ca {
+        Some(dir) => Some(Authority::load(dir)?),
+        None => {
+            (!init.insecure).then(Authority::new).transpose().map_err(authority::InitError::from)?
+        }
+    };
     if let Some(authority) = &authority {
         let (tls, client) = (
             folder("tls")?,

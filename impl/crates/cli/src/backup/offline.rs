@@ -106,6 +106,16 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
     options.has_joined = has_joined;
     let restored = offline::restore(reservation, &node, &plan, &options).map_err(failure)?;
 
+    let unlisted = restored.others.iter().filter(|it| !has_joined && !node.peers.contains_key(it));
+    let unlisted = Vec::from_iter(unlisted.map(ToString::to_string));
+    if !unlisted.is_empty() {
+        output.warn(&format!(
+            "the restored groups also have replicas on nodes {}, which this configuration does \
+             not list, and may have no quorum without them; restore those nodes too, or run this \
+             command again on every node with --members",
+            unlisted.join(", ")
+        ));
+    }
     let (id, cluster) = (node.node.0, ClusterId(restored.cluster).to_string());
     let groups = Vec::from_iter(restored.groups.iter().map(|&(group, items)| Restored {
         group,

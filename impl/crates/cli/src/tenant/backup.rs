@@ -232,12 +232,18 @@ fn select<'a>(source: &'a Source, args: &Restore, tenant: &Policy) -> Result<&'a
     if let Some(part) = source.parts.iter().find(is_wanted) {
         return Ok(part);
     }
-    let similar = source.parts.iter().filter(|it| it.tenant.as_ref().is_none_or(|it| it.policy.name == *name));
-    let similar = Vec::from_iter(similar.filter_map(|it| Some(format!("--from-id {}", it.tenant_id?))));
+    let similar = source
+        .parts
+        .iter()
+        .filter(|it| it.tenant.as_ref().is_none_or(|it| it.policy.name == *name));
+    let similar =
+        Vec::from_iter(similar.filter_map(|it| Some(format!("--from-id {}", it.tenant_id?))));
     let list = "list its groups with `roadstead backup show`, and choose one with --from-group";
     Err(Failure::Usage(match args.from_group.filter(|_| !is_snapshot) {
         Some(group) => format!("the file has no tenant or kv group {group}; {list}"),
-        None if similar.is_empty() => format!("the file has no tenant {name} with the id {id}; {list}"),
+        None if similar.is_empty() => {
+            format!("the file has no tenant {name} with the id {id}; {list}")
+        }
         None => format!(
             "the file has the data of another tenant{}, so nothing was changed; to give that data \
              to the current tenant {name}, add {}",

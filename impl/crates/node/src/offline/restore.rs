@@ -34,7 +34,7 @@ use roadstead_store::{
     space::{Disk, Reserve},
 };
 use std::{
-    collections::{BTreeMap, btree_map},
+    collections::{BTreeMap, BTreeSet, btree_map},
     path::Path,
     sync::Arc,
 };
@@ -78,6 +78,8 @@ pub struct Restored {
     pub groups: Vec<(i32, u64)>,
     /// The consensus protocol of each group, by group id.
     pub protocols: BTreeMap<i32, Protocol>,
+    /// The other nodes that have replicas.
+    pub others: BTreeSet<NodeId>,
 }
 
 /// Writes this node's replicas. After an error or a crash, reserve the directory and call it again.
@@ -103,7 +105,8 @@ pub fn restore(
     dir.finish(store).map_err(Error::of_write)?;
     let placed = layout.parts.iter().flatten();
     let protocols = placed.map(|it| (it.options.group.get(), it.options.protocol)).collect();
-    Ok(Restored { cluster, groups, protocols })
+    let others = layout.groups().flat_map(|it| &it.voters).filter(|it| **it != node.node);
+    Ok(Restored { cluster, groups, protocols, others: others.copied().collect() })
 }
 
 struct Builder<'a> {
