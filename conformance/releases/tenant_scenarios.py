@@ -74,7 +74,9 @@ def write(cluster: Cluster) -> Any:
     cluster.run("tenant", "cert", "rotate", "active", "active")
     cluster.run("tenant", "cert", "revoke", "active", "active/previous.pem")
     cluster.run("tenant", "backup", "active", "tenant.db")
-    cluster.run("tenant", "restore", "restored", "tenant.db", "--yes")
+    saved = json.loads(cluster.run("tenant", "show", "active", "--json"))["tenant"]["id"]
+    origin = ["--from-id", saved] if "--from-id" in cluster.run("tenant", "restore", "--help") else []
+    cluster.run("tenant", "restore", "restored", "tenant.db", "--yes", *origin)
     # A restore in place compacts the history.
     current = {"key": b64("a"), "range_end": b64("z")}
     stored = until("the restore", partial(as_root, cluster, "restored", current))["kvs"]

@@ -2,9 +2,11 @@
 
 use crate::{
     quota::{call, fill},
+    small_disk::SmallDisks,
     support::{Client, Fixture, until},
 };
 use roadstead_harness::cluster::free_endpoint;
+use roadstead_proto::etcdserverpb::{SnapshotRequest, maintenance_client::MaintenanceClient};
 use roadstead_tools::{Tool, require};
 use serde_json::{Value, json};
 use std::{
@@ -64,6 +66,7 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
         fixture
             .refuses(&format!("{native} --group {group}"), "was not found on any contacted node");
     }
+    let past = json!({ "key": KEY, "revision": header(&acme).1 });
     write(&acme, "oops");
     fill(&acme);
 
@@ -78,6 +81,7 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     fixture.refuses("tenant restore acme good.db --yes", "add --start-over");
     fixture.does("tenant restore acme --undo");
     assert_eq!(read(&acme).unwrap(), "oops");
+    assert_eq!(call(&acme, "kv/range", &past).unwrap()["kvs"][0]["value"], "good");
     fixture.does("tenant restore acme --redo");
     assert_eq!(read(&acme).unwrap(), "next");
 
@@ -87,7 +91,8 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     for options in ["", "--from-group 1"] {
         fixture.refuses(&format!("tenant restore other good.db --yes {options}"), &from);
     }
-    fixture.refuses(&format!("tenant restore other full.db --yes {from}"), "set other --quota 2MiB");
+    fixture
+        .refuses(&format!("tenant restore other full.db --yes {from}"), "set other --quota 2MiB");
     assert_eq!(read(&other).unwrap(), "mine");
 
     fixture.does("tenant delete acme --yes");
@@ -293,4 +298,53 @@ fn a_tenant_moves_to_etcd_and_back() {
     let header = format!("authorization: {}\r\n", login.unwrap()["token"].as_str().unwrap());
     let list = |it: Client| it.try_http(1, "POST", "/v3/lease/leases", &header, "{}").unwrap().0;
     assert_eq!(clients.map(list), [200, 401]);
+}
+
+#[tokio::test]
+async fn exports_and_restores_are_logged_with_their_tenant_and_caller() {
+    let fixture = Fixture::start(1);
+    let acme = fixture.create("acme", "");
+    let tenant = format!("tenant acme (id {}, ", field(&fixture, "acme", "id").as_str().unwrap());
+    let exports = |caller: &str| {
+        let (log, export) = (fixture.cluster.nodes[0].log(), format!("export {tenant}"));
+        log.lines().filter(|it| it.contains(&export) && it.contains(caller)).count()
+    };
+    for (count, line) in (1..).zip(["tenant backup acme acme.db", "backup save all.backup"]) {
+        fixture.does(line);
+        until(line, || (exports("client from") == count).then_some(()));
+    }
+    MaintenanceClient::new(acme.channel(1)).snapshot(SnapshotRequest {}).await.unwrap();
+    until("the tenant's own export", || (exports("certificate root from") == 1).then_some(()));
+    fixture.does("tenant restore acme acme.db --yes");
+    until("the entry", || {
+        let audit = fixture.does("cluster audit");
+        let entry = audit.lines().find(|it| it.contains(&format!("restore {tenant}")))?;
+        assert!(entry.contains("client from") && entry.contains("replace the data"), "{entry}");
+        Some(())
+    });
+}
+
+#[test]
+#[ignore = "long tier"]
+fn a_restore_that_does_not_fit_on_a_disk_changes_nothing() {
+    let mut disks = None;
+    let fixture = Fixture::prepared(1, "", |it| disks = Some(SmallDisks::mount(it, 256)));
+    let (disks, data) = (disks.unwrap(), fixture.cluster.nodes[0].data());
+    let acme = fixture.create("acme", "");
+    (0..24).for_each(|_| write(&acme, &"A".repeat(1 << 20)));
+    fixture.does("tenant backup acme acme.db");
+    write(&acme, "next");
+    // The reserve is 64 MiB, and the history has 18.
+    disks.leave(&data, 76 << 10);
+    until("the new free space", || {
+        let status = fixture.operator().json(1, "/v1/status");
+        (status["storage"]["disk_free_bytes"].as_u64()? <= 76 << 20).then_some(())
+    });
+    fixture.refuses("tenant restore acme acme.db --yes", "does not fit on node 1");
+    assert_eq!(read(&acme).unwrap(), "next");
+    disks.make_room(&data);
+    until("the restore", || {
+        fixture.command("tenant restore acme acme.db --yes").status().ok().filter(|it| it.success())
+    });
+    assert_ne!(read(&acme).unwrap(), "next");
 }

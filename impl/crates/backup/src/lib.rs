@@ -32,7 +32,9 @@ mod undo;
 
 pub use destination::Destination;
 #[cfg(feature = "etcd")]
-pub use etcd::{EtcdBootstrap, EtcdInput, EtcdMember, EtcdMembership, SnapshotOwner, write_etcd_snapshot};
+pub use etcd::{
+    EtcdBootstrap, EtcdInput, EtcdMember, EtcdMembership, SnapshotOwner, write_etcd_snapshot,
+};
 pub use export::{Export, Scanned, Visit};
 pub use load::{Fault, Target, persist};
 pub use location::{Entry, Location};

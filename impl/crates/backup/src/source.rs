@@ -14,7 +14,10 @@ use super::{
 use bytes::Bytes;
 use roadstead_base::{catalog::Catalog, env::fs};
 use roadstead_kv::restore::Opening;
-use roadstead_spec::{cluster::Tenant, tenant::{TENANT, TenantId}};
+use roadstead_spec::{
+    cluster::Tenant,
+    tenant::{TENANT, TenantId},
+};
 use std::{
     collections::BTreeMap,
     io::{BufReader, Read},
@@ -213,7 +216,10 @@ impl Source {
 
     #[cfg(feature = "etcd")]
     pub(super) fn of_etcd(location: impl Into<Location>, snapshot: super::etcd::Snapshot) -> Self {
-        let part = Part { tenant_id: snapshot.tenant(), ..Part::of_keys(0, snapshot.group().unwrap_or(1)) };
+        let part = Part {
+            tenant_id: snapshot.tenant(),
+            ..Part::of_keys(0, snapshot.group().unwrap_or(1))
+        };
         let source = Self::new(location.into(), Format::Etcd, vec![part]);
         Self { etcd: Some(snapshot), ..source }
     }

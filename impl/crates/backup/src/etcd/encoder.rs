@@ -3,8 +3,8 @@
 //! A bbolt file begins with its own size. A stream therefore takes two passes over the data, or a
 //! temporary file.
 
-use super::{SnapshotOwner,
-    Lease,
+use super::{
+    Lease, SnapshotOwner,
     bolt_writer::{Layout, PREAMBLE_BYTES, Pages, Tree},
 };
 use crate::{Error, Export, Source, damaged, spool::Spool, trailer::WithTrailer};

@@ -22,8 +22,8 @@ use prost::Message;
 use roadstead_base::{env::fs::File, state_machine::VALUE_BYTES_MAX};
 use roadstead_kv::{Access, KeyValue, Permission, Users, restore, restore::Opening};
 use roadstead_proto::{authpb, mvccpb};
-use sha2::{Digest, Sha256};
 use roadstead_spec::tenant::TenantId;
+use sha2::{Digest, Sha256};
 use std::{collections::BTreeMap, io::Read};
 
 /// Marks a database's note as the id of the group that a node has saved.
@@ -259,7 +259,7 @@ mod tests {
 
     fn identity(buckets: [&str; 2], value: u8) -> [u8; 32] {
         let write = |to: &mut dyn Write, layout| {
-            let mut pages = Pages::begin(to, layout, 0).unwrap();
+            let mut pages = Pages::begin(to, layout, [0; 2]).unwrap();
             let roots = buckets.map(|it| (it, pages.bucket([(it, vec![value])]).unwrap()));
             pages.finish(roots.into()).unwrap()
         };

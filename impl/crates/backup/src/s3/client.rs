@@ -77,7 +77,9 @@ pub(super) fn builder(
         // Not every store implements DeleteObjects.
         .with_disable_bulk_delete(true);
     // A bucket with Object Lock takes no upload without a checksum.
-    if !variable("AWS_REQUEST_CHECKSUM_CALCULATION").is_some_and(|it| it.eq_ignore_ascii_case("when_required")) {
+    if !variable("AWS_REQUEST_CHECKSUM_CALCULATION")
+        .is_some_and(|it| it.eq_ignore_ascii_case("when_required"))
+    {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     if let Some(endpoint) = endpoint {

@@ -86,7 +86,9 @@ fn ini_value<'a>(text: &'a str, profile: &str, name: &str) -> Option<&'a str> {
             && applies
             && key.trim_start_matches("export ").trim().eq_ignore_ascii_case(name)
         {
-            let value = [" #", " ;", "\t#", "\t;"].iter().fold(value, |it, comment| it.split(comment).next().unwrap_or(it));
+            let value = [" #", " ;", "\t#", "\t;"]
+                .iter()
+                .fold(value, |it, comment| it.split(comment).next().unwrap_or(it));
             found = Some(value.trim().trim_matches(['"', '\'']));
         }
     }

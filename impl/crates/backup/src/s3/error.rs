@@ -33,7 +33,10 @@ pub(super) fn status(error: &object_store::Error) -> Option<StatusCode> {
 pub(super) fn explain(error: object_store::Error) -> io::Error {
     if let Some(status) = status(&error) {
         let body = cause::<RetryError>(&error).and_then(RetryError::body);
-        return rejected(status, body.and_then(|it| quick_xml::de::from_str(it).ok()).unwrap_or_default());
+        return rejected(
+            status,
+            body.and_then(|it| quick_xml::de::from_str(it).ok()).unwrap_or_default(),
+        );
     }
     let root = root_cause(&error);
     match cause::<HttpError>(&error).map(HttpError::kind) {
@@ -74,7 +77,8 @@ fn rejected(status: StatusCode, Rejection { code, message }: Rejection) -> io::E
         _ => (ErrorKind::Other, "check the endpoint and the region"),
     };
     let said = Vec::from_iter(code.into_iter().chain(message)).join(": ");
-    let said = String::from_iter(said.replace(char::is_control, " ").chars().take(MESSAGE_CHARS_MAX));
+    let said =
+        String::from_iter(said.replace(char::is_control, " ").chars().take(MESSAGE_CHARS_MAX));
     let said = if said.is_empty() { said } else { format!(" ({said})") };
     io::Error::new(kind, format!("the object store responded with {status}{said}; {advice}"))
 }

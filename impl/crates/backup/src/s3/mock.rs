@@ -88,9 +88,14 @@ impl Request {
     /// Like S3, it repeats the request, credentials included.
     fn reject(&self, status: u16, code: &str) -> Vec<u8> {
         let echo = self.head.replace('&', "&amp;");
-        let [key, token] = ["authorization", "x-amz-security-token"].map(|it| self.header(it).unwrap());
+        let [key, token] =
+            ["authorization", "x-amz-security-token"].map(|it| self.header(it).unwrap_or_default());
         let message = format!("<Message>it&apos;s\nno: {token}, {key}</Message>");
-        response(status, "", format!("<Error><Code>{code}</Code>{message}<Request>{echo}</Request></Error>"))
+        response(
+            status,
+            "",
+            format!("<Error><Code>{code}</Code>{message}<Request>{echo}</Request></Error>"),
+        )
     }
 }
 

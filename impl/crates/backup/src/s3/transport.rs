@@ -30,7 +30,8 @@ impl Transport {
     ) -> io::Result<Self> {
         // reqwest needs a process-wide provider. One that the application has installed is kept.
         #[allow(deprecated, reason = "ring is the only provider in this build")]
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let provider = rustls::crypto::ring::default_provider();
+        let _ = provider.clone().install_default();
         let mut builder = reqwest::Client::builder()
             .user_agent(concat!("roadstead/", env!("CARGO_PKG_VERSION")))
             .redirect(Policy::none())
@@ -39,7 +40,7 @@ impl Transport {
             builder = builder.no_proxy();
         }
         if let Some(file) = ca {
-            builder = builder.tls_backend_preconfigured(trust::config(file)?);
+            builder = builder.tls_backend_preconfigured(trust::config(file, provider.into())?);
         } else if endpoint.is_some_and(|it| it.scheme() == "http") {
             // Plain HTTP must work on a system that has no CA certificates.
             builder = builder.tls_certs_only([]);

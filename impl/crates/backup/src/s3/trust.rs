@@ -8,6 +8,7 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_name,
     },
+    crypto::CryptoProvider,
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
 };
@@ -15,18 +16,19 @@ use rustls_platform_verifier::Verifier;
 use std::{io, path::Path, sync::Arc};
 use x509_cert::{Certificate, der::Decode};
 
-/// The process must have a default cryptography provider.
-pub(super) fn config(file: &Path) -> io::Result<ClientConfig> {
-    let (shown, builder) = (file.display(), ClientConfig::builder());
+pub(super) fn config(file: &Path, provider: Arc<CryptoProvider>) -> io::Result<ClientConfig> {
+    let shown = file.display();
     let text = input::read_text(file)
         .map_err(|error| invalid(format!("cannot read the PEM file {shown}: {error}")))?;
     let listed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let listed = listed.ok().filter(|it| !it.is_empty());
     let listed =
         listed.ok_or_else(|| invalid(format!("{shown} contains no certificate in PEM format")))?;
-    let chains = Verifier::new_with_extra_roots(listed.clone(), builder.crypto_provider().clone())
+    let chains = Verifier::new_with_extra_roots(listed.clone(), provider.clone())
         .map_err(|error| invalid(format!("cannot use the certificates in {shown}: {error}")))?;
     let trust = Arc::new(Trust { listed, chains });
+    let builder = ClientConfig::builder_with_provider(provider);
+    let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
     Ok(builder.dangerous().with_custom_certificate_verifier(trust).with_no_client_auth())
 }
 
@@ -94,7 +96,8 @@ mod tests {
     fn self_signed() -> CertificateDer<'static> {
         let mut params = CertificateParams::new(["store.test".to_owned()]).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        (params.not_before, params.not_after) = (date_time_ymd(2000, 1, 1), date_time_ymd(2010, 1, 1));
+        (params.not_before, params.not_after) =
+            (date_time_ymd(2000, 1, 1), date_time_ymd(2010, 1, 1));
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()
     }
 
