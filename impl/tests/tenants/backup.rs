@@ -82,6 +82,10 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     fixture.does("tenant restore acme --undo");
     assert_eq!(read(&acme).unwrap(), "oops");
     assert_eq!(call(&acme, "kv/range", &past).unwrap()["kvs"][0]["value"], "good");
+    fixture.does("tenant backup acme undone.db");
+    fixture.does("backup restore undone.db --to 1");
+    let (status, answer) = fixture.operator().http(1, "POST", "/v3/kv/range", &past.to_string());
+    assert!(status != 200 && answer.contains("compacted"), "a snapshot has no gaps: {answer}");
     fixture.does("tenant restore acme --redo");
     assert_eq!(read(&acme).unwrap(), "next");
 

@@ -4,6 +4,7 @@
 use super::{
     KeyValue, Malformed, Permission, Users, auth, codec,
     compaction::{self, Compaction},
+    gaps::{self, Gaps},
     item::Change,
     leases, restore,
 };
@@ -22,6 +23,8 @@ pub enum Record<'a> {
     Compaction { revision: i64, is_pending: bool },
     /// The revision that a restore has raised the group to.
     Revision(i64),
+    /// An undo has skipped some revisions before this one, which must not be read.
+    GapsEnd(i64),
     /// Meaningful only in its own cluster, such as an alarm or a member's name.
     Local,
 }
@@ -51,6 +54,7 @@ impl<'a> Record<'a> {
                 let stored: Compaction = codec::whole(value)?;
                 Self::Compaction { revision: stored.revision(), is_pending: stored.is_pending() }
             }
+            gaps::KEY => Self::GapsEnd(codec::whole::<Gaps>(value)?.end()),
             restore::REVISION => {
                 Self::Revision(i64::from_be_bytes(value.try_into().map_err(|_| Malformed)?))
             }

@@ -9,7 +9,7 @@ use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 use serde::{Deserialize, Serialize};
 
 /// It sorts before all items.
-const KEY: &[u8] = b"\0gaps";
+pub(super) const KEY: &[u8] = b"\0gaps";
 
 /// The revisions between two that exist. The encoding is part of the stored format.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -19,17 +19,14 @@ pub(super) struct Gap {
 }
 
 /// In ascending order.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Deserialize)]
 pub(super) struct Gaps(Vec<Gap>);
 
 impl Gaps {
     pub(super) fn load(state: &dyn StateRead) -> Result<Self, StateMachineError> {
         let stored = state.get(KEY)?.map(|it| codec::whole(&it)).transpose();
-        Ok(Self(
-            stored
-                .map_err(|_| corrupt(format_args!("its skipped revisions cannot be read")))?
-                .unwrap_or_default(),
-        ))
+        let malformed = |_| corrupt(format_args!("its skipped revisions cannot be read"));
+        Ok(stored.map_err(malformed)?.unwrap_or_default())
     }
 
     /// Also forgets the gaps that a compaction has passed.

@@ -136,6 +136,8 @@ impl<'a> Encoder<'a> {
                 (self.state.compacted, self.swept) = (revision, (!is_pending).then_some(revision));
             }
             Record::Revision(revision) => self.state.revision = revision,
+            // etcd has no gaps, and would answer for their revisions with other data.
+            Record::GapsEnd(end) => self.state.compacted = self.state.compacted.max(end),
             Record::Local => {}
         }
         Ok(())

@@ -47,7 +47,7 @@ impl Change {
         let group = group.and_then(|id| GroupId::new(id.parse().ok()?)).map(|it| auditor.group(it));
         let change = match group {
             Some(group) if !is_change => format!("export {group}: {method} {path}"),
-            Some(group) if path.contains("/restore") => format!("restore {group}:"),
+            Some(group) if path.contains("/restore") => format!("restore {group}"),
             _ => format!("{method} {path}"),
         };
         Some(Self {
@@ -68,7 +68,7 @@ impl Change {
         } else if !self.is_for_catalog {
             self.entry.log("ok");
         } else if let Some(Done(done)) = head.extensions.get() {
-            self.entry.record(done);
+            self.entry.record(&format!("to {done}"));
         } else {
             let json = to_bytes(body, usize::MAX).await.unwrap_or_default();
             self.entry.record(&String::from_utf8_lossy(&json));
