@@ -83,15 +83,18 @@ fn saves_and_restores(fixture: &Fixture, options: &str) {
     assert_eq!(read(&acme).unwrap(), "oops");
     assert_eq!(call(&acme, "kv/range", &past).unwrap()["kvs"][0]["value"], "good");
     fixture.does("tenant backup acme undone.db");
-    fixture.does("backup restore undone.db --to 1");
-    let (status, answer) = fixture.operator().http(1, "POST", "/v3/kv/range", &past.to_string());
-    assert!(status != 200 && answer.contains("compacted"), "a snapshot has no gaps: {answer}");
     fixture.does("tenant restore acme --redo");
     assert_eq!(read(&acme).unwrap(), "next");
 
     fixture.does("tenant set other --quota 512KiB");
     let id = field(fixture, "acme", "id");
     let from = format!("--from-id {}", id.as_str().unwrap());
+    let copy = fixture.create("copy", "");
+    fixture.does(&format!("tenant restore copy full.db --yes --keep-revisions {from}"));
+    assert_eq!(call(&copy, "kv/range", &past).unwrap()["kvs"][0]["value"], "good");
+    let moved = fixture.create("moved", "");
+    fixture.does(&format!("tenant restore moved undone.db --yes --keep-revisions {from}"));
+    assert!(call(&moved, "kv/range", &past).unwrap_err().contains("compacted"), "etcd has no gaps");
     for options in ["", "--from-group 1"] {
         fixture.refuses(&format!("tenant restore other good.db --yes {options}"), &from);
     }

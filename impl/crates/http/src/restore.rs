@@ -93,11 +93,13 @@ pub(super) async fn approve(
 ) -> Result<(Extension<Done>, Json<Status>), ApiError> {
     let OrderRequest { service, order } = parsed(body)?;
     let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
+    let status = group.propose(&order).await.map_err(error)?;
     let done = match order {
         Order::Begin(_) => "load a backup",
         Order::Replace { .. } => "replace the data with a backup",
-        Order::Undo { .. } => "return to the kept data",
+        Order::Undo { .. } if status.is_undone => "undo the last restore",
+        Order::Undo { .. } => "reverse the last undo",
         Order::Discard { .. } => "delete the kept data",
     };
-    Ok((Extension(Done(done)), Json(group.propose(&order).await.map_err(error)?)))
+    Ok((Extension(Done(done)), Json(status)))
 }

@@ -41,7 +41,7 @@ pub(crate) struct Reading {
     mark_compacted: bool,
     /// Keep the backup's revision and history; safe only if no client has seen a later revision
     #[arg(long, conflicts_with = "bump_revision")]
-    keep_revisions: bool,
+    pub(crate) keep_revisions: bool,
     /// Accept an etcd database without an integrity hash, such as a copy of member/snap/db
     #[arg(long)]
     pub(super) skip_hash_check: bool,

@@ -8,9 +8,13 @@ use crate::{
     output::Output,
 };
 use indicatif::HumanBytes;
-use roadstead_backup::{Format, Part, Plan, Source, Undo};
+use roadstead_backup::{Format, Part, Plan, Restorable, Source, Undo, persist};
+use roadstead_base::restore::Progress;
 use roadstead_command::catalog::Catalog;
-use roadstead_spec::tenant::{Policy, TenantId, TenantName, TenantState};
+use roadstead_spec::{
+    restore::Stage,
+    tenant::{Policy, TenantId, TenantName, TenantState},
+};
 use serde_json::json;
 use std::{
     path::{Path, PathBuf},
@@ -157,8 +161,25 @@ async fn replace(
              confirm"
         )));
     }
-    loader.load(&plan, &How::in_place(args.unfinished), output).await?;
+    let keeps_history = args.reading.keep_revisions && is_unused(loader, group, &plan).await?;
+    if args.reading.keep_revisions && !keeps_history {
+        output.warn(&format!(
+            "clients have used tenant {name}, so the file's history is compacted; to read it, \
+             restore the file into a new tenant"
+        ));
+    }
+    let how = if keeps_history { How::data_only } else { How::in_place };
+    loader.load(&plan, &how(args.unfinished), output).await?;
     Ok("has the restored data")
+}
+
+/// Whether a tenant has no data, except what this plan has loaded.
+async fn is_unused(loader: &Loader<'_>, group: i32, plan: &Plan) -> Result<bool, Failure> {
+    let (targets, id) = (loader.existing(|id| id == group)?, plan.begin(0).id());
+    let Some(target) = targets.first() else { return Ok(false) };
+    let status = persist(loader.options().step_time, async || target.status(id).await).await;
+    let status = status.map_err(load::failure)?;
+    Ok(status.stage == Stage::Idle && status.progress != Progress::InUse)
 }
 
 /// Plans to load one part of a file into a tenant, if it fits the quota.
