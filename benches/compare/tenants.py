@@ -250,7 +250,8 @@ def fairness() -> Iterator[Row]:
         time.sleep(WARMUP)
         alone = Probe(quiet)
         baseline = alone.run(cluster.pids)
-        yield "a quiet tenant alone: p99 of put, get, list", ", ".join(f"{alone.p99(it):.2f} ms" for it in KINDS), "", ""
+        figures = ", ".join(f"{alone.p99(it):.2f}" for it in KINDS)
+        yield "a quiet tenant alone: p99 of put, get, list", f"{figures} ms", "", ""
         for name in LOADS:
             beside_tenant, beside_process, shares = Probe(quiet), Probe(quiet), []
             counts: Counter[str] = Counter()
