@@ -139,7 +139,7 @@ impl Subject {
             Protocol::Native => {
                 let verify = self.verify.as_deref();
                 if verify.is_none() {
-                    tls::check(&self.endpoints, tls)?;
+                    tls::check(&self.endpoints, tls, tls::PROBE_TIMEOUT)?;
                 }
                 let sessions = NativeSessions::new(
                     &self.endpoints,
@@ -160,8 +160,9 @@ impl Subject {
                 let sessions =
                     EtcdSessions::open(&self.endpoints, workload, timeout, tls, user.as_ref())
                         .await;
-                let sessions = sessions
-                    .or_else(|failure| tls::check(&self.endpoints, tls).and(Err(failure)))?;
+                let sessions = sessions.or_else(|failure| {
+                    tls::check(&self.endpoints, tls, tls::PROBE_TIMEOUT).and(Err(failure))
+                })?;
                 let used = sessions.used().map(ToString::to_string).collect();
                 let version = Some(match &run.target.version {
                     Some(program) => format!("{program}, speaks etcd {}", sessions.version()),

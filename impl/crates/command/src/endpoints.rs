@@ -274,11 +274,15 @@ impl Endpoints {
         }
     }
 
-    /// Runs [`tls::check`], unless it has already passed in this process.
+    /// Runs [`tls::check`], unless it has already passed in this process. A node may take as long as
+    /// for a request, so that a busy machine gets the same diagnosis as an idle one.
     pub fn check_tls(&self) -> Result<(), Failure> {
         static HAS_PASSED: AtomicBool = AtomicBool::new(false);
         if !HAS_PASSED.load(Ordering::Relaxed) {
-            tls::check(&self.nodes(), self.tls()?.as_ref())?;
+            if !tls::check(&self.nodes(), self.tls()?.as_ref(), self.timeout)? {
+                let silent = |node| format!("{node}: timed out");
+                return Err(self.nobody(&Vec::from_iter(self.nodes().iter().map(silent))));
+            }
             HAS_PASSED.store(true, Ordering::Relaxed);
         }
         Ok(())
@@ -287,7 +291,8 @@ impl Endpoints {
     /// Nobody answered.
     pub fn nobody(&self, reasons: &[String]) -> Failure {
         let error = format!("failed to reach any endpoint: {}", reasons.join("; "));
-        if self.check_tls().is_err() {
+        let check = |tls: Option<_>| tls::check(&self.nodes(), tls.as_ref(), tls::PROBE_TIMEOUT);
+        if self.tls().and_then(check).is_err() {
             return Failure::unavailable(error, tls::HINT);
         }
         Failure::unavailable(

@@ -21,8 +21,8 @@ use tokio::{
     time::timeout,
 };
 
-/// The longest that [`check`] delays a command.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long [`check`] waits for further nodes, once one has failed.
+pub const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) const HINT: &str = "docs/operate/tls.md describes the TLS settings of nodes and clients";
 
@@ -66,35 +66,50 @@ pub fn describe(error: &(dyn Error + 'static)) -> String {
 }
 
 /// Fails if TLS keeps a native client from all nodes that are up. The client itself would retry
-/// until its timeout, and report only its last attempt.
-pub fn check(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Failure> {
-    let run = || {
-        block_on(async { timeout(PROBE_TIMEOUT, probe_all(nodes, tls)).await.unwrap_or(Ok(())) })
-    };
+/// until its timeout, and report only its last attempt. Returns `false` if no node has responded or
+/// failed within `time`.
+pub fn check(nodes: &[HostPort], tls: Option<&ClientTls>, time: Duration) -> Result<bool, Failure> {
+    let run = || block_on(probe_all(nodes, tls, time));
     // The caller may be inside a runtime already.
     thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, run).ok()?.join().ok())
-        .unwrap_or(Ok(()))
+        .unwrap_or(Ok(true))
 }
 
-async fn probe_all(nodes: &[HostPort], tls: Option<&ClientTls>) -> Result<(), Failure> {
+async fn probe_all(
+    nodes: &[HostPort],
+    tls: Option<&ClientTls>,
+    time: Duration,
+) -> Result<bool, Failure> {
     let mut probes: FuturesUnordered<_> =
-        nodes.iter().map(|node| async move { (node, probe(node, tls).await) }).collect();
-    let mut verdict = Ok(());
-    while let Some((node, outcome)) = probes.next().await {
-        let Err(reason) = outcome else { return Ok(()) };
-        if let Some(why) = diagnose(&reason) {
-            verdict =
-                Err(Failure::unavailable(format!("failed to connect to {node}: {why}"), HINT));
+        nodes.iter().map(|node| async move { (node, probe(node, tls, time).await) }).collect();
+    let (mut verdict, mut left) = (Ok(false), time);
+    loop {
+        match timeout(left, probes.next()).await {
+            Ok(Some((node, Err(reason)))) => {
+                let failed = |why| format!("failed to connect to {node}: {why}");
+                verdict = match diagnose(&reason) {
+                    Some(why) => Err(Failure::unavailable(failed(why), HINT)),
+                    None => verdict.map(|_| true),
+                };
+                left = PROBE_TIMEOUT;
+            }
+            Ok(None) => return verdict,
+            // A node that is slow may still accept the client.
+            Err(_) => return Ok(verdict.unwrap_or(true)),
+            Ok(Some((_, Ok(())))) => return Ok(true),
         }
     }
-    verdict
 }
 
 /// Opens a native connection as far as the first byte of the node's response.
-async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReason> {
+async fn probe(
+    node: &HostPort,
+    tls: Option<&ClientTls>,
+    time: Duration,
+) -> Result<(), CloseReason> {
     let address = node.to_string();
     // The caller's timeout comes first, so a slow node does not count as down.
-    let tcp = Address::new(&address).dial(2 * PROBE_TIMEOUT).await;
+    let tcp = Address::new(&address).dial(2 * time).await;
     let tcp = tcp.map_err(|error| CloseReason::Io(error.to_string()))?;
     tune(&*tcp)?;
     let mut stream = match tls {
@@ -118,7 +133,7 @@ async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReas
             if tls.is_some_and(|it| it.user().is_none()) =>
         {
             drop(stream);
-            let is_confirmed = refuses_clients(node, tls).await;
+            let is_confirmed = refuses_clients(node, tls, time).await;
             Err(if is_confirmed {
                 CloseReason::NoCertificate("clients")
             } else {
@@ -132,8 +147,8 @@ async fn probe(node: &HostPort, tls: Option<&ClientTls>) -> Result<(), CloseReas
 
 /// Whether the node forbids a route that needs only what `[tls] clients` requires. A node that
 /// closes connections because it is full or dying does not.
-async fn refuses_clients(node: &HostPort, tls: Option<&ClientTls>) -> bool {
-    let Ok(admin) = Admin::with(PROBE_TIMEOUT, None, tls.cloned()) else { return false };
+async fn refuses_clients(node: &HostPort, tls: Option<&ClientTls>, time: Duration) -> bool {
+    let Ok(admin) = Admin::with(time, None, tls.cloned()) else { return false };
     let response = admin.get::<serde_json::Value>(node, "/v1/route").await;
     response.is_err_and(|error| error.code() == Some(ErrorCode::Forbidden))
 }
