@@ -32,6 +32,7 @@ TENANTS = int(os.environ.get("TENANTS", 1000))
 RATE = os.environ.get("RATE", "500")
 LOADS = os.environ.get("LOADS", "writes large-writes ranges watches replays compares hoards").split()
 MINUTES = int(os.environ.get("MINUTES", 60))
+LAG = int(os.environ.get("LAG", 60))
 MEMORY_MIB = int(os.environ.get("MEMORY_MIB", 512))
 HOARDERS = 8
 KINDS = ("put", "get", "list")
@@ -49,7 +50,7 @@ def start(stack: ExitStack, log: Path, *arguments: str) -> int:
     return process.pid
 
 
-def request(port: int, credentials: Path, path: str, body: str | None = None) -> None:
+def request(port: int, credentials: Path, path: str, body: str | None = None) -> bytes:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(credentials / "ca.pem")
     context.load_cert_chain(credentials / "client.pem", credentials / "client-key.pem")
@@ -58,13 +59,15 @@ def request(port: int, credentials: Path, path: str, body: str | None = None) ->
         response = connection.getresponse()
         if response.status != http.client.OK:
             raise OSError(f"port {port}, {path}: {response.status} {response.read().decode()}")
+        return response.read()
 
 
 def wait_for(port: int, credentials: Path, path: str) -> None:
     deadline = time.monotonic() + START_SECONDS_MAX
     while True:
         try:
-            return request(port, credentials, path)
+            request(port, credentials, path)
+            return
         except OSError:
             if time.monotonic() > deadline:
                 raise
@@ -74,31 +77,45 @@ def wait_for(port: int, credentials: Path, path: str) -> None:
 class Cluster:
     """Three Roadstead nodes."""
 
-    def __init__(self, stack: ExitStack, name: str, settings: str = "") -> None:
-        self.directory = DATA / name
+    def __init__(self, stack: ExitStack, name: str, settings: str = "", first_port: int = PORTS[0]) -> None:
+        self.directory, self.ports = DATA / name, range(first_port, first_port + 3)
         self.directory.mkdir()
         self.tls = self.directory / "cluster/tls"
-        self.endpoints = ",".join(f"127.0.0.1:{port}" for port in PORTS)
+        self.endpoints = ",".join(f"127.0.0.1:{port}" for port in self.ports)
         self.run(f"cluster init --tls --nodes {self.endpoints}")
         nodes = [self.directory / f"cluster/n{node}" for node in (1, 2, 3)]
         for config in (it / "node.toml" for it in nodes):
             config.write_text(f"{settings}\n{config.read_text()}")
         self.nodes = nodes
         self.pids = [start(stack, it / "log", ROADSTEAD, "node", f"--config={it}/node.toml") for it in nodes]
-        for port in PORTS:
+        for port in self.ports:
             wait_for(port, self.tls, "/readyz")
             wait_for(port, self.tls, "/v1/catalog/progress")
 
-    def run(self, command: str) -> None:
+    def run(self, command: str, *wrapper: str) -> str:
         variables = os.environ | {
             "ROADSTEAD_ENDPOINTS": self.endpoints,
             "ROADSTEAD_CACERT": f"{self.tls}/ca.pem",
             "ROADSTEAD_CERT": f"{self.tls}/client.pem",
             "ROADSTEAD_KEY": f"{self.tls}/client-key.pem",
         }
-        done = subprocess.run([ROADSTEAD, *command.split()], env=variables, cwd=self.directory, capture_output=True)
+        arguments = [*wrapper, ROADSTEAD, *command.split()]
+        done = subprocess.run(arguments, env=variables, cwd=self.directory, capture_output=True)
         if done.returncode:
             sys.exit(f"roadstead {command}: {done.stderr.decode()}")
+        return done.stdout.decode()
+
+    def lag(self) -> float:
+        """How much of a tenant a total loss would cost now, in seconds."""
+        groups = json.loads(request(self.ports[0], self.tls, "/v1/archive"))["groups"].values()
+        return time.time() - min((it["restorable_at"] or 0 for it in groups), default=0)
+
+    def back_up(self, lag: int) -> None:
+        """Returns once the archive has all groups."""
+        self.run(f"cluster set --backup-to {self.directory}/saved --backup-lag {lag}s --timeout 60")
+        begun = time.monotonic()
+        while self.lag() > time.monotonic() - begun + 1:
+            time.sleep(1)
 
     def create(self, name: str, port: int) -> str:
         """Creates a tenant, writes to it, and returns it as a target of the load program."""
@@ -300,15 +317,88 @@ def disk() -> Iterator[Row]:
         yield f"{what}: disk of a node at the end, and at most", f"{sizes[-1]:.2f}, {max(sizes):.2f} GiB", "", ""
 
 
+def archive() -> Iterator[Row]:
+    with ExitStack() as stack:
+        # Two clusters, because tenants keep their journals when backups are turned off.
+        clusters = {True: Cluster(stack, "archived"), False: Cluster(stack, "plain", first_port=PORTS[-1] + 1)}
+        targets = {on: [it.create(f"t{n}", it.ports[n % 3]) for n in range(TENANTS)] for on, it in clusters.items()}
+        lags, rates = [], defaultdict(list)
+        for is_on in [True, False] * ROUNDS:
+            clusters[True].back_up(LAG)
+            with load("busy", *targets[is_on]) as result:
+                for _ in range(max(LAG, 4 * SECONDS)):
+                    time.sleep(1)
+                    lags += [clusters[True].lag()] if is_on else []
+            rates[is_on].append(result["counts"]["requests"] / result["seconds"])
+        what = f"{TENANTS:,} busy tenants, with a lag of {LAG} s"
+        on, off = (statistics.mean(rates[it]) for it in (True, False))
+        yield compared(f"{what}: writes with and without backups", on, off, "per second")
+        yield "each round", *(", ".join(f"{it:,.0f}" for it in rates[is_on]) for is_on in (True, False)), ""
+        yield compared(f"{what}: lost at most, and the setting", max(lags), LAG, "s")
+
+
+def restore_etcd(cluster: Cluster) -> float:
+    """Fills three members, and returns the seconds from their snapshot to three that serve it."""
+    programs, port, snapshot = Path(shutil.which(ETCD) or ETCD).parent, ETCD_FIRST_PORT, cluster.directory / "etcd.db"
+    tls = [f"--cacert={cluster.tls}/ca.pem", f"--cert={cluster.tls}/client.pem", f"--key={cluster.tls}/client-key.pem"]
+    with ExitStack() as stack:
+        start_etcd(stack, port, cluster)
+        wait_for(port, cluster.tls, "/health")
+        with load("gigabyte", f"127.0.0.1:{port}={cluster.tls}"):
+            save = [programs / "etcdctl", f"--endpoints=https://127.0.0.1:{port}", *tls, "snapshot", "save", snapshot]
+            subprocess.run(save, check=True, capture_output=True)
+    members = [f"m{it}=https://127.0.0.1:{port + 3 + it}" for it in range(3)]
+    for member in range(3):
+        shutil.rmtree(cluster.directory / f"etcd-{port + member}")
+    begun = time.monotonic()
+    with ExitStack() as stack:
+        for member, (name, url) in enumerate(it.split("=") for it in members):
+            flags = [f"--name={name}", f"--initial-cluster={','.join(members)}", f"--initial-advertise-peer-urls={url}"]
+            flags.append(f"--data-dir={cluster.directory}/etcd-{port + member}")
+            command = [programs / "etcdutl", "snapshot", "restore", snapshot, *flags]
+            stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+    with ExitStack() as stack:
+        start_etcd(stack, port, cluster)
+        wait_for(port, cluster.tls, "/health")
+        found = json.loads(request(port, cluster.tls, "/v3/kv/range", '{"key": "MC8w"}'))
+        assert found["count"] == "1", "etcd was not restored"
+        return time.monotonic() - begun
+
+
+def restore() -> Iterator[Row]:
+    with ExitStack() as stack:
+        cluster = Cluster(stack, "restore", f'memory_bytes = "{MEMORY_MIB}MiB"')
+        with load("gigabyte", cluster.create("large", PORTS[0])):
+            pass
+        for pid in cluster.pids:
+            Path(f"/proc/{pid}/clear_refs").write_text("5")
+        begun = time.monotonic()
+        cluster.back_up(1)
+        figures = time.monotonic() - begun, max(mebibytes(it, "VmHWM", "status") for it in cluster.pids)
+        yield "the first copy of 1 GB, and a node's peak memory", "{:.1f} s, {:.0f} MiB".format(*figures), "", ""
+        at, times = time.strftime("%Y-%m-%dT%H:%M:%S"), []
+        for what, option in (("a thousandth", "--prefix 7/ --yes"), ("all", "--into copy")):
+            begun = time.monotonic()
+            cluster.run(f"tenant restore large --at {at} {option} --timeout 60", "time", "--format=%M", "--output=peak")
+            times.append(time.monotonic() - begun)
+            node = max(mebibytes(it, "VmHWM", "status") for it in cluster.pids)
+            command = int((cluster.directory / "peak").read_text()) / 1024
+            figures_text = f"{times[-1]:.1f} s, {command:.0f} MiB, {node:.0f} MiB"
+            yield f"restore {what}: time, and peak memory of the command and of a node", figures_text, "", ""
+    for node in cluster.nodes:
+        shutil.rmtree(node / "data")
+    yield compared("restore 1 GB on three members", times[-1], restore_etcd(cluster), "s")
+
+
 def main() -> None:
-    parts = {part.__name__: part for part in (light, idle, fairness, memory, disk)}
+    parts = {part.__name__: part for part in (light, idle, fairness, memory, disk, archive, restore)}
     if not parts.keys() >= set(sys.argv[1:]):
         sys.exit(f"usage: tenants [{' | '.join(parts)}]...")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     print(f"{os.cpu_count()} cores, load average {os.getloadavg()[0]:.2f}\n")
     print("| | Roadstead | compared with | ratio |\n|---|---|---|---|")
     rows = []
-    for name in sys.argv[1:] or [it for it in parts if it != "disk"]:
+    for name in sys.argv[1:] or list(parts)[:4]:
         for row in parts[name]():
             print(f"| {' | '.join(row)} |", flush=True)
             rows.append(row)

@@ -1,6 +1,7 @@
 """Destroys five nodes, and restores them from S3 as docs/operate/disaster-recovery.md describes.
 
 The cluster has TLS, and each group has users of its own. Clients keep retrying throughout.
+A second cluster has tenants, loses its nodes' files too, and returns on three other nodes.
 Start it with conformance/drill/run, which gives it a network of its own.
 """
 
@@ -30,6 +31,12 @@ NODES = range(1, 6)
 ENDPOINTS = ",".join(f"127.0.0.1:740{node}" for node in NODES)
 S3 = "https://127.0.0.1:8333"
 ACCESS_KEY, SECRET_KEY, PASSWORD = (secrets.token_hex(10) for _ in range(3))
+STORE = {
+    "AWS_ENDPOINT_URL": S3,
+    "AWS_CA_BUNDLE": "s3/tls/ca.pem",
+    "AWS_ACCESS_KEY_ID": ACCESS_KEY,
+    "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
+}
 BUMP = 1_000_000_000
 LEASE = 77
 DEADLINE_SECONDS = 180
@@ -93,9 +100,9 @@ def object_store() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def nodes() -> Iterator[None]:
+def nodes(numbers: range = NODES) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
-        for node in NODES:
+        for node in numbers:
             stack.enter_context(running(f"n{node}", f"roadstead node --config cluster/n{node}/node.toml"))
         until("a healthy cluster", run, "roadstead status")
         yield
@@ -219,31 +226,25 @@ def clients(groups: range) -> Iterator[Callable[[int], bool]]:
 
 
 def wait_for_backup() -> None:
-    """Waits for a scheduled backup that began after this call."""
-    now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    """Waits until the archive has the present state of each group."""
+    now = time.time()
 
     def is_there() -> bool:
-        files = json.loads(run("roadstead backup list --config cluster/n1/node.toml --json"))
-        return any(it["date"] > now and it["name"].endswith(".backup") for it in files)
+        groups = json.loads(run("roadstead backup status --json"))["groups"].values()
+        return bool(groups) and all((it["restorable_at"] or 0) > now for it in groups)
 
     until("a scheduled backup", is_there)
 
 
 def verify(backup: str) -> None:
     """Also covers what a mock cannot: the server checks signatures, and the client checks certificates."""
-    right = {
-        "AWS_ENDPOINT_URL": S3,
-        "AWS_CA_BUNDLE": "s3/tls/ca.pem",
-        "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-        "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
-    }
-    print(run(f"roadstead backup verify {backup}", **right))
+    print(run(f"roadstead backup verify {backup}", **STORE))
     for wrong, expected in [
         ({"AWS_SECRET_ACCESS_KEY": "wrong"}, "SignatureDoesNotMatch"),
         ({"AWS_CA_BUNDLE": "cluster/tls/ca.pem", "ROADSTEAD_S3_TIMEOUT": "2"}, "invalid peer certificate"),
     ]:
         try:
-            run(f"roadstead backup verify {backup}", **right | wrong)
+            run(f"roadstead backup verify {backup}", **STORE | wrong)
         except Failed as error:
             assert expected in str(error), error
         else:
@@ -252,7 +253,7 @@ def verify(backup: str) -> None:
 
 def drill(groups: range, restores: bool) -> None:
     configure()
-    with object_store(), contextlib.ExitStack() as stack:
+    with contextlib.ExitStack() as stack:
         with nodes():
             fill(groups)
             before = contents(groups)
@@ -294,6 +295,52 @@ def drill(groups: range, restores: bool) -> None:
     print("nothing was lost, no client saw an empty store, and backups have resumed")
 
 
+def as_tenant(name: str, endpoint: str, method: str, request: Json) -> Json:
+    tls = f"--cacert {name}/ca.pem --cert {name}/client.pem --key {name}/client-key.pem"
+    return dict(json.loads(run(f"curl -fsS {tls} https://{endpoint}/v3/{method} -d '{json.dumps(request)}'")))
+
+
+def describe(name: str) -> list[Any]:
+    tenant = json.loads(run(f"roadstead tenant show {name} --json"))["tenant"]
+    return [tenant.get(it) for it in ("id", "state", "limits", "certificates", "purge_at")]
+
+
+def tenant_drill(names: list[str]) -> None:
+    """Only the archive, the CA and the clients' files are left."""
+    shutil.rmtree("cluster")
+    run(f"roadstead cluster init --nodes {ENDPOINTS} --tls")
+    os.environ.update(STORE)
+    everything, old = {"key": encode("/"), "range_end": encode("0")}, ENDPOINTS.split(",")[0]
+    with nodes():
+        until("the schedule", run, "roadstead cluster set --backup-to s3://backups/tenants --keep 30d --backup-lag 5s")
+        for number, name in enumerate(names):
+            run(f"roadstead tenant create {name} --out {name} --quota {number + 10}MiB --timeout 60")
+        for key, name in itertools.product("abc", names):
+            until("a write", as_tenant, name, old, "kv/put", {"key": encode(f"/{key}"), "value": encode(name + key)})
+        keys = {name: as_tenant(name, old, "kv/range", everything)["kvs"] for name in names}
+        run(f"roadstead tenant delete {names[0]} --yes")
+        until("the deletion", lambda: describe(names[0])[1] == "deleted")
+        settings = {name: describe(name) for name in names}
+        wait_for_backup()
+    Path("cluster/tls").rename("old-tls")
+    shutil.rmtree("cluster")
+
+    began, new = time.monotonic(), [f"127.0.0.1:750{node}" for node in (1, 2, 3)]
+    os.environ["ROADSTEAD_ENDPOINTS"] = ",".join(new)
+    run(f"roadstead cluster init --nodes {','.join(new)} --ca old-tls")
+    archive = run("roadstead backup list s3://backups/tenants --newest")
+    for node in (1, 2, 3):
+        run(f"roadstead backup restore {archive} --members 1,2,3 --config cluster/n{node}/node.toml")
+    with nodes(range(1, 4)):
+        assert settings == {name: describe(name) for name in names}, "the tenants' settings differ"
+        run(f"roadstead tenant undelete {names[0]} --timeout 60")
+        for name, endpoint in zip(names, itertools.cycle(new)):
+            found = until(name, as_tenant, name, endpoint, "kv/range", everything)["kvs"]
+            assert found == keys[name], f"the keys of {name} differ"
+        print(f"{len(names)} tenants of five lost nodes serve on three after {time.monotonic() - began:.0f} s")
+        wait_for_backup()
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("roadstead", type=Path)
@@ -320,7 +367,9 @@ def main() -> None:
         ROADSTEAD_KEY="cluster/tls/client-key.pem",
     )
     print(f"if the drill fails, its logs stay in {work}")
-    drill(range(1, args.groups + 1), restores=not args.skip_restore)
+    with object_store():
+        drill(range(1, args.groups + 1), restores=not args.skip_restore)
+        tenant_drill([f"tenant-{it}" for it in range(args.groups)])
     shutil.rmtree(work)
 
 

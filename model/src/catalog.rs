@@ -50,6 +50,7 @@ const MODELS: &[Register] = &[
     crate::histories::register,
     crate::joining::register,
     crate::watermarks::register,
+    crate::archive::register,
     crate::quiet::register,
     crate::controller::register,
     crate::tenants::register,

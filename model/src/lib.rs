@@ -6,6 +6,7 @@
 //! nothing of engines. The [`catalog`] is where they meet: every model under its bounds, every
 //! mutant with the ways to hunt it.
 
+pub mod archive;
 pub mod bug;
 pub mod catalog;
 pub mod catch_up;

@@ -494,6 +494,21 @@ tests:
               summary: a has saved no backup for 2h 1m 0s.
               runbook: docs/operate/alerts.md#roadsteadbackupold
 
+  - name: a tenant's archive stays behind
+    interval: 1m
+    input_series:
+      - series: roadstead_tenant_problem{job="roadstead", instance="a", tenant="acme", cause="tenant_backup"}
+        values: 1x10
+    alert_rule_test:
+      - {alertname: RoadsteadTenantBackupOld, eval_time: 9m, exp_alerts: []}
+      - alertname: RoadsteadTenantBackupOld
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: roadstead, tenant: acme}
+            exp_annotations:
+              summary: The latest changes of tenant acme are not backed up.
+              runbook: docs/operate/alerts.md#roadsteadtenantbackupold
+
   - name: one backup is missed
     interval: 1m
     input_series:

@@ -178,6 +178,14 @@ groups:
           summary: "{{ $labels.instance }} has saved no backup for {{ $value | humanizeDuration }}."
           runbook: docs/operate/alerts.md#roadsteadbackupold
 
+      - alert: RoadsteadTenantBackupOld
+        expr: max by (job, tenant) (roadstead_tenant_problem{cause="tenant_backup"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The latest changes of tenant {{ $labels.tenant }} are not backed up."
+          runbook: docs/operate/alerts.md#roadsteadtenantbackupold
+
       - alert: RoadsteadRedundancyLow
         expr: max by (job, cause) (roadstead_cluster_problems{cause=~"under_replicated|absent|quorum_in_one_zone"}) > 0
         for: 15m

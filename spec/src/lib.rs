@@ -37,6 +37,7 @@
 extern crate alloc;
 
 pub mod access;
+pub mod archive;
 pub mod balance;
 pub mod census;
 pub mod clock;

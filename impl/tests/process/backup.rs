@@ -282,24 +282,24 @@ fn without_a_catalog_a_save_is_incomplete_while_a_node_is_down() {
 }
 
 #[test]
-fn a_schedule_keeps_the_newest_backups_and_no_empty_one_pushes_them_out() {
+fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
     let mut cluster =
         Cluster::new(&[1], "[backup]\nfolder = \"saved\"\ninterval_seconds = \"1s\"\nkeep = 2")
             .start_steady();
     cluster.does("kv put a b");
     let folder = cluster.nodes[0].folder.join("saved");
-    let good = || {
-        let files = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path());
-        let mut good =
-            Vec::from_iter(files.filter(|it| it.extension().is_some_and(|it| it == "backup")));
-        good.sort();
-        good
+    let newest =
+        |cluster: &Cluster| cluster.command(&format!("backup list {} --newest", folder.display()));
+    let written = roadstead_base::env::clock::unix_time().as_secs();
+    let is_saved = |cluster: &Cluster, after: u64| {
+        let status: Value =
+            serde_json::from_str(&cluster.command("backup status --json").1).ok()?;
+        (status["groups"]["1"]["restorable_at"].as_u64()? > after).then_some(())
     };
-    let made =
-        |cluster: &Cluster| cluster.nodes[0].log().matches("scheduled backup completed").count();
-    let before = made(&cluster);
-    until("three more backups", || {
-        (made(&cluster) >= before + 3 && good().len() == 2).then_some(())
+    until("a backup", || is_saved(&cluster, written));
+    let archive = until("its list of groups", || {
+        let archive = newest(&cluster).1.trim().to_owned();
+        cluster.command(&format!("backup verify {archive}")).0.then_some(archive)
     });
     assert!(
         admin::metric(cluster.endpoint(1), "roadstead_backup_age_seconds").unwrap()
@@ -307,12 +307,11 @@ fn a_schedule_keeps_the_newest_backups_and_no_empty_one_pushes_them_out() {
     );
 
     cluster.kill_all();
-    let kept = good();
     cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
     cluster.start_all();
-    until("an attempt", || cluster.nodes[0].log().contains("all groups are empty").then_some(()));
-    assert_eq!(good(), kept);
-    cluster.does(&format!("backup restore {}", kept[1].display()));
+    until("an attempt", || is_saved(&cluster, written));
+    assert_eq!(newest(&cluster).1.trim(), archive);
+    cluster.does(&format!("backup restore {archive}"));
     assert_eq!(cluster.does("kv get a --value-only"), "b\n");
 }
 

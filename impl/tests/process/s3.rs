@@ -99,19 +99,23 @@ fn the_schedule_prunes_survives_a_failing_store_and_hides_its_credentials() {
     node.set("ROADSTEAD_CONFIG_BACKUP_INTERVAL_SECONDS", "1");
     node.set("ROADSTEAD_CONFIG_BACKUP_KEEP", "1");
     node.set("ROADSTEAD_CONFIG_LOG_LEVEL", "debug");
-    // They push the backups to the second page of the listing.
     let foreign = ["dir/-a", "dir/-b"];
     mock.state().objects.extend(foreign.map(|key| (key.to_owned(), Vec::new())));
     let cluster = cluster.start_steady();
     cluster.does("kv put order paid --group 1");
-    let newest = || mock.state().objects.keys().rfind(|it| it.ends_with(".backup")).cloned();
+    let newest = || mock.state().objects.keys().rfind(|it| it.contains("/group.1.")).cloned();
+    let write = || cluster.does("kv put order paid --group 1");
     until("a backup", newest);
 
     mock.inject("PUT ", Fault::Reject(403, "QuotaExceeded"), usize::MAX);
+    write();
     until("a failed upload", || cluster.nodes[0].log().find("QuotaExceeded"));
     let last = newest().expect("the last backup stays");
-    mock.inject("continuation-token", Fault::Reject(403, "AccessDenied"), 1);
-    until("its deletion", || (!mock.state().objects.contains_key(&last)).then_some(()));
+    mock.inject("list-type", Fault::Reject(403, "AccessDenied"), 1);
+    until("its deletion", || {
+        write();
+        (!mock.state().objects.contains_key(&last)).then_some(())
+    });
     assert!(newest() > Some(last));
     assert!(foreign.iter().all(|key| mock.state().objects.contains_key(*key)));
 

@@ -38,24 +38,12 @@ fn spawn(cluster: &Cluster, words: &[&str]) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }
 
-/// A node's scheduled backups with this suffix, oldest first.
-fn scheduled(cluster: &Cluster, node: usize, suffix: &str) -> Vec<String> {
-    let entries = fs::read_dir(cluster.nodes[node - 1].folder.join("saved")).unwrap();
-    let names = entries.map(|it| it.unwrap().path().display().to_string());
-    let mut names = Vec::from_iter(names.filter(|it| it.ends_with(suffix)));
-    names.sort();
-    names
-}
-
+/// Waits until the archive in a node's directory is as wanted, and returns its path.
 #[track_caller]
-fn wait_for_backup(
-    cluster: &Cluster,
-    node: usize,
-    suffix: &str,
-    is_wanted: impl Fn(&Source) -> bool,
-) -> String {
+fn wait_for_backup(cluster: &Cluster, node: usize, is_wanted: impl Fn(&Source) -> bool) -> String {
     until("the backup", || {
-        let name = scheduled(cluster, node, suffix).pop()?;
+        let mut entries = fs::read_dir(cluster.nodes[node - 1].folder.join("saved")).unwrap();
+        let name = entries.next()?.unwrap().path().display().to_string();
         is_wanted(&Source::open(name.as_str(), true).ok()?).then_some(name)
     })
 }
@@ -77,11 +65,11 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
         cluster.does(&format!("kv put key kept --group {id}"));
     }
     let lacks_2 = |it: &Source| it.gaps == ["the backup lacks groups that other nodes host: 2"];
-    let first = wait_for_backup(&cluster, 1, ".backup", lacks_2);
+    let first = wait_for_backup(&cluster, 1, lacks_2);
     assert!(verify(&[&first]).unwrap_err().contains("incomplete"));
 
     cluster.node(2).terminate();
-    wait_for_backup(&cluster, 1, ".backup", |it| it.gaps.concat().contains("node 2 did not"));
+    wait_for_backup(&cluster, 1, |it| it.gaps.concat().contains("node 2 did not"));
     let second = file(&cluster, "second");
     let save = |node: usize| {
         format!("backup save {second} --data-dir {}", cluster.nodes[node - 1].data().display())
@@ -97,36 +85,29 @@ fn the_parts_of_single_nodes_say_what_they_lack_and_complete_each_other() {
 fn with_a_catalog_one_node_saves_the_cluster_and_another_takes_over() {
     let mut cluster = Cluster::new(&[], "");
     for node in &cluster.nodes[1..] {
-        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + SCHEDULE).unwrap();
+        let shared = SCHEDULE.replace("saved", &file(&cluster, "saved"));
+        fs::write(node.config(), fs::read_to_string(node.config()).unwrap() + &shared).unwrap();
     }
     cluster.start_without_tenant();
     add(&cluster, 1, "1");
     fill(&cluster, 1, 5);
     cluster.does("group add 2 --members 3 --consensus-protocol raft --public");
     let is_whole = |it: &Source| groups(it) == [1, 2] && it.gaps.is_empty();
-    let whole = wait_for_backup(&cluster, 2, ".backup", is_whole);
+    let whole = wait_for_backup(&cluster, 1, is_whole);
     let catalog = Source::open(whole.as_str(), true).unwrap().catalog.unwrap();
     let record = &catalog.intent.groups()[&GroupId::new(2).unwrap()];
     assert_eq!((record.replicas, record.is_public), (1, true));
-
-    let counts = || [2, 3].map(|node| scheduled(&cluster, node, ".backup").len());
-    let mut before = counts();
-    until("three backups of node 2 in a row", || {
-        let now = counts();
-        if now[1] > before[1] {
-            before = now;
-        }
-        (now[0] >= before[0] + 3).then_some(())
-    });
+    let is_on_duty = |cluster: &Cluster, node| {
+        cluster.command("backup status").1.find(&format!("node {node} writes"))
+    };
+    until("the first node with a table", || is_on_duty(&cluster, 2));
 
     cluster.node(2).kill();
-    let is_later = |it: &Source| !it.manifest().unwrap().surveyed.contains(&2);
-    wait_for_backup(&cluster, 3, ".backup", |it| is_whole(it) && is_later(it));
+    cluster.does("group add 3 --members 1 --consensus-protocol raft");
+    wait_for_backup(&cluster, 1, |it| groups(it) == [1, 2, 3] && it.gaps.is_empty());
+    until("the next one", || is_on_duty(&cluster, 3));
     let save = format!("backup save {}", file(&cluster, "all"));
     until("a save that needs no --without-node", || cluster.command(&save).0.then_some(()));
-    cluster.node(1).kill();
-    let lacks_1 = |it: &Source| it.gaps.concat().contains("group 1 of the catalog");
-    wait_for_backup(&cluster, 3, ".incomplete", lacks_1);
 }
 
 #[test]

@@ -183,24 +183,23 @@ fn a_scheduled_backup_restores_a_tenant_and_never_another_with_its_group_id() {
     let target = Fixture::start(1);
     write(&source.create("acme", ""), "kept");
     let other = target.create("other", "");
-    // Any file with this tenant is newer than the write.
-    source.create("marker", "");
+    source.archive("acme");
+    let archive = source.path(source.does("backup list saved --newest").trim());
+    std::os::unix::fs::symlink(archive, target.path("all.archive")).unwrap();
     until("a scheduled backup", || {
-        let newest = source.command("backup list saved --newest").output().unwrap().stdout;
-        let newest = source.path(str::from_utf8(&newest).unwrap().trim());
-        fs::copy(newest, target.path("all.backup")).ok()?;
-        target.does("backup show all.backup").contains("tenant marker").then_some(())
+        target.command("backup verify all.archive").output().ok().filter(|it| it.status.success())
     });
+    until("its tenant", || target.does("backup show all.archive").find("tenant acme"));
     for options in ["", "--in-place --yes"] {
-        target.refuses(&format!("backup restore all.backup {options}"), "another tenant");
+        target.refuses(&format!("backup restore all.archive {options}"), "another tenant");
     }
-    target.refuses("tenant restore other all.backup --yes", "has no tenant other");
+    target.refuses("tenant restore other all.archive --yes", "has no tenant other");
     assert_eq!(read(&other).unwrap(), Value::Null);
     let acme = target.create("acme", "");
     let from = format!("--from-id {}", field(&source, "acme", "id").as_str().unwrap());
-    target.refuses("tenant restore acme all.backup --yes", &from);
+    target.refuses("tenant restore acme all.archive --yes", &from);
     assert_eq!(read(&acme).unwrap(), Value::Null);
-    target.does(&format!("tenant restore acme all.backup --yes {from}"));
+    target.does(&format!("tenant restore acme all.archive --yes {from}"));
     assert_eq!(read(&acme).unwrap(), "kept");
 }
 

@@ -10,7 +10,7 @@ use roadstead_model::{
 use std::collections::{BTreeMap, BTreeSet};
 
 const DOCUMENT: &str = include_str!("../../../docs/verify/invariants.md");
-const MODELS: [(&str, &str); 22] = [
+const MODELS: [(&str, &str); 23] = [
     ("dispatcher", "## The dispatcher"),
     ("negotiation", "## The negotiation"),
     ("storage", "## The store"),
@@ -30,6 +30,7 @@ const MODELS: [(&str, &str); 22] = [
     ("histories", "## Two histories"),
     ("joining", "## Raft invitations"),
     ("watermarks", "## Restored snapshots"),
+    ("archive", "## The archive"),
     ("quiet", "## Quiet groups"),
     ("controller", "## The controller"),
     ("tenants", "## The tenant lifecycle"),

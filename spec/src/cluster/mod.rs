@@ -13,6 +13,7 @@
 
 mod action;
 mod adoption;
+mod backup;
 mod controller;
 mod disks;
 pub mod health;
@@ -32,6 +33,7 @@ mod tests;
 
 pub use action::{Action, Operation, Plan, Wait};
 pub use adoption::{CatalogState, Hold, adopter, former_members, is_catalog_lost, may_adopt};
+pub use backup::{BackupChange, BackupSettings};
 pub use controller::{Controller, Task};
 pub use disks::{DiskSpace, round_size};
 pub use intent::{

@@ -75,6 +75,8 @@ pub enum Refusal {
     Settings,
     #[error("the history must be kept for at least one second")]
     History,
+    #[error("{0}")]
+    Backup(&'static str),
     #[error(
         "this setting needs cluster version {}; upgrade and start all nodes, and remove \
          `max_cluster_version` from their configuration",

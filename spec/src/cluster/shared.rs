@@ -1,8 +1,9 @@
 //! The settings on which all nodes must agree. The catalog has them, and a node's configuration
 //! only supplies those that it lacks.
 
-use super::{Intent, Observed, Record, Refusal, Settings};
+use super::{BackupSettings, Intent, Observed, Record, Refusal, Settings};
 use crate::{tenant::Domain, version::Release};
+use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 /// As much as a new tenant gets.
@@ -19,6 +20,9 @@ pub struct SharedSettings {
     pub history_ms: Option<u64>,
     /// The default group's storage quota; 0 is unlimited.
     pub quota_bytes: Option<u64>,
+    /// Scheduled backups. Once they are set, tenants keep a journal for them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<BackupSettings>>,
 }
 
 impl SharedSettings {
@@ -39,15 +43,23 @@ impl SharedSettings {
             tenant_domain: self.tenant_domain.as_ref().or(other.tenant_domain.as_ref()).cloned(),
             history_ms: self.history_ms.or(other.history_ms),
             quota_bytes: self.quota_bytes.or(other.quota_bytes),
+            backup: self.backup.as_ref().or(other.backup.as_ref()).cloned(),
         }
     }
 
     /// The keys to which a node's configuration gives another value.
     pub fn overridden(&self, configured: &Self) -> impl Iterator<Item = &'static str> {
         let (applied, wanted) = (self.or(configured), configured.or(self));
+        let is_seeded = applied.backup.as_ref().is_some_and(|it| it.is_seeded);
+        let backup = |it: &Self| {
+            let it = *it.backup.clone()?;
+            let to = if is_seeded { Default::default() } else { it.to };
+            Some(BackupSettings { id: 0, to, is_seeded, ..it })
+        };
         let keys = [
             (applied.tenant_domain != wanted.tenant_domain, "[tenants] domain"),
             (applied.history_ms != wanted.history_ms, "[etcd] history_minutes"),
+            (backup(&applied) != backup(&wanted), "[backup]"),
         ];
         keys.into_iter().filter_map(|(differs, key)| differs.then_some(key))
     }
@@ -60,7 +72,7 @@ pub fn seed_settings(intent: &Intent, observed: &Observed) -> Option<Record> {
     let configured = SharedSettings {
         tenant_domain: all().find_map(|it| it.tenant_domain.clone()),
         history_ms: all().filter_map(|it| it.history_ms).max(),
-        quota_bytes: None,
+        ..SharedSettings::default()
     };
     let before = &intent.settings().shared;
     let shared = before.or(&configured);
@@ -88,7 +100,7 @@ mod tests {
 
     fn settings(domain: Option<&str>, history_ms: Option<u64>) -> SharedSettings {
         let tenant_domain = domain.map(|it| it.parse().unwrap());
-        SharedSettings { tenant_domain, history_ms, quota_bytes: None }
+        SharedSettings { tenant_domain, history_ms, ..SharedSettings::default() }
     }
 
     fn reports(all: &[SharedSettings]) -> Observed {

@@ -42,6 +42,10 @@ enum Load {
     Probe,
     /// Write the keys that the loads below read, before printing "ready"
     Fill,
+    /// Write 1 GB in random values of 4 KB, before printing "ready"
+    Gigabyte,
+    /// One client writes 100 bytes
+    Busy,
     /// 256 clients write 100 bytes
     Writes,
     /// 16 clients write 256 KiB
@@ -76,6 +80,8 @@ async fn main() -> Outcome {
             Load::Churn => quiet::churn(tasks, channel, phase).await?,
             Load::Probe => _ = tasks.spawn(quiet::probe(channel)),
             Load::Fill => noisy::fill(channel).await?,
+            Load::Gigabyte => noisy::gigabyte(channel).await?,
+            Load::Busy => _ = tasks.spawn(noisy::write(channel, 100)),
             Load::Writes => repeat(tasks, 256, |_| noisy::write(channel.clone(), 100)),
             Load::LargeWrites => repeat(tasks, 16, |_| noisy::write(channel.clone(), 256 << 10)),
             Load::Ranges => repeat(tasks, 16, |_| noisy::read(channel.clone())),

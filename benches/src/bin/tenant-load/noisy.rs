@@ -1,6 +1,7 @@
 //! Loads that exceed a tenant's limits. They retry a rejected request at once.
 
 use crate::{Outcome, count, next_events, of_key, put, range, receive, txn, watch};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use roadstead_proto::etcdserverpb::{self as pb, kv_client::KvClient, request_op::Request};
 use tonic::{Code, Status, transport::Channel};
 
@@ -18,6 +19,19 @@ pub(crate) async fn fill(channel: Channel) -> Outcome {
     }
     for number in 0..LARGE_KEYS {
         kv.put(put(&format!("large/{number}"), 1 << 20)).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn gigabyte(channel: Channel) -> Outcome {
+    let (mut kv, mut random) = (KvClient::new(channel), StdRng::seed_from_u64(0));
+    for first in (0..250_000).step_by(KEYS_PER_TXN) {
+        let puts = (first..first + KEYS_PER_TXN).map(|it| {
+            let mut value = vec![0_u8; 4_000];
+            random.fill(&mut value[..]);
+            pb::PutRequest { value: value.into(), ..put(&format!("{}/{it}", it % 1_000), 0) }
+        });
+        kv.txn(txn(puts.map(Request::RequestPut))).await?;
     }
     Ok(())
 }

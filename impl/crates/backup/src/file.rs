@@ -199,10 +199,13 @@ impl<W: Write> Writer<W> {
 
     /// Ends the backup with its manifest.
     pub fn finish_with(mut self, manifest: &Manifest) -> io::Result<W> {
-        for piece in serde_json::to_vec(manifest)?.chunks(ITEMS_BYTES) {
-            self.record(&Record::Manifest(Bytes::copy_from_slice(piece)))?;
-        }
+        self.json(manifest)?;
         self.finish()
+    }
+
+    pub(crate) fn json(&mut self, value: &impl Serialize) -> io::Result<()> {
+        let piece = |it: &[u8]| self.record(&Record::Manifest(Bytes::copy_from_slice(it)));
+        serde_json::to_vec(value)?.chunks(ITEMS_BYTES).try_for_each(piece)
     }
 
     /// Ends a backup that makes no claim about other groups.

@@ -3,6 +3,7 @@
 //! An [`Export`] is one group's data at one moment. [`mod@file`] encodes exports, with a
 //! [`Manifest`] of what is missing, into a [`Destination`]. A [`Source`] decodes files of any format.
 //! A [`Plan`] cuts it into the pieces of a [restore](roadstead_base::restore), and loads them.
+//! Scheduled backups go into an [`archive`], which is a source too.
 
 #![cfg_attr(
     test,
@@ -13,6 +14,7 @@
     )
 )]
 
+pub mod archive;
 mod destination;
 #[cfg(feature = "etcd")]
 mod etcd;
@@ -72,11 +74,32 @@ pub enum Error {
     /// It is intact, and cannot be restored so: why, and what to do.
     #[error("{0}")]
     Unfit(String),
+    /// One of these errors, in the file or directory of an archive with this name.
+    #[error("{0}: {1}")]
+    At(String, Box<Self>),
+}
+
+impl Error {
+    fn at(self, location: &Location) -> Self {
+        Self::At(location.to_string(), Box::new(self))
+    }
+
+    /// Whether trying again cannot help, because the stored bytes are wrong.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::At(_, error) => error.is_damage(),
+            error => matches!(error, Self::Cut | Self::Damaged(_) | Self::Foreign),
+        }
+    }
 }
 
 impl From<std::io::Error> for Error {
     fn from(error: std::io::Error) -> Self {
-        if error.kind() == std::io::ErrorKind::UnexpectedEof { Self::Cut } else { Self::Io(error) }
+        match error.kind() {
+            std::io::ErrorKind::UnexpectedEof => Self::Cut,
+            std::io::ErrorKind::InvalidData => damaged(error.to_string()),
+            _ => Self::Io(error),
+        }
     }
 }
 

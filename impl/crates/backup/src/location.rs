@@ -1,6 +1,9 @@
 //! A file or directory of backups, on a local disk or in an object store.
 
-use crate::{s3::Object, spool::Spool};
+use crate::{
+    s3::{Object, Session},
+    spool::Spool,
+};
 use roadstead_base::{
     env::fs::{self, File, Kind, Mode},
     settings::S3Options,
@@ -18,11 +21,11 @@ use std::{
 #[derive(Clone, Debug)]
 pub struct Location {
     name: PathBuf,
-    s3: Arc<S3Options>,
+    s3: Arc<Session>,
     download: Arc<OnceLock<Spool>>,
 }
 
-/// A file in a directory, or an object below a prefix.
+/// A file or directory in a directory, or the same below a prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
@@ -32,13 +35,30 @@ pub struct Entry {
     pub bytes: u64,
     /// When an object was uploaded. `None` for a local file.
     pub uploaded: Option<SystemTime>,
+    /// Whether it is a directory, which has neither.
+    pub is_directory: bool,
 }
 
 impl Location {
     /// Gives these settings precedence over the environment.
     #[must_use]
     pub fn with_s3(self, options: &S3Options) -> Self {
-        Self { s3: Arc::new(options.clone()), ..self }
+        Self { s3: Arc::new(Session::new(options.clone())), ..self }
+    }
+
+    /// The same with a new client. All locations that derive from one share its client.
+    pub(crate) fn reconnected(&self) -> Self {
+        self.clone().with_s3(&self.s3.options)
+    }
+
+    /// The content of a temporary file, under this name.
+    pub(crate) fn spooled(&self, spool: Spool) -> Self {
+        Self { download: Arc::new(spool.into()), ..self.clone() }
+    }
+
+    /// Creates a temporary file.
+    pub(crate) fn temporary(&self) -> io::Result<Spool> {
+        Spool::create(self.s3.options.temp_dir.as_deref())
     }
 
     /// The file `name` in this directory.
@@ -73,6 +93,11 @@ impl Location {
 
     /// The files in this directory, sorted by name.
     pub fn list(&self) -> io::Result<Vec<Entry>> {
+        Ok(self.entries()?.into_iter().filter(|it| !it.is_directory).collect())
+    }
+
+    /// The same with its directories.
+    pub fn entries(&self) -> io::Result<Vec<Entry>> {
         let mut entries = match self.object()? {
             Some(prefix) => prefix.list()?,
             None => fs::list(&self.name)?.iter().filter_map(|path| entry(path)).collect(),
@@ -95,7 +120,7 @@ impl Location {
     /// sends no request, so that a node can start while the store is down.
     pub fn create_dir(&self) -> io::Result<()> {
         match self.object()? {
-            Some(_) => Spool::create(self.s3.temp_dir.as_deref()).map(drop),
+            Some(_) => self.temporary().map(drop),
             None => fs::create_private_dir(&self.name),
         }
     }
@@ -120,7 +145,7 @@ impl Location {
                  shows existing ones)",
             ));
         }
-        Spool::create(self.s3.temp_dir.as_deref())
+        self.temporary()
     }
 
     fn bucket_and_key(&self) -> Option<(&str, &str)> {
@@ -130,13 +155,19 @@ impl Location {
 }
 
 fn entry(path: &Path) -> Option<Entry> {
-    let bytes = match fs::kind(path) {
-        Ok(Kind::File(bytes)) => bytes,
+    let (bytes, is_directory) = match fs::kind(path) {
+        Ok(Kind::File(bytes)) => (bytes, false),
+        Ok(Kind::Directory) => (0, true),
         // An unreadable file must neither count as deleted nor hide the others.
-        Err(error) if error.kind() != io::ErrorKind::NotFound => 0,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => (0, false),
         _ => return None,
     };
-    Some(Entry { name: path.file_name()?.to_str()?.to_owned(), bytes, uploaded: None })
+    Some(Entry {
+        name: path.file_name()?.to_str()?.to_owned(),
+        bytes,
+        uploaded: None,
+        is_directory,
+    })
 }
 
 impl From<PathBuf> for Location {

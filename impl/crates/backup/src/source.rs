@@ -7,7 +7,9 @@ mod tenants;
 mod tests;
 
 use super::{
-    Error, Location, Manifest, damaged,
+    Error, Location, Manifest,
+    archive::Archive,
+    damaged,
     file::{self, Contents, Header, Provenance, Reader, Record, Totals},
     old_formats,
 };
@@ -104,6 +106,8 @@ pub struct Source {
     pub catalog: Option<Catalog>,
     /// Whether only some groups were requested when it was saved.
     pub is_selection: bool,
+    /// Whether it is the newest state of an archive, whose catalog is as recent as its data.
+    pub is_archive: bool,
     manifest: Option<Manifest>,
     /// The gaps that exist only as text, so no other file can fill them.
     remarks: Vec<String>,
@@ -125,7 +129,7 @@ pub(super) type Sink<'a> = &'a mut dyn FnMut(usize, Event) -> Result<(), Error>;
 pub(super) type Wanted = BTreeMap<usize, usize>;
 
 impl Source {
-    /// Reads and checks all of a file. `needs_hash`: whether a database of etcd must end with the
+    /// Reads and checks all of a file, or the newest state of an archive. `needs_hash`: whether a database of etcd must end with the
     /// hash of a snapshot.
     #[cfg_attr(
         not(feature = "etcd"),
@@ -133,6 +137,9 @@ impl Source {
     )]
     pub fn open(location: impl Into<Location>, needs_hash: bool) -> Result<Self, Error> {
         let location: Location = location.into();
+        if let Some(archive) = Archive::at(&location) {
+            return archive.to_source();
+        }
         if let Some(path) = location.as_path()
             && (path == Path::new("-") || !matches!(fs::kind(path)?, fs::Kind::File(_)))
         {
@@ -168,6 +175,7 @@ impl Source {
             gaps: Vec::new(),
             catalog: None,
             is_selection: false,
+            is_archive: false,
             manifest: None,
             remarks: Vec::new(),
             #[cfg(feature = "etcd")]
@@ -175,7 +183,7 @@ impl Source {
         }
     }
 
-    fn open_backup(location: Location) -> Result<Self, Error> {
+    pub(super) fn open_backup(location: Location) -> Result<Self, Error> {
         let Contents { groups, provenances, gaps, manifest } =
             Contents::of(BufReader::new(location.open()?))?;
         let whole = groups.into_iter().enumerate().filter_map(|(place, (header, totals))| {

@@ -405,6 +405,13 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// For the built-in services: the [clock](StateMachine::clock) only dates a journal. It runs
+    /// only in a cluster with scheduled backups, and also ahead of the machine's own commands.
+    #[doc(hidden)]
+    fn keeps_journal(&self) -> bool {
+        false
+    }
+
     /// For the built-in services.
     fn timed(&self) -> Option<Timed> {
         None

@@ -1,14 +1,19 @@
 //! `roadstead cluster set`, `pause` and `resume`: change the cluster's settings, and print them.
 
-use crate::{block_on, endpoints::Writer, failure::Failure, members::Nodes, output::Output};
+use crate::{
+    backup::archive, block_on, endpoints::Writer, failure::Failure, members::Nodes, output::Output,
+};
 use indicatif::HumanBytes;
 use roadstead_base::input;
 use roadstead_command::ids::Ids;
 use roadstead_spec::{
-    cluster::{Request, Settings},
+    cluster::{BackupChange, Request, Settings},
     tenant::Domain,
 };
-use std::{fmt::Write, time::Duration};
+use std::{
+    fmt::Write,
+    time::{Duration, Instant},
+};
 
 const UNLIMITED: &str = "unlimited";
 
@@ -18,7 +23,8 @@ that run as `roadstead etcd` take the history and the quota from their flags.
 
 Examples:
   roadstead cluster set --replace-after 10m --moves 16
-  roadstead cluster set --tenant-domain db.example --history 1h --quota 8GiB";
+  roadstead cluster set --tenant-domain db.example --history 1h --quota 8GiB
+  roadstead cluster set --backup-to s3://bucket/prod --keep 30d";
 
 /// Change the settings of the whole cluster
 #[derive(Debug, clap::Args)]
@@ -39,14 +45,46 @@ pub(crate) struct Set {
     /// Storage quota of the default group, such as 8GiB, or `unlimited`
     #[arg(long, value_name = "SIZE", value_parser = quota)]
     quota: Option<u64>,
+    /// Back the cluster up continuously to this absolute path or s3://BUCKET/PREFIX, or `off`
+    #[arg(long, value_name = "LOCATION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    backup_to: Option<String>,
+    /// How far back each tenant and group stays restorable [default: 24h]
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    keep: Option<u64>,
+    /// How far a tenant's backup may trail the tenant [default: 60s]
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    backup_lag: Option<u64>,
+    /// The least time between two full copies; groups other than tenants have only those [default: 1h]
+    #[arg(long, value_name = "TIME", value_parser = seconds)]
+    backup_interval: Option<u64>,
+    /// Encrypt new backups to these age public keys, or `none`
+    #[arg(long, value_name = "KEY,…", value_delimiter = ',')]
+    backup_recipients: Option<Vec<String>>,
     #[command(flatten)]
     writer: Writer,
+}
+
+impl Set {
+    fn backup(&self) -> Option<BackupChange> {
+        let unless = |text: &str, word| {
+            Some(text.trim().to_owned()).filter(|it| !it.eq_ignore_ascii_case(word))
+        };
+        let mut it = BackupChange::default();
+        it.to = self.backup_to.as_ref().map(|it| unless(it, "off").unwrap_or_default());
+        (it.keep_seconds, it.lag_seconds) = (self.keep, self.backup_lag);
+        it.interval_seconds = self.backup_interval;
+        let recipients = self.backup_recipients.as_ref();
+        it.recipients =
+            recipients.map(|all| all.iter().filter_map(|it| unless(it, "none")).collect());
+        Some(it).filter(|it| *it != BackupChange::default())
+    }
 }
 
 pub(crate) fn set(args: &Set, output: Output) -> Result<(), Failure> {
     let &Set { replace_after: replace_after_ms, moves, history, quota, .. } = args;
     let (mut requests, tenant_domain) = (Vec::new(), args.tenant_domain.clone());
-    // First, because only this one can be refused.
+    // First, because only these can be refused.
+    requests.extend(args.backup().map(Request::SetBackup));
     if tenant_domain.is_some() || history.is_some() || quota.is_some() {
         requests.push(Request::SetShared {
             tenant_domain,
@@ -57,7 +95,30 @@ pub(crate) fn set(args: &Set, output: Output) -> Result<(), Failure> {
     if replace_after_ms.is_some() || moves.is_some() {
         requests.push(Request::Set { is_paused: None, replace_after_ms, moves });
     }
-    submit(&args.writer, &requests, output)
+    submit(&args.writer, &requests, output)?;
+    match args.backup().and_then(|it| it.to).filter(|it| !it.is_empty()) {
+        Some(to) => block_on(check_store(&args.writer, &to, output)),
+        None => Ok(()),
+    }
+}
+
+/// Waits for the first attempt to use the store. The setting stays in any case.
+async fn check_store(writer: &Writer, to: &str, output: Output) -> Result<(), Failure> {
+    let begun = Instant::now();
+    while begun.elapsed() < writer.endpoints.timeout {
+        let status = archive::status(writer, None).await?;
+        let has_written = status.groups.values().all(|it| it.restorable_at.is_some());
+        match status.error {
+            _ if !status.archive.starts_with(to) || !status.has_begun => {}
+            Some(error) => return Err(archive::store_failure(status.node, &error)),
+            None if has_written => {
+                return output.note(&format!("node {} writes {}", status.node, status.archive));
+            }
+            None => {}
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    output.note("the first backups are being written; see `roadstead backup status`")
 }
 
 pub(crate) fn pause(writer: &Writer, is_paused: bool, output: Output) -> Result<(), Failure> {
@@ -92,7 +153,25 @@ fn describe(it: &Settings) -> String {
     if let Some(bytes @ 1..) = it.shared.quota_bytes {
         let _ = write!(text, "\nthe default group's quota is {}", HumanBytes(bytes));
     }
+    if let Some(it) = it.shared.backup.as_ref().filter(|it| !it.to.is_empty()) {
+        let [keep, lag] =
+            [it.keep_seconds, it.lag_seconds].map(|it| time(it.saturating_mul(1_000)));
+        let encrypted = if it.recipients.is_empty() { "" } else { ", encrypted" };
+        let _ = write!(
+            text,
+            "\nbackups go to {}{encrypted}, trail tenants by at most {lag}, and are kept for {keep}",
+            it.to
+        );
+    }
     text
+}
+
+/// Requires a unit, because `--keep 30` must not delete after 30 seconds if days were meant. `M` could
+/// be minutes or months.
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let has_unit = text.contains(char::is_alphabetic) && !text.contains('M');
+    let seconds = millis(text).ok().filter(|_| has_unit).map(|it| it / 1_000);
+    seconds.ok_or("expected a duration of at least 1s with its unit, such as 5s, 12h or 30d")
 }
 
 fn millis(text: &str) -> Result<u64, &'static str> {

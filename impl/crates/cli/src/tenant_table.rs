@@ -17,8 +17,19 @@ pub(crate) fn section(tenants: &[TenantRow], count: usize) -> String {
 }
 
 pub(crate) fn text(tenants: &[TenantRow]) -> String {
-    let mut table =
-        table(&["TENANT", "STATE", ">SIZE", ">LEASES", ">RATE", ">CONNECTIONS", ">WATCHES"]);
+    let headings = [
+        "TENANT",
+        "STATE",
+        ">SIZE",
+        ">LEASES",
+        ">RATE",
+        ">CONNECTIONS",
+        ">WATCHES",
+        "RESTORABLE UNTIL",
+    ];
+    let columns =
+        headings.len() - usize::from(tenants.iter().all(|it| it.usage.restorable_at.is_none()));
+    let mut table = table(&headings[..columns]);
     table.add_rows(tenants.iter().map(|it| {
         let (data, peak, limits) = (it.usage.data, it.usage.peak, it.limits);
         [
@@ -29,7 +40,10 @@ pub(crate) fn text(tenants: &[TenantRow]) -> String {
             usage(Some(peak.requests_per_second), limits.rate),
             usage(Some(peak.connections), limits.connections),
             usage(Some(peak.watches), limits.watches),
+            it.usage.restorable_at.map_or_else(|| "-".to_owned(), crate::time::local),
         ]
+        .into_iter()
+        .take(columns)
     }));
     lines(&table)
 }

@@ -256,6 +256,27 @@ impl Admin {
         Err(refusal.into())
     }
 
+    /// Sends an idempotent request that may have to wait, as for elections, to the first endpoint
+    /// that responds. A hung node gets only the usual timeout.
+    pub async fn patiently<T>(
+        &self,
+        options: &Endpoints,
+        send: impl AsyncFn(&Self, &HostPort) -> Result<T, AdminError>,
+    ) -> Result<T, Failure> {
+        let (patient, mut reasons) = (self.patient(), Vec::new());
+        for node in self.in_order(options) {
+            let result = match self.get::<serde::de::IgnoredAny>(&node, "/version").await {
+                Err(error @ AdminError::Unreachable { .. }) => Err(error),
+                _ => send(&patient, &node).await,
+            };
+            match result {
+                Err(error @ AdminError::Unreachable { .. }) => reasons.push(error.to_string()),
+                result => return Ok(result?),
+            }
+        }
+        Err(options.nobody(&reasons))
+    }
+
     /// `GET path` of one node, as text; of any server that speaks HTTP.
     pub async fn get_text(&self, endpoint: &HostPort, path: &str) -> Result<String, AdminError> {
         let (status, bytes) = self.answer(Method::GET, endpoint, path, Bytes::new()).await?;
@@ -398,8 +419,9 @@ fn refusal(endpoint: &HostPort, path: &str, status: StatusCode, body: &[u8]) -> 
 
 /// This command sends only paths that its own release knows. So a node that lacks one is older.
 fn explained(body: ErrorBody, path: &str) -> ErrorBody {
-    // These paths also use the code for a missing catalog, and an unknown node or tenant.
-    let names_things = ["/v1/catalog", "/v1/tenants"].iter().any(|it| path.starts_with(it));
+    // These paths also use the code for a missing catalog or archive, and an unknown node or tenant.
+    let names_things =
+        ["/v1/catalog", "/v1/tenants", "/v1/archive"].iter().any(|it| path.starts_with(it));
     match body.code {
         ErrorCode::NotFound if names_things => body,
         code @ (ErrorCode::NotFound | ErrorCode::MethodNotAllowed) => ErrorBody {

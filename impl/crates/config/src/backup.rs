@@ -1,12 +1,14 @@
-//! `[backup]`: a node saves its groups on a schedule.
+//! `[backup]`: how a node reaches the archive, and the settings that it gives a catalog without any.
 
 use super::keys_of;
 use roadstead_base::settings::{ConfigError, Problem, S3Credentials, S3Options, section::Section};
+use roadstead_spec::cluster::BackupSettings;
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 
 const INTERVAL_SECONDS: u64 = 3600;
 /// A year.
 const INTERVAL_SECONDS_MAX: u64 = 366 * 24 * 3600;
+const LAG_SECONDS_MAX: u64 = 1800;
 const KEEP: u64 = 24;
 const KEEP_MAX: u64 = 10_000;
 const S3_TIMEOUT_SECONDS_MAX: u64 = 3600;
@@ -17,10 +19,14 @@ const S3_TIMEOUT_SECONDS_MAX: u64 = 3600;
 pub struct BackupSchedule {
     /// A directory, which is created if necessary, or `s3://BUCKET/PREFIX`. Nodes may share it.
     pub folder: PathBuf,
-    /// The interval between successful backups.
+    /// The least time between two full copies of a group.
     pub interval: Duration,
-    /// The number of this node's successful backups to retain.
+    /// For how many intervals each group stays restorable.
     pub keep: NonZeroUsize,
+    /// How far a tenant's archive may trail the tenant. By default a minute, or a shorter interval.
+    pub lag: Option<Duration>,
+    /// The `age` public keys to encrypt to.
+    pub recipients: Vec<String>,
     /// How to reach the object store, if `folder` is a URL.
     pub s3: S3Options,
 }
@@ -29,7 +35,23 @@ impl BackupSchedule {
     /// Creates a schedule. The minimum interval is one second.
     pub fn new(folder: impl Into<PathBuf>, interval: Duration, keep: NonZeroUsize) -> Self {
         let interval = interval.max(Duration::from_secs(1));
-        Self { folder: folder.into(), interval, keep, s3: S3Options::default() }
+        let (lag, recipients, s3) = Default::default();
+        Self { folder: folder.into(), interval, keep, lag, recipients, s3 }
+    }
+
+    /// As the catalog records it.
+    #[doc(hidden)]
+    pub fn settings(&self) -> BackupSettings {
+        let (mut it, folder) = (BackupSettings::default(), self.folder.to_string_lossy());
+        let is_url = folder.get(..5).is_some_and(|it| it.eq_ignore_ascii_case("s3://"));
+        let path = std::path::absolute(&self.folder).ok().filter(|_| !is_url);
+        it.to = path.map_or_else(|| folder.to_string(), |it| it.to_string_lossy().into_owned());
+        it.interval_seconds = self.interval.as_secs().clamp(1, INTERVAL_SECONDS_MAX);
+        it.keep_seconds = it.interval_seconds.saturating_mul(self.keep.get() as u64);
+        let lag = self.lag.map_or(it.lag_seconds.min(it.interval_seconds), |it| it.as_secs());
+        it.lag_seconds = lag.clamp(1, LAG_SECONDS_MAX);
+        it.recipients.clone_from(&self.recipients);
+        it
     }
 }
 
@@ -45,7 +67,10 @@ pub(super) fn read(top: &Section<'_>) -> Result<Option<BackupSchedule>, ConfigEr
     let keep = backup.integer("keep", 1, KEEP_MAX)?.unwrap_or(KEEP);
     let keep = NonZeroUsize::new(keep as usize).unwrap_or(NonZeroUsize::MIN);
     let interval = Duration::from_secs(seconds.unwrap_or(INTERVAL_SECONDS));
-    Ok(Some(BackupSchedule { folder, interval, keep, s3: read_s3(&backup)? }))
+    let lag = backup.integer("lag_seconds", 1, LAG_SECONDS_MAX)?.map(Duration::from_secs);
+    let recipients = backup.strings("recipients", "a list of age public keys")?;
+    let recipients = recipients.into_iter().map(|it| it.trim().to_owned()).collect();
+    Ok(Some(BackupSchedule { folder, interval, keep, lag, recipients, s3: read_s3(&backup)? }))
 }
 
 fn read_folder(backup: &Section<'_>) -> Result<Option<PathBuf>, ConfigError> {

@@ -284,6 +284,8 @@ pub const KEYS: &[(&str, &[&str])] = &[
             "folder",
             "interval_seconds",
             "keep",
+            "lag_seconds",
+            "recipients",
             "s3_endpoint",
             "s3_region",
             "s3_addressing",

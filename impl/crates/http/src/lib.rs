@@ -11,6 +11,7 @@
     )
 )]
 
+mod archive;
 pub mod audit;
 mod backup;
 pub mod catalog;

@@ -2,8 +2,8 @@
 //! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{
-    backup, catalog, cluster, console, error::ApiError, health, join, members, memory, metrics,
-    nuraft, operators, restore, tenants,
+    archive, backup, catalog, cluster, console, error::ApiError, health, join, members, memory,
+    metrics, nuraft, operators, restore, tenants,
 };
 use crate::refusal::Refusal;
 use axum::{
@@ -63,6 +63,8 @@ pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
         .route("/v1/groups/{id}/restore", post(restore::begin))
         .route("/v1/groups/{id}/restore/orders", post(restore::order))
         .route("/v1/groups/{id}/restore/approvals", post(restore::approve))
+        .route("/v1/archive", get(archive::status))
+        .route("/v1/groups/{id}/restore/keys", post(archive::restore_keys))
         .route("/v1/groups/{id}/restore/steps", post(restore::step))
         .route("/v1/groups/{id}/lead", post(lead))
         .route("/v1/groups/{id}/members", post(members::change))

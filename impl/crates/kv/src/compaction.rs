@@ -106,6 +106,12 @@ impl Default for Compaction {
     }
 }
 
+/// The record of a compaction that has nothing left to remove.
+pub(super) fn finished_at(revision: i64) -> (Bytes, Bytes) {
+    let value = postcard::to_allocvec(&Compaction { revision, ..Compaction::default() });
+    (META_KEY.into(), value.unwrap_or_default().into())
+}
+
 impl Compaction {
     /// What the store says.
     pub(super) fn load(state: &dyn StateRead) -> Result<Self, StateMachineError> {

@@ -58,6 +58,11 @@ pub enum NodeRequest<B = Bytes> {
     SetTokenKey([u8; 32]),
     /// Query: an estimate of the keys that this encoded request would touch, as a `u64`.
     Cost(B),
+    /// Command: the Unix time in seconds, for a tenant's [journal](crate::journal). Answers `()`.
+    /// 0 does nothing, except that the leader sends the time ahead of it, as of any write.
+    Time(u64),
+    /// Command: an operator's encoded transaction or grant of a lease, in a tenant. Answers as that.
+    RestoreKeys { operator: String, request: B },
 }
 
 impl NodeRequest {
@@ -82,6 +87,8 @@ pub(super) fn describe(command: &[u8]) -> Option<String> {
         Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
         Ok(NodeRequest::SetPeerUrls { node, .. }) => format!("peer URLs of node {node}"),
         Ok(NodeRequest::SetPolicy(policy)) => format!("tenant policy, version {}", policy.version),
+        Ok(NodeRequest::Time(time)) => format!("time {time}"),
+        Ok(NodeRequest::RestoreKeys { .. }) => "restored keys".to_owned(),
         Ok(NodeRequest::Restored(_)) => "end of a restore".to_owned(),
         _ => "users and roles".to_owned(),
     })

@@ -392,6 +392,10 @@ pub(super) fn decode(key: &[u8], value: &[u8]) -> Result<Option<(i64, i64)>, cra
     crate::codec::whole(value).map(|it: Record| Some((i64::from_be_bytes(id), it.ttl)))
 }
 
+pub(super) fn is_record(key: &[u8]) -> bool {
+    key.len() == RECORDS.len() + size_of::<i64>() && key.starts_with(RECORDS)
+}
+
 fn record_key(id: i64) -> Bytes {
     [RECORDS, &id.to_be_bytes()].concat().into()
 }

@@ -35,6 +35,7 @@ mod gaps;
 mod index;
 mod internal;
 mod item;
+pub mod journal;
 pub mod jwt;
 mod leases;
 mod limits;

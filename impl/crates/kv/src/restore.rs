@@ -2,10 +2,10 @@
 //! [restore](roadstead_base::restore), and the command that opens it.
 
 use super::{
-    Access, AuthError, Permission, Users, auth,
+    Access, AuthError, Permission, Users, auth, compaction,
     internal::NodeRequest,
     item::{Change, ITEMS_START, Item, Revision},
-    leases, members, tenant,
+    journal, leases, members, tenant,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ impl Opening {
         if key == auth::RECORD {
             self.users = Some(crate::codec::whole(value)?);
         }
-        Ok(!is_of_cluster(key))
+        Ok(!is_of_cluster(key) && !journal::is_entry(key))
     }
 
     /// The command for the last piece.
@@ -108,6 +108,11 @@ pub fn item(kv: &crate::KeyValue, sub: u32, is_deletion: bool) -> Option<Stored>
 /// The record of a lease with its time to live in seconds.
 pub fn lease(id: i64, ttl: i64) -> Stored {
     leases::stored(id, ttl)
+}
+
+/// The records of a group that has this revision, and none before it.
+pub fn compacted_at(revision: i64) -> [Stored; 2] {
+    [compaction::finished_at(revision), (REVISION.into(), revision.to_be_bytes().to_vec().into())]
 }
 
 /// Whether this record marks a lease as another group's.

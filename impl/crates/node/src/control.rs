@@ -66,8 +66,8 @@ impl EventLoop {
             Command::Digest { group, export, reply } => {
                 self.read_handler().digest(group, export, reply)
             }
-            Command::View { group, export, reply } => {
-                self.read_handler().view(group, export, reply)
+            Command::View { group, export, span, reply } => {
+                self.read_handler().view(group, export, span, reply)
             }
             Command::Fits { group, service, origin, reply } => {
                 let _ = reply.send(self.read_handler().fits(group, &service, origin.as_ref()));

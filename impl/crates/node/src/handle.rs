@@ -109,6 +109,7 @@ pub(crate) enum Command {
     View {
         group: GroupId,
         export: Option<Box<Export>>,
+        span: Option<roadstead_backup::archive::Span>,
         reply: oneshot::Sender<Result<View, Fault>>,
     },
     Fits {

@@ -80,11 +80,15 @@ impl Internal<'_> {
 
 impl EventLoop {
     /// Before each turn: tells the router about connections that have changed, and the shard
-    /// about reservations.
+    /// about reservations and backups.
     pub(super) fn update_links(&mut self) {
         if let Some(reserved) = self.router.handle().reservations.take_change() {
             self.shard.set_reserved(reserved);
         }
+        let has_backups =
+            |it: &roadstead_base::catalog::Catalog| it.intent.settings().shared.backup.is_some();
+        self.shard
+            .date_journals(self.router.handle().internal().with_catalog(has_backups) == Some(true));
         if self.router.has_stale_links() {
             let (node, peers) = (self.options.node, self.status_view().port_status().peers);
             let is_up =

@@ -331,7 +331,8 @@ impl LauncherBuilder {
         self
     }
 
-    /// Schedules periodic backups of all groups on this node.
+    /// Archives all groups on this node. With a catalog, it sets up backups of the whole cluster, unless
+    /// the catalog has such settings already.
     pub fn back_up(mut self, schedule: BackupSchedule) -> Self {
         self.options.backup = Some(schedule);
         self
@@ -396,16 +397,12 @@ async fn open(
         node::replace_store(&options, store)?;
     }
     crate::memory::apply_budget(&mut options);
-    let schedule = match options.backup.take() {
-        Some(plan) => Some(node::keep_schedule(plan, &options)?),
-        None => None,
-    };
+    let start_schedule = node::keep_schedule(&options)?;
     #[cfg(feature = "http")]
     let serve = |handle: &_, options: &mut _| Some(crate::front::serve(handle, options));
     #[cfg(not(feature = "http"))]
     let serve = |_: &_, _: &mut _| None;
     let (node, handle) = node::open_probed(probe, options, nuraft, serve).await?;
-    let started = schedule.map(|start| start(handle.clone())).transpose();
-    started.map_err(|source| StartError::System { what: "start the backup thread", source })?;
+    start_schedule(handle.clone());
     Ok((handle, node.local_addr(), node.store_id(), node.run()))
 }

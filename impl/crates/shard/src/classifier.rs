@@ -16,6 +16,7 @@ pub(crate) struct Classifier {
     has_own_size_limit: Predicate,
     prelude: fn(&[u8], bool) -> Option<bytes::Bytes>,
     pub(crate) clock: Option<fn(u64) -> bytes::Bytes>,
+    pub(crate) keeps_journal: bool,
     pub(crate) timed: Option<Timed>,
 }
 
@@ -28,6 +29,7 @@ impl Classifier {
             has_own_size_limit: machine.has_own_size_limit(),
             prelude: machine.prelude(),
             clock: machine.clock(),
+            keeps_journal: machine.keeps_journal(),
             timed: machine.timed(),
         }
     }

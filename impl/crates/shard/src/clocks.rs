@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     filter: JumpFilter,
+    /// See [`Shard::date_journals`].
+    pub(crate) dates_journals: bool,
     /// Each node's last time, and when it arrived. Delay only makes a clock seem earlier.
     pub(crate) reported: BTreeMap<NodeId, (u64, Millis)>,
 }
@@ -26,6 +28,11 @@ impl Clocks {
 }
 
 impl Shard {
+    /// Whether tenants' logs get the time. All their members must understand that command.
+    pub const fn date_journals(&mut self, is_on: bool) {
+        self.ctx.peers.clocks.dates_journals = is_on;
+    }
+
     /// Passes in the machine's clocks, before a turn. Groups that keep a time, as contract groups
     /// do, need it to accept writes.
     pub fn set_wall_clock(&mut self, now: Millis, reading: Reading) {

@@ -195,6 +195,11 @@ impl Intake {
             self.queue_prelude(ctx, request);
         }
         let clock = self.classifier.clock.filter(|_| is_write)?;
+        if self.classifier.keeps_journal {
+            let is_dated = ctx.peers.clocks.dates_journals && !self.is_renewal(request);
+            return (is_dated && !self.date_journal(ctx, time))
+                .then_some(Rejection::NotLeader { leader: None });
+        }
         let Some(time) = time(ctx) else { return Some(Rejection::NotLeader { leader: None }) };
         let is_machines = matches!(request.reply, ReplyTo::Nobody);
         if is_machines && self.classifier.time(request.operation.for_machine()).is_some() {
@@ -204,6 +209,21 @@ impl Intake {
             self.admit(ctx, machine_request(ctx, clock(time)), None);
         }
         None
+    }
+
+    /// Queues the time for a tenant's journal, if it has changed. Returns whether it is known.
+    pub(crate) fn date_journal(
+        &mut self,
+        ctx: &mut Context,
+        time: impl FnOnce(&Context) -> Option<u64>,
+    ) -> bool {
+        let is_on = self.classifier.keeps_journal && ctx.peers.clocks.dates_journals;
+        let clock = self.classifier.clock.filter(|_| is_on);
+        let Some((clock, time)) = clock.and_then(|it| Some((it, time(ctx)?))) else { return false };
+        if self.time.replace(time) != Some(time) {
+            self.admit(ctx, machine_request(ctx, clock(time)), None);
+        }
+        true
     }
 
     /// Queues what the state machine wants before a client's write. It does not expire before that.

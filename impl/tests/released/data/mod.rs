@@ -13,7 +13,11 @@ use crate::{
     admin,
     cluster::{Cluster, free_endpoint, until},
 };
-use roadstead_backup::{Error, Format, Source};
+use roadstead_backup::{
+    Error, Format, Source,
+    archive::{Archive, Difference},
+};
+use roadstead_spec::archive::Goal;
 use roadstead_store::{check::check, format::FORMAT};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -118,6 +122,30 @@ fn a_backup_of_format_2_is_restored_whole() {
     cluster.does(&format!("backup restore {file} --keep-revisions"));
     assert_eq!(cluster.does("kv get hello --value-only --rev 3"), "world\n");
     assert_eq!(cluster.does("kv get order --value-only --group 2"), "paid\n");
+}
+
+/// The tenant put two keys, one with a lease, and added a user. Then it deleted one, and put a third.
+#[test]
+fn an_archive_of_format_1_is_restored_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    unpack("0.5.0-dev-archive", directory.path(), &[]);
+    let path = directory.path().join("efa6f188-7536c2c5.archive");
+    let source = Source::open(path.as_path(), true).unwrap();
+    let intent = source.catalog.as_ref().unwrap().intent.clone();
+    assert_eq!(intent.tenant("acme").unwrap().1.policy.limits.quota_bytes, Some(8 << 20));
+    assert_eq!(Vec::from_iter(source.parts.iter().map(|it| it.group)), [1, 1_000_000_001]);
+
+    let archive = Archive::at(&path.as_path().into()).unwrap();
+    let tenant = archive.subjects().unwrap().into_iter().find(|it| it.tenant().is_some()).unwrap();
+    let listing = archive.folder(&tenant).list().unwrap();
+    let [empty, earlier, last] = [Goal::Revision(1), Goal::Time(1_799_513_951), Goal::Revision(5)]
+        .map(|goal| listing.find(goal, 0).unwrap().state(&[]).unwrap());
+    assert_eq!((earlier.revision, earlier.keys(), last.revision), (3, 2, 5));
+    assert_eq!(
+        earlier.differences(&last).unwrap(),
+        [(&b"/ns/a"[..], Difference::Create), (b"/ns/c", Difference::Delete)]
+    );
+    assert_eq!(last.has_other_leases_and_users(&empty), (true, true));
 }
 
 #[test]

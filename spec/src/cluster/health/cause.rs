@@ -130,6 +130,8 @@ pub enum Cause {
     TenantNearLimit,
     /// Old revisions take more of the tenant's quota than is still free.
     TenantHistory,
+    /// Backups are on, and the tenant's archive is far behind.
+    TenantBackup,
     /// A certificate of the tenant expires soon, or has expired.
     TenantCertificate,
     /// An operator has suspended the tenant.
@@ -155,6 +157,7 @@ impl Cause {
             | Self::TenantThrottled
             | Self::TenantNearLimit
             | Self::TenantHistory
+            | Self::TenantBackup
             | Self::TenantCertificate
             | Self::TenantSuspended => Health::Ok,
             _ => Health::Degraded,
@@ -221,6 +224,7 @@ impl Cause {
             Self::TenantThrottled => "tenant_throttled",
             Self::TenantNearLimit => "tenant_near_limit",
             Self::TenantHistory => "tenant_history",
+            Self::TenantBackup => "tenant_backup",
             Self::TenantCertificate => "tenant_certificate",
             Self::TenantSuspended => "tenant_suspended",
         }

@@ -158,7 +158,7 @@ impl Verdict {
     fn check_tenants(&mut self, intent: &Intent, survey: &Survey) {
         for (id, record) in intent.tenants() {
             let Some(group) = self.groups.get(&id) else { continue };
-            let tenant = tenant::judge(id, record, group, survey);
+            let tenant = tenant::judge(id, record, group, intent.settings(), survey);
             tenant.causes.iter().for_each(|cause| self.add(*cause, [id]));
             self.tenants.insert(id, tenant);
         }

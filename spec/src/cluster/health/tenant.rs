@@ -4,7 +4,7 @@
 use super::{Cause, GroupVerdict, RENEWAL_SECONDS, Survey, TenantData, TenantUsage};
 use crate::{
     GroupId,
-    cluster::Tenant,
+    cluster::{Settings, Tenant},
     tenant::{Limits, TenantName, TenantState},
 };
 use alloc::vec::Vec;
@@ -12,6 +12,8 @@ use alloc::vec::Vec;
 const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Compacting less than this part of a quota would not help.
 const HISTORY_PART_MIN: u64 = 10;
+/// What a new base or another node may add to the lag of an archive.
+const BACKUP_DELAY_SECONDS: u64 = 120;
 
 /// A tenant, as the catalog and all nodes together show it. Its health is that of its group.
 #[derive(Clone, Debug)]
@@ -33,14 +35,19 @@ pub(super) fn judge(
     id: GroupId,
     tenant: &Tenant,
     group: &GroupVerdict,
+    settings: &Settings,
     survey: &Survey,
 ) -> TenantVerdict {
     let (policy, reports) = (&tenant.policy, survey.tenants.get(&id).into_iter().flatten());
     let replicas =
         reports.clone().filter(|(node, it)| group.hosts.contains(**node) && it.data.is_some());
     let newest = replicas.max_by_key(|(node, _)| group.source == Some(**node));
+    let restorable_at = reports.clone().filter_map(|it| it.1.restorable_at).max();
     let usage =
         TenantUsage::new(newest.and_then(|it| it.1.data), reports.filter_map(|it| it.1.load));
+    let usage = TenantUsage { restorable_at, ..usage };
+    let backup = settings.shared.backup.as_ref().filter(|it| !it.to.is_empty());
+    let lag = survey.unix_seconds.saturating_sub(restorable_at.or(tenant.created_at).unwrap_or(0));
 
     let is_full = usage.data.is_some_and(|it| it.no_space);
     let is_near = usage.percent_of(&policy.limits) >= NEAR_LIMIT_PERCENT;
@@ -54,6 +61,7 @@ pub(super) fn judge(
         (Cause::TenantThrottled, serves && usage.total.throttled),
         (Cause::TenantNearLimit, serves && is_near && !is_full && !usage.total.throttled),
         (Cause::TenantHistory, serves && has_long_history && !is_full),
+        (Cause::TenantBackup, backup.is_some_and(|it| lag > it.lag_seconds + BACKUP_DELAY_SECONDS)),
         (Cause::TenantCertificate, serves && expiries.any(|it| it < renew_before)),
         (Cause::TenantSuspended, policy.state == TenantState::Suspended),
     ];

@@ -1,7 +1,10 @@
 use super::*;
 use crate::{
     Incarnation, Index, Term,
-    cluster::{CATALOG, Certificate, Group, GroupState, Node, Record, Settings, Task, Tenant},
+    cluster::{
+        BackupSettings, CATALOG, Certificate, Group, GroupState, Node, Record, Settings, Task,
+        Tenant,
+    },
     raft::{Goal, NodeSet},
     tenant::{Policy, TenantId, TenantState},
 };
@@ -116,7 +119,11 @@ impl Cluster {
     fn uses(&mut self, node: NodeId, bytes: u64, watches: u64) -> &mut Self {
         let data = Some(TenantData { bytes, no_space: bytes >= 100, ..TenantData::default() });
         let load = Some(TenantLoad { watches, throttled: watches >= 10, ..TenantLoad::default() });
-        self.survey.tenants.entry(ID).or_default().insert(node, TenantFacts { data, load });
+        self.survey
+            .tenants
+            .entry(ID)
+            .or_default()
+            .insert(node, TenantFacts { data, load, restorable_at: None });
         self
     }
 
@@ -125,6 +132,16 @@ impl Cluster {
         self.tenant(|_| {}).uses(N1, bytes, 0);
         let facts = self.survey.tenants.get_mut(&ID).unwrap().get_mut(&N1).unwrap();
         facts.data.as_mut().unwrap().history_bytes = Some(history);
+    }
+
+    /// A tenant whose archive trails it by so many seconds.
+    fn trails(&mut self, to: &str, seconds: u64) {
+        let mut settings = Settings::default();
+        settings.shared.backup =
+            Some(BackupSettings { to: to.into(), ..Default::default() }.into());
+        self.tenant(|_| {}).uses(N1, 0, 0).record(Record::Settings(settings));
+        self.survey.unix_seconds = 1_000 + seconds;
+        self.survey.tenants.get_mut(&ID).unwrap().get_mut(&N1).unwrap().restorable_at = Some(1_000);
     }
 
     fn verdict(&self) -> Verdict {
@@ -359,6 +376,9 @@ fn a_tenant_cannot_make_the_cluster_unhealthy() {
         (|it| _ = it.tenant(|_| {}).uses(N1, 79, 7).uses(N2, 79, 7), &[]),
         (|it| _ = it.tenant(|_| {}).uses(N1, 80, 0), &[Cause::TenantNearLimit]),
         (|it| _ = it.tenant(|_| {}).uses(N1, 100, 0), &[Cause::TenantNoSpace]),
+        (|it| it.trails("/saved", 180), &[]),
+        (|it| it.trails("/saved", 181), &[Cause::TenantBackup]),
+        (|it| it.trails("", 181), &[]),
         (|it| it.stores(60, 40), &[]),
         (|it| it.stores(60, 41), &[Cause::TenantHistory]),
         (|it| it.stores(95, 10), &[Cause::TenantNearLimit]),
@@ -387,7 +407,7 @@ fn a_policy_that_fails_to_commit_is_stuck() {
 fn data_comes_from_the_leader_and_load_from_all_nodes() {
     let mut cluster = Cluster::new(true);
     cluster.tenant(|_| {}).uses(N1, 20, 1).uses(N2, 100, 2).uses(N4, 50, 4);
-    let TenantUsage { data, total, peak } = cluster.verdict().tenants[&ID].usage;
+    let TenantUsage { data, total, peak, .. } = cluster.verdict().tenants[&ID].usage;
     assert_eq!((data.map(|it| it.bytes), total.watches, peak.watches), (Some(20), 7, 4));
     assert_eq!(cluster.stop(N1).stop(N2).verdict().tenants[&ID].usage.data, None);
 }

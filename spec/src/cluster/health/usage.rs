@@ -56,6 +56,9 @@ pub struct TenantFacts {
     pub data: Option<TenantData>,
     /// `None` if the node has not served a client of the tenant lately.
     pub load: Option<TenantLoad>,
+    /// See [`TenantUsage::restorable_at`]. Only the node that writes the archive knows it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_at: Option<u64>,
 }
 
 /// A tenant's usage on the nodes that have responded.
@@ -70,6 +73,9 @@ pub struct TenantUsage {
     pub total: TenantLoad,
     /// The highest value of each figure on any node. The limits apply to these.
     pub peak: TenantLoad,
+    /// The newest time that the archive can restore, as Unix time in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_at: Option<u64>,
 }
 
 impl TenantUsage {
@@ -78,7 +84,7 @@ impl TenantUsage {
         loads.into_iter().fold(Self { data, ..Self::default() }, |usage, load| Self {
             total: usage.total.combine(load, u64::saturating_add),
             peak: usage.peak.combine(load, u64::max),
-            data,
+            ..usage
         })
     }
 

@@ -7,8 +7,8 @@ mod tenants;
 pub use tenants::decide_tenant;
 
 use super::{
-    Authentication, Intent, Observed, Operator, Production, Record, Refusal, Settings,
-    SharedSettings, Tenant, rebalance, reconcile::node_records, shared,
+    Authentication, BackupChange, Intent, Observed, Operator, Production, Record, Refusal,
+    Settings, SharedSettings, Tenant, backup, rebalance, reconcile::node_records, shared,
 };
 use crate::{
     GroupId, Incarnation, NodeId,
@@ -61,6 +61,8 @@ pub enum Request {
     /// Changes what all nodes apply in place of their configuration: the tenants' domain, how long
     /// old revisions are kept, and the default group's storage quota. 0 means unlimited.
     SetShared { tenant_domain: Option<Domain>, history_ms: Option<u64>, quota_bytes: Option<u64> },
+    /// Changes where the cluster is backed up, and for how long.
+    SetBackup(BackupChange),
     /// Adds or updates an operator, or removes it if `operator` is `None`.
     SetOperator { name: String, operator: Option<Operator> },
     /// Closes the cluster, and lists the certificates with these common names as administrators.
@@ -156,9 +158,10 @@ pub fn decide(
             let tenant_domain = tenant_domain.clone();
             Ok(vec![shared::set(
                 intent,
-                &SharedSettings { tenant_domain, history_ms, quota_bytes },
+                &SharedSettings { tenant_domain, history_ms, quota_bytes, backup: None },
             )?])
         }
+        Request::SetBackup(ref change) => Ok(vec![backup::set(intent, change)?]),
         Request::Set { replace_after_ms: Some(..1_000), .. }
         | Request::Set { moves: Some(0 | 257..), .. } => Err(Refusal::Settings),
         Request::Set { is_paused, replace_after_ms, moves } => {

@@ -21,7 +21,7 @@ use roadstead_spec::NodeId;
 
 pub(in crate::sim) async fn run(id: NodeId, node: Handle) {
     if with_cluster(|it| Activity::Schedule.node(&it.plan)) == Some(id) {
-        spawn_local(schedule::watch(id));
+        spawn_local(schedule::watch());
     }
     if Activity::Watches.is_on() {
         spawn_local(watches::follow_node(node.clone()));

@@ -1,13 +1,13 @@
 //! Rejects `s3://` URLs in a build without the feature `s3`.
 
+use super::Session;
 use crate::{Entry, spool::Spool};
-use roadstead_base::settings::S3Options;
 use std::io;
 
 pub(crate) enum Object {}
 
 impl Object {
-    pub(crate) fn new(_bucket: &str, _key: &str, _: &S3Options) -> io::Result<Self> {
+    pub(crate) fn new(_bucket: &str, _key: &str, _: &Session) -> io::Result<Self> {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
             "this build has no S3 support; use a local path, or rebuild with the feature `s3`",

@@ -202,7 +202,11 @@ impl State {
                 object.len()
             );
         }
-        page += &format!("<CommonPrefixes><Prefix>{prefix}/</Prefix></CommonPrefixes>");
+        let below =
+            self.objects.keys().filter_map(|key| key.strip_prefix(&prefix)?.split_once('/'));
+        for name in std::collections::BTreeSet::from_iter(below.map(|it| it.0).chain([""])) {
+            page += &format!("<CommonPrefixes><Prefix>{prefix}{name}/</Prefix></CommonPrefixes>");
+        }
         if let Some((next, _)) = objects.next() {
             page += &format!("<NextContinuationToken>{next}</NextContinuationToken>");
         }

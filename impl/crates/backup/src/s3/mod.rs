@@ -23,3 +23,21 @@ mod trust;
 pub(crate) use disabled::Object;
 #[cfg(feature = "s3")]
 pub(crate) use object::Object;
+
+/// The settings of a store, and its client from the first request on.
+#[derive(Debug, Default)]
+pub(crate) struct Session {
+    pub(crate) options: roadstead_base::settings::S3Options,
+    #[cfg(feature = "s3")]
+    client: std::sync::OnceLock<object::Client>,
+}
+
+impl Session {
+    pub(crate) fn new(options: roadstead_base::settings::S3Options) -> Self {
+        Self {
+            options,
+            #[cfg(feature = "s3")]
+            client: std::sync::OnceLock::new(),
+        }
+    }
+}

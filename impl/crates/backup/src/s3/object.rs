@@ -1,36 +1,54 @@
 //! Blocking operations on objects. A transfer holds one part in memory at a time.
 
 use super::{
-    client,
+    Session, client,
     error::{explain, invalid, status},
 };
 use crate::{Entry, spool::Spool};
+use futures_util::future::LocalBoxFuture;
 use object_store::{
     GetOptions, MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload,
     aws::AmazonS3, path::Path,
 };
 use reqwest::StatusCode;
-use roadstead_base::{
-    env::{channel, fs::OpenFile},
-    settings::S3Options,
-};
-use roadstead_rt::worker::Executor;
+use roadstead_base::env::{channel, fs::OpenFile};
+use roadstead_rt::{task::spawn_local, worker::Executor};
 use std::io;
+use tokio::sync::mpsc;
 
 /// The size of one request. S3 requires at least 5 MiB for all parts of an upload but the last.
 pub(super) const PART_BYTES: u64 = 5 << 20;
 /// S3's limit for one upload.
 const PARTS_MAX: u64 = 10_000;
 
-/// A key or prefix in a bucket, and a client for one operation on it.
+type Operation = Box<dyn FnOnce() -> LocalBoxFuture<'static, ()> + Send>;
+
+/// A bucket, and the thread that has its connections. The callers may be inside a runtime already.
+#[derive(Clone, Debug)]
+pub(super) struct Client(AmazonS3, mpsc::UnboundedSender<Operation>);
+
+impl Client {
+    fn start(store: AmazonS3) -> io::Result<Self> {
+        let (sender, mut operations) = mpsc::unbounded_channel::<Operation>();
+        Executor::new("s3").with_sockets().spawn(async move || {
+            while let Some(operation) = operations.recv().await {
+                spawn_local(operation());
+            }
+        })?;
+        Ok(Self(store, sender))
+    }
+}
+
+/// A key or prefix in a bucket.
 pub(crate) struct Object {
     store: AmazonS3,
+    operations: mpsc::UnboundedSender<Operation>,
     key: Path,
 }
 
 impl Object {
     /// Checks the settings. Sends no request.
-    pub(crate) fn new(bucket: &str, key: &str, options: &S3Options) -> io::Result<Self> {
+    pub(crate) fn new(bucket: &str, key: &str, session: &Session) -> io::Result<Self> {
         let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-._".contains(it);
         if !bucket.starts_with(char::is_alphanumeric) || !bucket.chars().all(is_allowed) {
             return Err(invalid(
@@ -44,13 +62,18 @@ impl Object {
         let variable = |name: &str| {
             Some(std::env::var(name).ok()?.trim().to_owned()).filter(|it| !it.is_empty())
         };
-        let builder = client::builder(bucket, options, &variable)?;
-        Ok(Self { store: builder.build().map_err(explain)?, key })
+        let start = || {
+            let builder = client::builder(bucket, &session.options, &variable)?;
+            let client = Client::start(builder.build().map_err(explain)?)?;
+            io::Result::Ok(session.client.get_or_init(|| client))
+        };
+        let Client(store, operations) = session.client.get().map_or_else(start, Ok)?.clone();
+        Ok(Self { store, operations, key })
     }
 
     /// Creates or replaces the object atomically.
     pub(crate) fn upload(self, from: Spool) -> io::Result<()> {
-        block_on(async move || {
+        block_on(&self.operations.clone(), async move || {
             let size = from.size()?;
             if size <= PART_BYTES {
                 let payload = read(&from, 0, size)?;
@@ -70,7 +93,7 @@ impl Object {
 
     /// Requests one range at a time, so that each has its own time limit and retries.
     pub(crate) fn download(self, to: Spool) -> io::Result<()> {
-        block_on(async move || {
+        block_on(&self.operations.clone(), async move || {
             let (mut offset, mut first) = (0, None);
             loop {
                 let range = Some((offset..offset + PART_BYTES).into());
@@ -96,29 +119,44 @@ impl Object {
         })
     }
 
-    /// The objects directly below this prefix.
+    /// The objects and prefixes directly below this prefix.
     pub(crate) fn list(self) -> io::Result<Vec<Entry>> {
-        block_on(async move || {
+        block_on(&self.operations.clone(), async move || {
             let listing = self.store.list_with_delimiter(Some(&self.key)).await.map_err(explain)?;
             let entry = |it: &ObjectMeta| {
                 let name = it.location.filename()?.to_owned();
-                Some(Entry { name, bytes: it.size, uploaded: Some(it.last_modified.into()) })
+                Some(Entry {
+                    name,
+                    bytes: it.size,
+                    uploaded: Some(it.last_modified.into()),
+                    is_directory: false,
+                })
             };
             // Consoles represent a directory by an empty object with the name of the prefix.
             let objects = listing.objects.iter().filter(|it| it.location != self.key);
-            Ok(objects.filter_map(entry).collect())
+            let directories = listing.common_prefixes.iter().filter_map(|it| {
+                Some(Entry {
+                    name: it.filename()?.to_owned(),
+                    bytes: 0,
+                    uploaded: None,
+                    is_directory: true,
+                })
+            });
+            Ok(objects.filter_map(entry).chain(directories).collect())
         })
     }
 
     pub(crate) fn exists(self) -> io::Result<bool> {
-        block_on(async move || match self.store.head(&self.key).await {
+        block_on(&self.operations.clone(), async move || match self.store.head(&self.key).await {
             Err(object_store::Error::NotFound { .. }) => Ok(false),
             found => found.map(|_| true).map_err(explain),
         })
     }
 
     pub(crate) fn remove(self) -> io::Result<()> {
-        block_on(async move || self.store.delete(&self.key).await.map_err(explain))
+        block_on(&self.operations.clone(), async move || {
+            self.store.delete(&self.key).await.map_err(explain)
+        })
     }
 }
 
@@ -142,12 +180,12 @@ fn replaced() -> io::Error {
     io::Error::other("the object was replaced during the download; try again")
 }
 
-/// Runs an operation on a thread of its own, because the caller may already be inside a runtime.
 fn block_on<T: Send + 'static>(
+    operations: &mpsc::UnboundedSender<Operation>,
     operation: impl AsyncFnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let (done, result) = channel::bounded(1);
-    let main = move || async move { drop(done.send(operation().await)) };
-    let _worker = Executor::new("s3").with_sockets().spawn(main)?;
+    let _ =
+        operations.send(Box::new(|| Box::pin(async move { drop(done.send(operation().await)) })));
     result.recv().map_err(|_| io::Error::other("the S3 client panicked"))?
 }

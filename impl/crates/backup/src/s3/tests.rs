@@ -190,7 +190,7 @@ fn wrong_credentials_are_not_shown_and_can_be_rotated() {
     assert_fails(location.exists(), advice);
     assert_fails(location.remove(), advice);
     store.set_access_key(ACCESS_KEY);
-    assert_eq!(read(&location), b"good");
+    assert_eq!(read(&location.reconnected()), b"good");
 }
 
 #[test]

@@ -120,6 +120,8 @@ fn redact(text: &str, secret: &str) -> String {
 struct ListBucketResult {
     #[serde(default)]
     contents: Vec<Listed>,
+    #[serde(default)]
+    common_prefixes: Vec<CommonPrefix>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next_continuation_token: Option<String>,
 }
@@ -132,9 +134,16 @@ struct Listed {
     last_modified: String,
 }
 
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct CommonPrefix {
+    prefix: String,
+}
+
 /// S3 allows keys such as `a//b`, for which `object_store` fails the whole listing.
 fn without_foreign_keys(listing: &str) -> Option<String> {
     let mut page: ListBucketResult = quick_xml::de::from_str(listing).ok()?;
     page.contents.retain(|it| Path::parse(&it.key).is_ok());
+    page.common_prefixes.retain(|it| Path::parse(&it.prefix).is_ok() && !it.prefix.ends_with("//"));
     quick_xml::se::to_string(&page).ok()
 }

@@ -115,6 +115,10 @@ impl<'a> Explainer<'a> {
                 "run `roadstead tenant set {name} --history 1h`, or a shorter time, to compact them \
                  automatically; or have the tenant compact",
             ),
+            Cause::TenantBackup => say!(
+                "the latest changes of {tenants} are not backed up",
+                "`roadstead backup status` says why",
+            ),
             Cause::TenantCertificate => say!(
                 "a certificate of {tenants} has expired, or expires within 14 days",
                 "see `roadstead tenant show {name}`; rotate or revoke it with `roadstead tenant \

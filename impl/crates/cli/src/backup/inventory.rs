@@ -27,7 +27,7 @@ pub(crate) struct Inventory {
 /// The group that commands mean by an id.
 pub(crate) struct Found {
     /// As its newest copy says.
-    pub(super) status: GroupStatus,
+    pub(crate) status: GroupStatus,
     /// The nodes that have it. Those come first that the user has named, and so trusts.
     pub(super) holders: Vec<(u32, HostPort)>,
 }

@@ -5,14 +5,14 @@ use crate::{
     output::{Output, lines, table},
 };
 use indicatif::HumanBytes;
-use roadstead_backup::{Entry, Error, Format, Location, Source};
+use roadstead_backup::{Entry, Error, Format, Location, Source, archive::Archive};
 use roadstead_config::Sources;
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
     fmt::Write,
     path::PathBuf,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 const AFTER_HELP: &str = "\
@@ -21,10 +21,11 @@ S3 is configured with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and AWS_REGION o
 
 Examples:
   roadstead backup list /var/backups/roadstead
+  roadstead backup list s3://backups/prod/0a1b2c3d-4e5f6a7b.archive
   roadstead backup list s3://backups/prod --newest
   roadstead backup list --config node.toml --newest";
 
-/// List the backups in a directory or in S3, or find the newest complete one
+/// List the backups in a directory or in S3, or the groups in an archive; or find the newest backup
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -54,8 +55,18 @@ struct Row {
 }
 
 impl Row {
-    fn new(dir: &Location, Entry { name, bytes, uploaded, .. }: Entry) -> Self {
+    fn new(
+        dir: &Location,
+        Entry { name, mut bytes, mut uploaded, .. }: Entry,
+    ) -> Result<Self, Error> {
         let location = dir.join(&name);
+        if let Some(archive) = Archive::at(&location) {
+            let folders = archive
+                .survey(&archive.subjects()?, |it| (it.bytes(), it.objects.last().copied()))?;
+            bytes = folders.iter().map(|it| it.0).sum();
+            let newest = folders.iter().filter_map(|it| Some(it.1?.saved_at)).max();
+            uploaded = UNIX_EPOCH.checked_add(Duration::from_secs(newest.unwrap_or(0)));
+        }
         let modified = uploaded.or_else(|| location.as_path()?.metadata().ok()?.modified().ok());
         // Copying a file makes it look newer, and so does a node's clock that was ahead.
         let named = scheduled(&name).map(|(_, time)| time);
@@ -63,16 +74,21 @@ impl Row {
         let mut date = String::new();
         // It stays empty beyond the year 9999.
         let _ = write!(date, "{}", humantime::format_rfc3339_seconds(time));
-        Self { file: location.to_string(), name, bytes, date, time }
+        Ok(Self { file: location.to_string(), name, bytes, date, time })
     }
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let dir = directory(args)?;
-    let mut entries = dir.list().map_err(|error| Failure::of_file(dir.name(), &error))?;
+    if let Some(archive) = Archive::at(&dir).filter(|_| !args.newest) {
+        return groups(&archive, output);
+    }
+    let mut entries = dir.entries().map_err(|error| Failure::of_file(dir.name(), &error))?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
     entries.retain(|it| it.name.starts_with(prefix) && !it.name.ends_with(".part"));
-    let mut rows = Vec::from_iter(entries.into_iter().map(|entry| Row::new(&dir, entry)));
+    entries.retain(|it| it.is_directory == Archive::at(&dir.join(&it.name)).is_some());
+    let rows: Result<Vec<_>, _> = entries.into_iter().map(|entry| Row::new(&dir, entry)).collect();
+    let mut rows = rows.map_err(Failure::refused)?;
     rows.sort_by_key(|row| row.time);
     if rows.is_empty() {
         output.warn(&format!("found no files in {dir}; subdirectories are not searched"));
@@ -84,6 +100,32 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         let mut table = table(&["DATE", ">SIZE", "FILE"]);
         for row in rows {
             table.add_row([row.date.clone(), HumanBytes(row.bytes).to_string(), row.file.clone()]);
+        }
+        lines(&table)
+    })
+}
+
+/// What an archive can restore of each group.
+fn groups(archive: &Archive, output: Output) -> Result<(), Failure> {
+    let mut subjects = archive.subjects().map_err(Failure::refused)?;
+    subjects.retain(|it| it.group().is_some());
+    let surveyed = archive.survey(&subjects, |it| {
+        let times = it.chain().periods(0).into_iter().map(|it| it.1.into_inner());
+        (it.bytes(), times.map(|it| (it.0, it.1.max(it.0))).reduce(|first, last| (first.0, last.1)))
+    });
+    let rows = Vec::from_iter(subjects.iter().zip(surveyed.map_err(Failure::refused)?).map(|(it, (bytes, times))| {
+        let (tenant, id) = it.tenant().cloned().unzip();
+        let (oldest, newest) = times.map(|it| (crate::time::local(it.0), crate::time::local(it.1))).unzip();
+        serde_json::json!({ "group": it.group().map(|it| it.0), "tenant": tenant, "id": id, "bytes": bytes,
+                            "oldest": oldest, "newest": newest })
+    }));
+    output.value(&rows, |rows| {
+        let mut table = table(&[">GROUP", "TENANT", "ID", "OLDEST", "LAST WRITTEN", ">SIZE"]);
+        for row in rows {
+            let texts = ["tenant", "id", "oldest", "newest"]
+                .map(|it| row[it].as_str().unwrap_or("-").to_owned());
+            let size = HumanBytes(row["bytes"].as_u64().unwrap_or(0)).to_string();
+            table.add_row([row["group"].to_string()].into_iter().chain(texts).chain([size]));
         }
         lines(&table)
     })
@@ -104,7 +146,9 @@ fn directory(args: &Args) -> Result<Location, Failure> {
 
 fn newest<'a>(dir: &Location, rows: &'a [Row], output: Output) -> Result<&'a Row, Failure> {
     let mut clusters = BTreeMap::new();
-    clusters.extend(rows.iter().filter_map(|it| Some((scheduled(&it.name)?.0, &it.date))));
+    let is_archive = |it: &Row| Archive::at(&dir.join(&it.name)).is_some();
+    let scheduled = rows.iter().filter(|it| is_archive(it) || scheduled(&it.name).is_some());
+    clusters.extend(scheduled.filter_map(|it| Some((it.name.split_once('-')?.0, &it.date))));
     if clusters.len() > 1 {
         let choices = clusters.iter().map(|(id, date)| format!("--prefix {id} (until {date})"));
         return Err(Failure::Usage(format!(
@@ -113,6 +157,16 @@ fn newest<'a>(dir: &Location, rows: &'a [Row], output: Output) -> Result<&'a Row
         )));
     }
     for row in rows.iter().rev() {
+        // Each of its groups is as recent as it can be, so no older backup is a better choice.
+        if is_archive(row) {
+            for other in rows.iter().filter(|it| is_archive(it) && it.name != row.name) {
+                output.warn(&format!(
+                    "an earlier cluster of this name wrote {} until {}",
+                    other.file, other.date
+                ));
+            }
+            return Ok(row);
+        }
         let file = dir.join(&row.name);
         let why = match Source::open(&file, true) {
             Ok(it) if !it.gaps.is_empty() => format!("it is incomplete: {}", it.gaps.join("; ")),

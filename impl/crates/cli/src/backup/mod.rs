@@ -1,5 +1,6 @@
 //! `roadstead backup`: all groups of a cluster in one file (`docs/operate/backup.md`).
 
+pub(crate) mod archive;
 pub(crate) mod download;
 #[cfg(feature = "etcd")]
 pub(crate) mod export;
@@ -33,6 +34,8 @@ pub(crate) enum Command {
     Verify(show::Args),
     Restore(restore::Args),
     Undo(undo::Args),
+    Status(archive::Show),
+    Erase(archive::Erase),
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -45,6 +48,8 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         Command::Verify(args) => show::verify(args, output),
         Command::Restore(args) => restore::run(args, output),
         Command::Undo(args) => undo::run(args, output),
+        Command::Status(args) => archive::show(args, output),
+        Command::Erase(args) => archive::erase(args, output),
     }
 }
 

@@ -16,7 +16,8 @@ use roadstead_spec::cluster::CATALOG;
 use std::path::PathBuf;
 
 const AFTER_HELP: &str = "\
-FILE is written by `roadstead backup save`, `roadstead kv save` or `etcdctl snapshot save`. It is \
+FILE is an archive of scheduled backups, or is written by `roadstead backup save`, `roadstead kv \
+save` or `etcdctl snapshot save`. It is \
 verified before anything is changed. Missing groups are created with their original settings. \
 Existing groups must be unused, unless you pass --in-place. A group rejects requests until all \
 its data is restored. If the command is interrupted, run it again.

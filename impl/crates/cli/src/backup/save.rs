@@ -147,7 +147,6 @@ fn of_directory<'a>(args: &'a Args, directory: &Path) -> Result<Backup<'a>, Fail
 }
 
 /// The export of one group of a running cluster.
-#[cfg(feature = "etcd")]
 pub(crate) fn fetch(
     downloader: &Downloader,
     inventory: &Inventory,

@@ -7,6 +7,7 @@ use crate::{
 use indicatif::HumanBytes;
 use roadstead_backup::{
     Format, Manifest, Plan, Source,
+    archive::Archive,
     file::{Header, Totals},
 };
 use roadstead_base::hex;
@@ -20,11 +21,13 @@ use std::{
 
 /// The end of the year 9999, which no date is written beyond.
 const SECONDS_MAX: u64 = 253_402_300_799;
+/// How many tenants of an archive `verify` restores twice.
+const SAMPLE: usize = 10;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
-    /// A file written by `backup save`, `kv save` or `etcdctl snapshot save`, or several partial
-    /// backups; each is a path or s3://BUCKET/KEY
+    /// A file written by `backup save`, `kv save` or `etcdctl snapshot save`, an archive, or
+    /// several partial backups; each is a path or s3://BUCKET/KEY
     #[arg(required = true)]
     file: Vec<PathBuf>,
 }
@@ -197,5 +200,11 @@ pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
             listing.gaps.join("; ")
         )));
     }
-    output.value(&listing, |it| format!("{names}: {verdict}; groups: {}", it.groups.len()))
+    let mut compared = String::new();
+    for archive in args.file.iter().filter_map(|it| Archive::at(&it.into())) {
+        let count = archive.compare(SAMPLE).map_err(Failure::refused)?.len();
+        compared += &format!("; tenants whose changes were compared with a later base: {count}");
+    }
+    output
+        .value(&listing, |it| format!("{names}: {verdict}; groups: {}{compared}", it.groups.len()))
 }

@@ -10,10 +10,14 @@ use roadstead_base::{
     settings::HostPort,
     tenants::{TenantInfo, TenantResponse},
 };
-use roadstead_spec::{cluster::TenantSettings, tenant::TenantName};
+use roadstead_spec::{
+    cluster::TenantSettings,
+    tenant::{TenantId, TenantName},
+};
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 const PATH: &str = "/v1/tenants";
+const RETRY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// The tenants of a cluster.
 pub(super) struct Tenants {
@@ -57,6 +61,43 @@ impl Tenants {
             .await
     }
 
+    pub(super) async fn create_with_id(
+        &self,
+        name: &TenantName,
+        id: TenantId,
+        settings: &TenantSettings,
+    ) -> Result<TenantResponse, Failure> {
+        let path = format!("{PATH}/{name}?id={id}");
+        self.call(async |admin, node| admin.send_json(Method::PUT, node, &path, settings).await)
+            .await
+    }
+
+    /// Writing the same keys twice changes only their revisions, so an unknown outcome is retried.
+    pub(super) async fn restore_keys(
+        &self,
+        group: i32,
+        command: bytes::Bytes,
+    ) -> Result<(), Failure> {
+        let (path, begun) =
+            (format!("/v1/groups/{group}/restore/keys"), tokio::time::Instant::now());
+        loop {
+            match self
+                .call(async |admin, node| {
+                    admin.send(Method::POST, node, &path, command.clone()).await
+                })
+                .await
+            {
+                Err(Failure::Failed(why))
+                    if why.code == ErrorCode::Unavailable
+                        && begun.elapsed() < self.endpoints.timeout =>
+                {
+                    tokio::time::sleep(RETRY).await;
+                }
+                sent => return sent.map(|IgnoredAny| ()),
+            }
+        }
+    }
+
     pub(super) async fn post(
         &self,
         name: &TenantName,
@@ -75,24 +116,11 @@ impl Tenants {
         self.call(async |admin, node| admin.delete(node, &path).await).await
     }
 
-    /// Requests are idempotent, so one without a response is sent to the next node.
     async fn call<T>(
         &self,
         send: impl AsyncFn(&Admin, &HostPort) -> Result<T, AdminError>,
     ) -> Result<T, Failure> {
-        let (patient, mut reasons) = (self.admin.patient(), Vec::new());
-        for node in self.admin.in_order(&self.endpoints) {
-            // A request may have to wait for elections, but a hung node gets only --timeout.
-            let result = match self.admin.get::<IgnoredAny>(&node, "/version").await {
-                Err(error @ AdminError::Unreachable { .. }) => Err(error),
-                _ => send(&patient, &node).await,
-            };
-            match result {
-                Err(error @ AdminError::Unreachable { .. }) => reasons.push(error.to_string()),
-                result => return Ok(result?),
-            }
-        }
-        Err(self.endpoints.nobody(&reasons))
+        self.admin.patiently(&self.endpoints, send).await
     }
 }
 

@@ -1,14 +1,18 @@
 //! `roadstead tenant backup` and `tenant restore` (`docs/operate/tenant-backups.md`).
 
+use super::point;
 use crate::{
-    backup::load::{self, How, Loader, Reading, Unfinished},
+    backup::{
+        archive,
+        load::{self, How, Loader, Reading, Unfinished},
+    },
     block_on,
     endpoints::Writer,
     failure::Failure,
     output::Output,
 };
 use indicatif::HumanBytes;
-use roadstead_backup::{Format, Part, Plan, Restorable, Source, Undo, persist};
+use roadstead_backup::{Format, Part, Plan, Restorable, Source, Undo, archive::Archive, persist};
 use roadstead_base::restore::Progress;
 use roadstead_command::catalog::Catalog;
 use roadstead_spec::{
@@ -34,9 +38,14 @@ Examples:
 
 const RESTORE_HELP: &str = "\
 The tenant keeps its certificates and limits. It rejects clients until all data is restored, and \
-keeps the replaced data for --undo. If the command is interrupted, run it again.
+keeps the replaced data for --undo. With --prefix it keeps serving, and the keys get new revisions. \
+If the command is interrupted, run it again. The command reads the archive itself; for an encrypted \
+one, ROADSTEAD_AGE_IDENTITY names the file with the private key.
 
 Examples:
+  roadstead tenant restore acme --at 14:37:14 --prefix /ns/ --dry-run
+  roadstead tenant restore acme --at 14:37:14 --into acme-copy
+  roadstead tenant restore acme --revision 4711 --yes
   roadstead tenant restore acme acme.db --yes
   roadstead tenant restore acme all.backup --yes
   roadstead tenant restore acme --undo
@@ -61,32 +70,35 @@ pub(crate) struct Backup {
     writer: Writer,
 }
 
-/// Replace a tenant's data with an etcd snapshot or a backup
+/// Return a tenant to a time or a revision, or replace its data with an etcd snapshot or a backup
 #[derive(clap::Args, Debug)]
 #[command(after_help = RESTORE_HELP)]
 pub(crate) struct Restore {
     /// Tenant name
-    name: TenantName,
-    /// An etcd snapshot, or a file written by `backup save`: a path or s3://BUCKET/KEY
-    #[arg(required_unless_present = "Kept", conflicts_with = "Kept")]
-    file: Option<PathBuf>,
+    pub(super) name: TenantName,
+    /// An etcd snapshot, a file written by `backup save`, or an archive other than the cluster's: a
+    /// path or s3://BUCKET/KEY
+    #[arg(required_unless_present_any = ["Kept", "Archived"], conflicts_with = "Kept")]
+    pub(super) file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) point: point::Args,
     /// Restore the data of the tenant with this id: another tenant, or an earlier one of this name
     #[arg(long, value_name = "ID", conflicts_with = "from_group")]
-    from_id: Option<TenantId>,
+    pub(super) from_id: Option<TenantId>,
     /// Restore the data of this kv group, or tenant's group, in a `backup save` file
     #[arg(long, value_name = "ID")]
     from_group: Option<i32>,
     /// Confirm the restore, or --discard
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     #[command(flatten)]
     kept: Kept,
     #[command(flatten)]
-    reading: Reading,
+    pub(super) reading: Reading,
     #[command(flatten)]
-    unfinished: Unfinished,
+    pub(super) unfinished: Unfinished,
     #[command(flatten, next_help_heading = "Connection")]
-    writer: Writer,
+    pub(super) writer: Writer,
 }
 
 #[derive(clap::Args, Debug)]
@@ -119,47 +131,82 @@ pub(super) fn backup(args: &Backup, output: Output) -> Result<(), Failure> {
 }
 
 pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
-    let name = &args.name;
-    block_on(async {
-        let loader = Loader::new(&args.writer).await?;
-        let (group, policy) = find(loader.inventory.catalog.as_ref(), name, None)?;
-        if !loader.inventory.groups.contains_key(&group) {
-            let why = format!("no reachable node has a replica of tenant {name}");
-            return Err(Failure::unavailable(why, "see `roadstead status`"));
+    let (name, file) = (&args.name, args.file.as_deref());
+    let is_archive = file.is_some_and(|it| Archive::at(&it.into()).is_some());
+    if args.point.is_set() || (is_archive && args.from_group.is_none()) {
+        return point::restore(args, output);
+    }
+    let (group, done) = match file {
+        Some(file) => {
+            let source = args.reading.open(file)?;
+            (block_on(replace(args, (file, source), false, output))?, "has the restored data")
         }
-        let done = match &args.file {
-            Some(file) => replace(args, file, &loader, (group, policy), output).await?,
-            None => undo(args, &loader, group).await?,
-        };
-        output.answer(
-            || json!({ "tenant": name, "group": group }),
-            || format!("tenant {name} {done}\n").into_bytes(),
-        )
-    })
+        None => block_on(undo(args))?,
+    };
+    output.answer(
+        || json!({ "tenant": name, "group": group }),
+        || format!("tenant {name} {done}\n").into_bytes(),
+    )
 }
 
-async fn replace(
+pub(super) fn unconfirmed(name: &TenantName, with: &str) -> Failure {
+    Failure::Usage(format!(
+        "this replaces the keys, leases and users of tenant {name}{with}; the replaced data is kept \
+         for --undo, and data kept by an earlier restore is deleted; add --yes to confirm"
+    ))
+}
+
+/// The group and policy of a tenant that has a reachable replica.
+fn find_hosted<'a>(
+    loader: &'a Loader<'_>,
+    name: &TenantName,
+) -> Result<(i32, &'a Policy), Failure> {
+    let (group, policy) = find(loader.inventory.catalog.as_ref(), name, None)?;
+    if !loader.inventory.groups.contains_key(&group) {
+        let why = format!("no reachable node has a replica of tenant {name}");
+        return Err(Failure::unavailable(why, "see `roadstead status`"));
+    }
+    Ok((group, policy))
+}
+
+/// No changes lead across a restore, so the tenant is archived right before and after it. That keeps
+/// the gap short. It also fails if backups are off, which is no reason to stop.
+async fn between_backups<T>(
     args: &Restore,
-    file: &Path,
-    loader: &Loader<'_>,
-    (group, policy): (i32, &Policy),
+    (loader, group): (&Loader<'_>, i32),
+    replace: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let settings = loader.inventory.catalog.as_ref().map(|it| it.intent.settings());
+    let back_up = async || {
+        if settings.is_some_and(|it| it.shared.backup.is_some()) {
+            let _ = archive::status(&args.writer, Some(group)).await;
+        }
+    };
+    back_up().await;
+    let replaced = replace.await?;
+    back_up().await;
+    Ok(replaced)
+}
+
+/// Returns the tenant's group. `is_chosen`: the source has one part, which is the one to restore.
+pub(super) async fn replace(
+    args: &Restore,
+    (file, source): (&Path, Source),
+    is_chosen: bool,
     output: Output,
-) -> Result<&'static str, Failure> {
-    let name = &args.name;
+) -> Result<i32, Failure> {
+    let (name, loader) = (&args.name, &Loader::new(&args.writer).await?);
+    let (group, policy) = find_hosted(loader, name)?;
     if policy.state == TenantState::Deleted {
         return Err(Failure::refused(format!(
-            "tenant {name} is deleted; run `roadstead tenant create {name}` first"
+            "tenant {name} is deleted; run `roadstead tenant undelete {name}` or `roadstead tenant \
+             create {name}` first"
         )));
     }
-    let source = args.reading.open(file)?;
-    let part = select(&source, args, policy)?.clone();
+    let part = if is_chosen { &source.parts[0] } else { select(&source, args, policy)? }.clone();
     let plan = plan(loader, (file, source, part), (group, policy), &args.reading).await?;
     if !args.yes {
-        return Err(Failure::Usage(format!(
-            "this replaces the keys, leases and users of tenant {name}; the replaced data is \
-             kept for --undo, and data kept by an earlier restore is deleted; add --yes to \
-             confirm"
-        )));
+        return Err(unconfirmed(name, ""));
     }
     let keeps_history = args.reading.keep_revisions && is_unused(loader, group, &plan).await?;
     if args.reading.keep_revisions && !keeps_history {
@@ -168,9 +215,8 @@ async fn replace(
              restore the file into a new tenant"
         ));
     }
-    let how = if keeps_history { How::data_only } else { How::in_place };
-    loader.load(&plan, &how(args.unfinished), output).await?;
-    Ok("has the restored data")
+    let how = if keeps_history { How::data_only } else { How::in_place }(args.unfinished);
+    between_backups(args, (loader, group), loader.load(&plan, &how, output)).await.map(|_| group)
 }
 
 /// Whether a tenant has no data, except what this plan has loaded.
@@ -208,7 +254,9 @@ pub(super) async fn plan(
 }
 
 /// This also works for a deleted tenant, whose unfinished restore would prevent a backup.
-async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'static str, Failure> {
+async fn undo(args: &Restore) -> Result<(i32, &'static str), Failure> {
+    let loader = &Loader::new(&args.writer).await?;
+    let (group, _) = find_hosted(loader, &args.name)?;
     let what = match args.kept {
         Kept { undo: true, .. } => Undo::Revert,
         Kept { redo: true, .. } => Undo::Redo,
@@ -219,8 +267,9 @@ async fn undo(args: &Restore, loader: &Loader<'_>, group: i32) -> Result<&'stati
     };
     let done = crate::backup::undo::confirm(what, args.yes)?;
     let (targets, options) = (loader.existing(|id| id == group)?, loader.options());
-    roadstead_backup::undo(&targets, what, &options).await.map_err(load::failure)?;
-    Ok(done)
+    let undo =
+        async { roadstead_backup::undo(&targets, what, &options).await.map_err(load::failure) };
+    between_backups(args, (loader, group), undo).await.map(|()| (group, done))
 }
 
 /// The group and policy of the newest tenant of a name, or of the one with `id`.

@@ -9,8 +9,8 @@ use serde::de::IgnoredAny;
 use std::time::Duration;
 
 const HELP: &str = "\
-Deletion is permanent, and the tenant's name can be reused immediately. During the grace period, \
-`roadstead tenant backup` can still save its data. To stop a tenant temporarily, suspend it.
+The tenant's name can be reused immediately. During the grace period, `roadstead tenant undelete` \
+brings it back. To stop a tenant temporarily, suspend it.
 
 Examples:
   roadstead tenant delete acme --yes
@@ -41,7 +41,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if !args.yes {
         let when = if args.purge { "now" } else { "after the grace period" };
         return Err(Failure::Usage(format!(
-            "this permanently stops tenant {name}, and removes its data {when}; add --yes to \
+            "this stops tenant {name}, and removes its data {when}; add --yes to \
              confirm"
         )));
     }

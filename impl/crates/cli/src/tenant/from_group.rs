@@ -14,29 +14,49 @@ use crate::{
 use tempfile::NamedTempFile;
 
 pub(super) fn run(args: &create::Args, from: i32, output: Output) -> Result<(), Failure> {
-    let (Target { name, writer }, reading) = (&args.target, Reading::default());
     // First, so that a wrong id creates no tenant.
     let file = download(&args.target, from)?;
-    let source = reading.open(file.path())?;
-    let part = source.parts.iter().find(|it| it.has_keys()).cloned().ok_or_else(|| {
-        Failure::refused(format!("group {from} is not a kv group; see `roadstead group list`"))
-    })?;
     block_on(async {
         create::run(args, output).await?;
-        let loader = Loader::new(writer).await?;
-        let tenant = backup::find(loader.inventory.catalog.as_ref(), name, None)?;
-        let plan = backup::plan(&loader, (file.path(), source, part), tenant, &reading).await?;
-        // An interrupted run had another file. A tenant that has been used is never overwritten.
-        loader.load(&plan, &How::data_only(Unfinished { start_over: true }), output).await?;
+        load(&args.target, &file, output).await?;
         output.note(&format!(
-            "copied group {from} into tenant {name}; the group is unchanged, so remove it when its \
-             clients have moved"
+            "copied group {from} into tenant {}; the group is unchanged, so remove it when its \
+             clients have moved",
+            args.target.name
         ))
     })
 }
 
-fn download(Target { writer, .. }: &Target, group: i32) -> Result<NamedTempFile, Failure> {
+/// Gives an unused tenant the data that was downloaded, with its history.
+pub(super) async fn load(
+    target: &Target,
+    file: &NamedTempFile,
+    output: Output,
+) -> Result<(), Failure> {
+    let (loader, reading) = (Loader::new(&target.writer).await?, Reading::default());
+    let source = reading.open(file.path())?;
+    let part =
+        source.parts.first().cloned().ok_or_else(|| Failure::failed("the node sent no data"))?;
+    let tenant = backup::find(loader.inventory.catalog.as_ref(), &target.name, None)?;
+    let plan = backup::plan(&loader, (file.path(), source, part), tenant, &reading).await?;
+    // An interrupted run had another file. A tenant that has been used is never overwritten.
+    loader.load(&plan, &How::data_only(Unfinished { start_over: true }), output).await.map(drop)
+}
+
+pub(super) fn download(
+    Target { writer, .. }: &Target,
+    group: i32,
+) -> Result<NamedTempFile, Failure> {
     let (downloader, inventory) = save::connect(writer, &[group], Freshness::Linearizable)?;
+    if inventory
+        .groups
+        .get(&group)
+        .is_some_and(|it| !roadstead_backup::has_keys(&it.status.service))
+    {
+        return Err(Failure::refused(format!(
+            "group {group} is not a kv group; see `roadstead group list`"
+        )));
+    }
     let failed = |error| Failure::failed(format!("cannot write a file in $TMPDIR: {error}"));
     let mut file = NamedTempFile::new().map_err(failed)?;
     downloader.save((group, &inventory.holders(group)), &mut file, failed)?;

@@ -9,9 +9,12 @@ mod delete;
 mod directory;
 mod env;
 mod from_group;
+mod history;
 mod pem;
+mod point;
 mod settings;
 mod show;
+mod undelete;
 
 use self::api::Tenants;
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
@@ -31,6 +34,8 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  roadstead tenant resume acme")]
     Resume(Target),
     Delete(delete::Args),
+    Undelete(undelete::Args),
+    History(history::Args),
     #[cfg(feature = "etcd")]
     Backup(backup::Backup),
     Restore(backup::Restore),
@@ -59,6 +64,8 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         Command::Suspend(target) => block_on(switch(target, "suspend", "suspended", output)),
         Command::Resume(target) => block_on(switch(target, "resume", "serving", output)),
         Command::Delete(args) => block_on(delete::run(args, output)),
+        Command::Undelete(args) => undelete::run(args, output),
+        Command::History(args) => history::run(args, output),
         #[cfg(feature = "etcd")]
         Command::Backup(args) => backup::backup(args, output),
         Command::Restore(args) => backup::restore(args, output),

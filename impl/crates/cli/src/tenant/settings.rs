@@ -119,3 +119,14 @@ fn bound(text: &str, number: Option<u64>, expected: &str) -> Result<Bound, Strin
         _ => Err(format!("expected {expected}, or `{UNLIMITED}`")),
     }
 }
+
+/// The changes that give a tenant exactly these limits.
+pub(super) const fn limits_of(it: roadstead_spec::tenant::Limits) -> [(Limit, Option<u64>); 5] {
+    [
+        (Limit::QuotaBytes, it.quota_bytes),
+        (Limit::Leases, it.leases),
+        (Limit::Rate, it.rate),
+        (Limit::Connections, it.connections),
+        (Limit::Watches, it.watches),
+    ]
+}

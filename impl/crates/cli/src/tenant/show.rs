@@ -101,6 +101,12 @@ fn details(tenant: &TenantInfo, domain: Option<&str>) -> String {
         ("access", Some(access.to_owned())),
         ("storage", storage(tenant)),
         ("history", Some(history(tenant))),
+        (
+            "restorable",
+            tenant
+                .usage
+                .and_then(|it| Some(format!("until {}", crate::time::local(it.restorable_at?)))),
+        ),
         ("created", tenant.created_at.map(rfc3339)),
         ("deleted", tenant.deleted_at.map(rfc3339)),
         ("kept until", tenant.purge_at.map(rfc3339)),

@@ -26,7 +26,12 @@ interface Tenant {
   health: Health;
   causes: string[];
   limits: Record<"quota_bytes" | "leases" | "rate" | "connections" | "watches", number | null>;
-  usage: { data: { bytes: number; leases: number; no_space: boolean } | null; total: TenantLoad; peak: TenantLoad };
+  usage: {
+    data: { bytes: number; leases: number; no_space: boolean } | null;
+    total: TenantLoad;
+    peak: TenantLoad;
+    restorable_at?: number;
+  };
 }
 
 type TenantLoad = Record<"connections" | "watches" | "requests_per_second", number>;

@@ -77,8 +77,8 @@ pub(super) async fn exposition(
     tenants::usage(registry, &handle, &tenants, tenant_room);
     tenants::verdict(registry, latest.as_deref(), tenant_room);
     if let Some(age) = handle.internal().backup_age() {
-        let help = "Age of the last successful scheduled backup (by any node, if the cluster has \
-                    a catalog), or this node's uptime if there is none";
+        let help =
+            "Age of the newest restorable time of the group whose archive is furthest behind";
         one(registry, Kind::Gauge, "backup_age_seconds", help, age.as_secs_f64());
     }
     let mut text = String::new();

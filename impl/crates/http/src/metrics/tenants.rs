@@ -154,6 +154,15 @@ pub(super) fn verdict(registry: &mut Registry, latest: Option<&Latest>, room: us
     let live = all.filter(|it| it.state != TenantState::Deleted);
     let about = ("cluster_tenants", "Number of tenants in the cluster, excluding deleted ones");
     many(registry, Kind::Gauge, about, latest, |_| (Vec::new(), live.clone().count() as f64));
+    let archived =
+        live.clone().filter_map(|it| Some((&it.name, it.usage.restorable_at?))).take(room);
+    let about = (
+        "tenant_restorable_timestamp_seconds",
+        "The newest time that the tenant's archive can restore",
+    );
+    many(registry, Kind::Gauge, about, &Vec::from_iter(archived), |&(tenant, time)| {
+        (vec![("tenant", tenant.to_string())], time as f64)
+    });
     let problems = live.take(room).flat_map(|it| {
         let outage = (it.health == Health::Unavailable).then_some(it.health.name());
         it.causes.iter().map(String::as_str).chain(outage).map(|cause| (&it.name, cause, 1))

@@ -61,12 +61,12 @@ impl<S> Asker<S> {
     }
 }
 
-impl Asker {
+impl<S: AsRef<str>> Asker<S> {
     /// The user that the caller claims to be. A token is not verified.
     pub fn claimed_user(&self) -> Option<String> {
         match self {
-            Self::Token(text) => token::claimed_user(text),
-            Self::Certificate(user) | Self::Jwt { user, .. } => Some(user.clone()),
+            Self::Token(text) => token::claimed_user(text.as_ref()),
+            Self::Certificate(user) | Self::Jwt { user, .. } => Some(user.as_ref().to_owned()),
             Self::Node => None,
         }
     }

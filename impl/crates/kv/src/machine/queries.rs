@@ -111,6 +111,8 @@ impl Kv {
             | NodeRequest::BorrowLease { .. }
             | NodeRequest::ReturnLeases(_)
             | NodeRequest::Restored(_)
+            | NodeRequest::Time(_)
+            | NodeRequest::RestoreKeys { .. }
             | NodeRequest::SetPeerUrls { .. }
             | NodeRequest::Publish { .. } => {
                 return Err(KvError::QueryWrites.into());

@@ -5,6 +5,7 @@ use crate::{
     Asker, AuthError, AuthRequest, KvError, LeaseRequest, NodeRequest, Request, Response,
     UsersVersion, codec,
     item::corrupt,
+    journal::{Author, Entry, Journal, Recorder},
     tenant::{POLICY, Refusal, parse_genesis, split},
     view::Failure,
 };
@@ -16,7 +17,7 @@ use roadstead_base::{
         StateMachineError, StateRead, StateWrite, StoredSizes, Timed,
     },
 };
-use roadstead_spec::tenant::{Denial, Policy, TenantState};
+use roadstead_spec::tenant::{Credential, Denial, Policy, TenantState};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ pub struct Tenant {
     genesis: Option<Policy>,
     /// The effective policy; `None` until the machine is open.
     policy: Option<Policy>,
+    journal: Journal,
 }
 
 impl StateMachine for Tenant {
@@ -38,6 +40,7 @@ impl StateMachine for Tenant {
 
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
         self.policy = Some(self.load_policy(state)?);
+        self.journal = Journal::load(state)?;
         self.kv.open(state)?;
         self.kv.auth.assume_strict();
         self.publish_size();
@@ -55,7 +58,7 @@ impl StateMachine for Tenant {
         for command in commands {
             answers.push(match self.admit(&command.payload) {
                 Ok(request) => {
-                    let answer = self.execute(request, command, state)?;
+                    let answer = self.execute_journaled(request, command, state)?;
                     self.kv.keep(&mut batch, command, answer)
                 }
                 Err(refusal) => refusal,
@@ -171,7 +174,9 @@ impl StateMachine for Tenant {
     /// On a full disk, operators must be able to suspend or delete a tenant, and its users to log in.
     fn makes_room(&self) -> Predicate {
         |command| match NodeRequest::decode(split(command).1) {
-            Some(Ok(NodeRequest::SetPolicy(_) | NodeRequest::SetTokenKey(_))) => true,
+            Some(Ok(
+                NodeRequest::SetPolicy(_) | NodeRequest::SetTokenKey(_) | NodeRequest::Time(_),
+            )) => true,
             _ => super::makes_room(split(command).1),
         }
     }
@@ -192,8 +197,20 @@ impl StateMachine for Tenant {
         |command| codec::has_own_size_limit(split(command).1)
     }
 
+    fn clock(&self) -> Option<fn(u64) -> Bytes> {
+        Some(|time| NodeRequest::Time(time).encode())
+    }
+
+    fn keeps_journal(&self) -> bool {
+        true
+    }
+
     fn timed(&self) -> Option<Timed> {
-        self.kv.timed()
+        let time = |command: &[u8]| match NodeRequest::decode(command) {
+            Some(Ok(NodeRequest::Time(time))) => Some(time),
+            _ => None,
+        };
+        Some(Timed { time, ..self.kv.timed()? })
     }
 
     fn describes(&self) -> Describes {
@@ -285,6 +302,32 @@ impl Tenant {
         }
     }
 
+    fn quota(&self) -> Option<u64> {
+        self.policy.as_ref()?.limits.quota_bytes
+    }
+
+    fn execute_journaled(
+        &mut self,
+        request: &[u8],
+        command: &Command,
+        state: &mut dyn StateWrite,
+    ) -> Result<Bytes, StateMachineError> {
+        if !self.journal.has_begun() {
+            return self.execute(request, command, state);
+        }
+        let (revision, has_users) = (self.kv.current, self.kv.auth.version().enabled);
+        let mut recorder = Recorder { state, records: Vec::new() };
+        let answer = self.execute(request, command, &mut recorder)?;
+        let Recorder { state, records } = recorder;
+        if self.kv.current != revision
+            || !(records.is_empty() || crate::leases::is_renewal(request))
+        {
+            let author = author(&command.payload, has_users);
+            self.journal.note(Entry { time: 0, revision, author, records }, self.quota(), state)?;
+        }
+        Ok(answer)
+    }
+
     fn execute(
         &mut self,
         request: &[u8],
@@ -299,6 +342,23 @@ impl Tenant {
                 .set_token_key(key, state)
                 .map(done)
                 .map_err(|it| KvError::from(it).into()),
+            Some(Ok(NodeRequest::Time(time))) => {
+                let set = self.journal.set_time((time, self.kv.current), self.quota(), state);
+                Ok(done(set?))
+            }
+            Some(Ok(NodeRequest::RestoreKeys { request, .. })) => {
+                match codec::decode_request(request) {
+                    Ok((_, Request::Txn(_) | Request::Lease(LeaseRequest::Grant { .. })))
+                        if self
+                            .policy
+                            .as_ref()
+                            .is_some_and(|it| it.state != TenantState::Deleted) =>
+                    {
+                        self.execute_within_limits(request, command, state)
+                    }
+                    _ => Ok(denied(Denial::Unknown)),
+                }
+            }
             Some(request) => self.kv.node_command(request, state, command.id.index.0),
             None => self.execute_within_limits(request, command, state),
         })?;
@@ -351,6 +411,22 @@ impl Tenant {
     }
 }
 
+/// Who has sent a command that was permitted. Without users, nothing has verified a claimed name.
+fn author(command: &[u8], has_users: bool) -> Author {
+    let (caller, request) = split(command);
+    if let Some(Ok(NodeRequest::RestoreKeys { operator, .. })) = NodeRequest::decode(request) {
+        return Author::Operator(operator);
+    }
+    let user =
+        has_users.then(|| codec::asker_of(request.strip_prefix(&codec::RAISED).unwrap_or(request)));
+    match (user.flatten().and_then(|it| it.claimed_user()), caller.map(|it| it.credential)) {
+        (Some(user), _) => Author::User(user),
+        (None, Some(Credential::Certificate(it))) => Author::Certificate(it),
+        (None, Some(_)) => Author::Anonymous,
+        (None, None) => Author::Node,
+    }
+}
+
 fn denied(denial: Denial) -> Bytes {
     Refusal::Denied(denial).encode()
 }
@@ -368,7 +444,10 @@ const fn is_allowed(request: &NodeRequest<&[u8]>, has_caller: bool) -> bool {
         | NodeRequest::PeerUrls
         | NodeRequest::Cost(_)
         | NodeRequest::SetTokenKey(_) => has_caller,
-        NodeRequest::SetPolicy(_) | NodeRequest::Restored(_) => !has_caller,
+        NodeRequest::SetPolicy(_)
+        | NodeRequest::Restored(_)
+        | NodeRequest::Time(_)
+        | NodeRequest::RestoreKeys { .. } => !has_caller,
         // A tenant shares neither users nor leases, and has no members of its own.
         NodeRequest::Users
         | NodeRequest::ReplaceUsers { .. }

@@ -3,20 +3,25 @@
 use crate::member::Store;
 use bytes::Bytes;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use roadstead_base::state_machine::{Command, Genesis, StateMachine};
+use roadstead_base::state_machine::{Command, Genesis, StateMachine, StateRead};
 use roadstead_kv::{
     Alarm, AlarmRequest, Answer, Asker, AuthError, AuthRequest, ChangesRequest, CompactRequest,
     DeleteRangeRequest, HashKvRequest, KvError, LeaseRequest, NodeRequest, PutRequest,
     RangeRequest, Request, RequestOp, Response, TxnRequest, UsersVersion, decode,
+    journal::{self, Author, Entry, Position},
     restore::{self, Opening},
     tenant::{Refusal, Tenant, charge_of_record, charge_of_users, envelop, genesis},
 };
 use roadstead_spec::{
     EntryId,
+    archive::Mark,
     tenant::{Caller, Denial, Policy, TenantId, TenantState},
     version::Release,
 };
-use std::time::Duration;
+use std::{
+    ops::{ControlFlow, Range},
+    time::Duration,
+};
 
 const ID: TenantId = TenantId::new(7);
 const CERTIFICATE: [u8; 32] = [1; 32];
@@ -454,4 +459,135 @@ fn only_the_current_policy_can_be_read_during_a_restore() {
     assert!(policy.unwrap().unwrap().certificates.is_empty());
     let range = envelop(&caller(), &Request::Range(RangeRequest::key("k")).encode());
     assert_eq!([NodeRequest::Size.encode(), range].map(ask), [None, None]);
+}
+
+impl Member {
+    fn at(&mut self, time: u64) {
+        self.apply(NodeRequest::Time(time).encode());
+    }
+
+    fn does(&mut self, request: &Request) {
+        self.write(request).unwrap();
+    }
+
+    fn stored(&self, range: Range<&[u8]>) -> Vec<(Bytes, Bytes)> {
+        let mut all = Vec::new();
+        let mut visit = |key: &[u8], value| {
+            all.push((Bytes::copy_from_slice(key), value));
+            Ok(ControlFlow::Continue(()))
+        };
+        self.store.scan(range, &mut visit).unwrap();
+        all
+    }
+
+    fn journal(&self) -> Vec<(u64, Entry)> {
+        let all = self.stored(&[]..&[]);
+        all.iter().filter_map(|(key, value)| Entry::decode(key, value).unwrap()).collect()
+    }
+
+    fn locate(&self, from: Option<Mark>) -> Position {
+        journal::locate(&|range| Box::new(self.stored(range).into_iter().map(Ok)), from).unwrap()
+    }
+}
+
+#[test]
+fn the_journal_notes_each_second_author_and_lease_but_no_renewal() {
+    let mut member = Member::new();
+    member.does(&grant(1));
+    member.at(0);
+    assert_eq!((member.journal(), member.locate(None)), (Vec::new(), Position::default()));
+    member.at(100);
+    member.does(&Request::Put(put("a", 1)));
+    // Without authentication, anybody can claim a name.
+    let claimed = Request::Put(put("a", 1)).encode_for(&Asker::Certificate("ann".to_owned()));
+    member.apply(envelop(&caller(), &claimed));
+    member.does(&Request::Lease(LeaseRequest::Renew { ids: vec![1] }));
+    member.restart();
+    [99, 100, 101].into_iter().for_each(|time| member.at(time));
+    member.does(&Request::Lease(LeaseRequest::Revoke { id: 1 }));
+
+    let client = Author::Certificate(CERTIFICATE.into());
+    let summary =
+        |(_, it): (u64, Entry)| (it.time, it.revision, it.author == client, it.records.len());
+    let expected = [(100, 1, false, 0), (100, 1, true, 0), (101, 3, true, 0), (101, 3, true, 1)];
+    assert_eq!(Vec::from_iter(member.journal().into_iter().map(summary)), expected);
+    assert_eq!(member.locate(None).mark, Mark { entry: 4, time: 101, revision: 3 });
+}
+
+#[test]
+fn a_view_continues_from_a_mark_only_while_it_has_every_later_change() {
+    let begin = || {
+        let mut member = Member::new();
+        member.at(100);
+        member.does(&Request::Put(put("a", 1)));
+        member
+    };
+    let mut member = begin();
+    member.does(&Request::Put(put("a", 1)));
+    let mark = member.locate(None).mark;
+    let continues = |member: &Member| member.locate(Some(mark)).continues;
+
+    let mut old_copy = begin();
+    assert!(!continues(&old_copy));
+    old_copy.at(101);
+    old_copy.does(&Request::Put(put("other", 1)));
+    assert!(!continues(&old_copy));
+
+    // An idle tenant keeps its last entry for an hour after its next change.
+    member.at(9_000);
+    member.does(&Request::Put(put("a", 1)));
+    member.does(&Request::Compact(CompactRequest { revision: 3 }));
+    member.at(12_600);
+    assert!(continues(&member));
+    member.at(12_660);
+    assert!(!continues(&member));
+
+    let mark = member.locate(None).mark;
+    member.does(&Request::Put(put("a", 1)));
+    assert!(member.locate(Some(mark)).continues);
+    member.does(&Request::Compact(CompactRequest { revision: 5 }));
+    assert!(!member.locate(Some(mark)).continues);
+    member.apply(Opening { bump: 5, ..Opening::default() }.command());
+    assert_eq!(member.locate(None), Position::default());
+}
+
+#[test]
+fn the_journal_is_bounded_and_the_same_after_any_restart() {
+    let mut members = [Member::new(), Member::new()];
+    for step in 0..1_000 {
+        for member in &mut members {
+            member.at(1_000 + step / 100);
+            member.does(&grant(1));
+            member.does(&Request::Lease(LeaseRequest::Revoke { id: 1 }));
+        }
+        if step % 97 == 0 {
+            members[1].restart();
+        }
+    }
+    assert_eq!(members[0].journal(), members[1].journal());
+    assert!((400..600).contains(&members[0].journal().len()), "{}", members[0].journal().len());
+}
+
+#[test]
+fn only_a_node_restores_keys_and_only_keys_within_the_quota() {
+    let mut member = Member::new();
+    let restore = |request: Request| {
+        let request = request.encode_for(&Asker::Node);
+        NodeRequest::RestoreKeys { operator: "olga".to_owned(), request }.encode()
+    };
+    let txn = |bytes| {
+        Request::Txn(TxnRequest {
+            success: vec![RequestOp::Put(put("a", bytes))],
+            ..TxnRequest::default()
+        })
+    };
+    member.at(100);
+    for refused in
+        [envelop(&caller(), &restore(txn(1))), restore(Request::Auth(AuthRequest::Disable))]
+    {
+        assert_eq!(Refusal::of(&member.apply(refused)), Some(Denial::Unknown.into()));
+    }
+    assert!(decode::<Answer>(&member.apply(restore(txn(1)))).unwrap().is_ok());
+    assert_eq!(member.journal()[1].1.author, Author::Operator("olga".to_owned()));
+    assert_eq!(decode::<Answer>(&member.apply(restore(txn(5_000)))), Ok(Err(KvError::NoSpace)));
 }

@@ -82,6 +82,8 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/v1/groups/{id}/restore", Rule::Backup),
     ("POST", "/v1/groups/{id}/restore/orders", Rule::Backup),
     ("POST", "/v1/groups/{id}/restore/steps", Rule::Backup),
+    ("POST", "/v1/groups/{id}/restore/keys", Rule::Entrust),
+    ("GET", "/v1/archive", Rule::Backup),
     ("POST", "/v1/groups/{id}/restore/approvals", Rule::Owner),
     ("POST", "/v1/groups/{id}/lead", Rule::Operator),
     ("POST", "/v1/groups/{id}/members", Rule::Operator),

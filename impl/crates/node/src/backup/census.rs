@@ -1,57 +1,89 @@
-//! Finds the groups that a scheduled backup must hold, and the nodes that host them.
+//! Finds the groups that the archive must hold, and the nodes that host them.
 
 use crate::Handle;
 use futures_util::future::join_all;
-use roadstead_backup::{CatalogCopy, Manifest};
-use roadstead_spec::NodeId;
+use roadstead_backup::archive::{Census, Listed, Subject};
+use roadstead_base::{catalog::Catalog, env::clock::unix_time};
+use roadstead_shard::Summary;
+use roadstead_spec::{GroupId, NodeId, cluster::GroupState};
 use std::collections::BTreeMap;
 
-/// The nodes to read each group from, in order. `None` is this node, which comes first.
-pub(super) type Hosts = BTreeMap<i32, Vec<Option<NodeId>>>;
+/// The replicas of each group with their nodes, this node's first.
+type Replicas = BTreeMap<i32, Vec<(u32, Summary)>>;
 
-/// With a catalog the backup covers the cluster, and otherwise this node. `None` if it has stopped.
-pub(super) async fn take(node: &Handle) -> Option<(Hosts, Manifest)> {
-    let (catalog, own) = (node.internal().catalog_copy().await, node.groups().await);
-    let (status, mut manifest) = (node.status().await?, Manifest::default());
-    let mut replicas = Vec::from_iter(own.iter().map(|it| {
-        (it.id, it.generation, u64::from_str_radix(&it.incarnation, 16).unwrap_or_default(), None)
-    }));
-    manifest.surveyed.insert(status.node);
-    let peers = status.peers.iter().map(|it| NodeId(it.id));
-    let reports = join_all(peers.clone().map(|it| node.internal().summaries(Some(it)))).await;
-    for (peer, report) in peers.zip(reports) {
-        let Ok(groups) = report else {
-            manifest.silent.insert(peer.0);
+/// With a catalog the archive covers the cluster, and otherwise this node. `None` if the node has
+/// stopped, or has yet to fetch the catalog.
+pub(super) async fn take(node: &Handle) -> Option<Census> {
+    let mut census = Census { time: unix_time().as_secs(), ..Census::default() };
+    let status = node.status().await?;
+    let peers = status.peers.iter().map(|it| Some(NodeId(it.id)));
+    let nodes = Vec::from_iter([None].into_iter().chain(peers));
+    let reports = join_all(nodes.iter().map(|it| node.internal().summaries(*it))).await;
+    let mut replicas = Replicas::new();
+    for (host, report) in nodes.into_iter().zip(reports) {
+        let id = host.map_or(status.node, |it| it.0);
+        let Ok(report) = report else {
+            host?;
+            census.manifest.silent.insert(id);
             continue;
         };
-        manifest.surveyed.insert(peer.0);
-        replicas.extend(groups.iter().map(|it| (it.id, it.generation, it.incarnation, Some(peer))));
+        census.manifest.surveyed.insert(id);
+        report.into_iter().for_each(|it| replicas.entry(it.id).or_default().push((id, it)));
     }
-
-    let tombstones = catalog.as_ref().map(CatalogCopy::tombstones).unwrap_or_default();
-    replicas.retain(|&(id, _, incarnation, _)| !tombstones.contains(&(id, incarnation)));
-    let mut generations = catalog.as_ref().map(CatalogCopy::groups).unwrap_or_default();
-    for &(id, generation, ..) in &replicas {
-        let newest = generations.entry(id).or_default();
-        *newest = generation.max(*newest);
+    if node.has_catalog() {
+        node.internal().with_catalog(|catalog| add_cluster(&mut census, catalog, replicas))?;
+        return Some(census);
     }
-    let mut hosts = Hosts::new();
-    for (id, generation, _, host) in replicas {
-        // Without a catalog no peer's claim keeps a node from saving its own replica.
-        let is_source =
-            if catalog.is_some() { generations[&id] == generation } else { host.is_none() };
-        if is_source {
-            hosts.entry(id).or_default().push(host);
+    // No peer's claim keeps a node from saving its own replica.
+    for (id, replicas) in replicas {
+        match replicas.iter().find(|it| it.0 == status.node) {
+            None => _ = census.manifest.elsewhere.insert(id),
+            Some((_, own)) => {
+                let subject = Subject::Group { id, generation: own.generation, tenant: None };
+                census
+                    .groups
+                    .push(Listed { hosts: vec![status.node], ..listed(subject, &replicas) });
+            }
         }
     }
-    let unhosted = generations.into_keys().filter(|id| !hosts.contains_key(id));
-    match &catalog {
-        Some(_) => unhosted.for_each(|id| manifest.add_unhosted(id)),
-        None => manifest.elsewhere.extend(unhosted),
+    Some(census)
+}
+
+fn add_cluster(
+    census: &mut Census,
+    Catalog { head, intent, .. }: &Catalog,
+    mut replicas: Replicas,
+) {
+    (census.head, census.has_journals) = (Some(*head), intent.settings().shared.backup.is_some());
+    if head.revision > 0 && !intent.settings().is_restored {
+        census.manifest.silent.clear();
     }
-    if catalog.as_ref().is_some_and(|it| it.is_current && it.is_exhaustive()) {
-        manifest.silent.clear();
+    for (id, _) in intent.groups().iter().filter(|it| it.1.is_listed()) {
+        replicas.entry(id.get()).or_default();
     }
-    manifest.catalog = catalog;
-    Some((hosts, manifest))
+    for (id, mut replicas) in replicas {
+        let record = GroupId::new(id).and_then(|id| intent.groups().get(&id));
+        let is_deleted = |it: &Summary| {
+            record.is_some_and(|group| group.tombstones.iter().any(|old| old.0 == it.incarnation))
+        };
+        replicas.retain(|it| !is_deleted(&it.1));
+        let recorded = record.filter(|it| it.is_listed());
+        let generations = replicas.iter().map(|it| it.1.generation);
+        if let Some(generation) = generations.chain(recorded.map(|it| it.generation)).max()
+            && recorded.is_none_or(|it| it.state != GroupState::Creating)
+        {
+            let tenant = recorded.and_then(|it| it.tenant.as_ref());
+            let tenant = tenant.map(|it| (it.policy.name.clone(), it.policy.id));
+            census.groups.push(listed(Subject::Group { id, generation, tenant }, &replicas));
+        }
+    }
+}
+
+fn listed(subject: Subject, replicas: &[(u32, Summary)]) -> Listed {
+    let current = replicas.iter().filter(|it| subject.group() == Some((it.1.id, it.1.generation)));
+    let leader =
+        current.clone().filter(|(node, it)| it.leader == Some(*node)).max_by_key(|it| it.1.epoch);
+    let applied = current.clone().map(|it| it.1.applied).max();
+    let applied = leader.map(|it| it.1.incarnation).zip(applied);
+    Listed { hosts: current.map(|it| it.0).collect(), applied, subject }
 }

@@ -1,95 +1,106 @@
-//! Decides which node saves a cluster that has a catalog.
-//!
-//! Of the nodes whose schedules work, it is the one with the shortest interval, and then the lowest
-//! id. This needs no consensus: if nodes disagree, the cluster is saved twice.
+//! Which node writes the archive, and what the others learn from it.
 
-use super::remote::Call;
-use crate::Handle;
+use super::{lock, remote::Call};
+use crate::{Handle, Internal};
 use futures_util::future::join_all;
-use roadstead_rt::time::Instant;
-use roadstead_spec::NodeId;
-use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use roadstead_backup::archive::Status;
+use roadstead_base::env::clock::unix_time;
+use roadstead_rt::time::{Instant, sleep};
+use roadstead_spec::{GroupId, archive::Candidate};
+use serde::de::DeserializeOwned;
+use std::{collections::BTreeSet, time::Duration};
+use tokio::sync::watch;
 
-/// A save that takes longer than both this and its interval may hang, so another node steps in.
-const HUNG_AFTER: Duration = Duration::from_secs(15 * 60);
-/// How often a standby checks on the node that is on duty, unless its interval is shorter.
-const STANDBY_POLL: Duration = Duration::from_secs(60);
+/// If one listing of the store takes longer, another node steps in.
+const HUNG_AFTER: Duration = Duration::from_secs(30);
+/// How long a request waits for a group's latest changes.
+const HURRY_TIME: Duration = Duration::from_secs(3);
+const HURRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The state of this node's schedule.
+/// This node's part in scheduled backups.
 #[derive(Debug, Default)]
 pub(super) struct Duty {
-    pub(super) interval: Duration,
-    /// A moment, and the age that this node's last good backup had then.
-    pub(super) saved: Option<(Instant, Duration)>,
-    pub(super) saving_since: Option<Instant>,
-    /// The last attempt has failed for a reason that another node may not have.
-    pub(super) has_failed: bool,
+    /// Whether the node has a `[backup]` table. `None` while backups are off.
+    pub(super) is_configured: Option<bool>,
+    /// While the node is on duty.
+    pub(super) status: Option<watch::Receiver<Status>>,
+    pub(super) round_since: Option<Instant>,
+    /// The groups that an operator waits for.
+    pub(super) wanted: BTreeSet<i32>,
+    /// A moment, and how far the archive of the worst group was behind then.
+    pub(super) age: Option<(Instant, Duration)>,
 }
 
-/// What peers learn of it.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Report {
-    interval: Duration,
-    age: Option<Duration>,
-    works: bool,
-}
+/// What a node tells its peers: whether it would write the archive, and if it does, its age.
+pub(super) type Standing = (Candidate, Option<Duration>);
 
-impl Duty {
-    pub(super) fn report(&self) -> Report {
-        let hangs =
-            self.saving_since.is_some_and(|it| it.elapsed() > self.interval.max(HUNG_AFTER));
-        Report {
-            interval: self.interval,
-            age: self.saved.map(|(at, age)| age + at.elapsed()),
-            works: !self.has_failed && !hangs,
+impl Handle {
+    pub(super) fn standing(&self) -> Option<Standing> {
+        let duty = lock(&self.backups.duty);
+        let status = duty.status.as_ref().map(watch::Receiver::borrow);
+        let works = duty.round_since.is_none_or(|it| it.elapsed() < HUNG_AFTER)
+            && status.as_ref().is_none_or(|it| it.error.is_none());
+        let oldest = status.and_then(|status| {
+            let times = status.groups.values().map(|it| it.restorable_at.unwrap_or(it.since));
+            times.min().or_else(|| works.then_some(u64::MAX))
+        });
+        let age = oldest.map(|it| unix_time().saturating_sub(Duration::from_secs(it)));
+        Some((
+            Candidate { node: self.cluster.node, is_configured: duty.is_configured?, works },
+            age,
+        ))
+    }
+
+    /// The responses of the peers that share this node's archive.
+    pub(super) async fn ask_peers<T: DeserializeOwned>(&self, call: Call) -> Vec<T> {
+        let peers =
+            if self.has_catalog() { self.internal().connected_peers().await } else { Vec::new() };
+        let responses =
+            join_all(peers.into_iter().map(|it| call.send::<Option<T>>(self, it))).await;
+        responses.into_iter().flatten().flatten().collect()
+    }
+
+    /// `None` unless this node is on duty.
+    pub(super) async fn own_archive(&self, group: Option<GroupId>) -> Option<Status> {
+        let status = lock(&self.backups.duty).status.clone()?;
+        let Some(id) = group.map(GroupId::get) else {
+            return Some(Status { now: unix_time().as_secs(), ..status.borrow().clone() });
+        };
+        // Only a view from the next second has all of this one.
+        let (now, begun) = (unix_time(), Instant::now());
+        sleep(Duration::from_secs(now.as_secs() + 1).saturating_sub(now)).await;
+        let is_done = |it: &Status| {
+            it.error.is_some()
+                || it.groups.get(&id).is_some_and(|it| it.restorable_at > Some(now.as_secs()))
+        };
+        while !is_done(&status.borrow()) && begun.elapsed() < HURRY_TIME {
+            lock(&self.backups.duty).wanted.insert(id);
+            self.backups.wake.notify_one();
+            sleep(HURRY_PAUSE).await;
         }
+        let mut status = Status { now: now.as_secs(), ..status.borrow().clone() };
+        status.groups.retain(|it, _| *it == id);
+        Some(status)
     }
 }
 
-/// The peers that have a schedule.
-pub(super) struct Peers(Vec<(NodeId, Report)>);
-
-impl Peers {
-    pub(super) async fn survey(node: &Handle) -> Self {
-        let ask =
-            async |peer| Some((peer, Call::Duty.send::<Option<Report>>(node, peer).await.ok()??));
-        let reports = join_all(node.internal().connected_peers().await.into_iter().map(&ask)).await;
-        Self(reports.into_iter().flatten().collect())
+impl Internal<'_> {
+    /// The state of scheduled backups, from the node that writes them. With a group, that node first
+    /// archives its latest changes, and reports only that group.
+    pub async fn archive(self, group: Option<GroupId>) -> Option<Status> {
+        let (own, others) =
+            tokio::join!(self.0.own_archive(group), self.0.ask_peers(Call::Status(group)));
+        own.into_iter().chain(others).min_by_key(|it| (it.error.is_some(), it.node))
     }
 
-    /// The age of their newest backup.
-    pub(super) fn age(&self) -> Option<Duration> {
-        self.0.iter().filter_map(|(_, it)| it.age).min()
+    /// How far the archive of the worst group is behind. `None` while backups are off.
+    pub fn backup_age(self) -> Option<Duration> {
+        lock(&self.0.backups.duty).age.map(|(at, age)| age + at.elapsed())
     }
 
-    /// How long a node whose own schedule is due should wait. `None` if it should save.
-    pub(super) fn delay(&self, node: NodeId, interval: Duration) -> Option<Duration> {
-        if self.0.iter().any(|(peer, it)| it.works && (it.interval, *peer) < (interval, node)) {
-            return Some(interval.min(STANDBY_POLL));
-        }
-        interval.checked_sub(self.age()?).filter(|it| !it.is_zero())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_working_node_with_the_shortest_interval_and_lowest_id_saves() {
-        let seconds = Duration::from_secs;
-        for (peer, interval, age, works, delay) in [
-            (1, 600, None, true, Some(60)),
-            (3, 300, None, true, Some(60)),
-            (1, 900, None, true, None),
-            (3, 600, None, true, None),
-            (1, 600, Some(600), false, None),
-            (3, 600, Some(100), true, Some(500)),
-        ] {
-            let report = Report { interval: seconds(interval), age: age.map(seconds), works };
-            let peers = Peers(vec![(NodeId(peer), report)]);
-            assert_eq!(peers.delay(NodeId(2), seconds(600)), delay.map(seconds), "{report:?}");
-        }
+    /// The newest time that the archive can restore, if this node writes it.
+    pub fn restorable_at(self, group: GroupId) -> Option<u64> {
+        let duty = lock(&self.0.backups.duty);
+        duty.status.as_ref()?.borrow().groups.get(&group.get())?.restorable_at
     }
 }

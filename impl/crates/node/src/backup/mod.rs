@@ -1,12 +1,11 @@
-//! A node's part in backups (`docs/design/backup.md`): it reads a group's data at one moment, does
-//! so on a schedule, and begins a restore for an operator.
+//! A node's part in backups (`docs/design/backup.md`): it reads a group's data at one moment, writes
+//! the archive, and begins a restore for an operator.
 
 mod census;
 mod duty;
 mod remote;
 mod reserved;
 mod restore;
-mod retention;
 mod save;
 mod schedule;
 mod stream;
@@ -22,43 +21,47 @@ pub(crate) use save::{View, stored_export};
 pub use schedule::keep_schedule;
 pub use stream::Chunks;
 
-use roadstead_rt::time::Instant;
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
-use tokio::sync::Semaphore;
+use roadstead_backup::archive::Span;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::{Notify, Semaphore};
 
 /// Groups that are saved at once for each kind of [`Requester`]. Each holds a view, which keeps old
 /// data from being reclaimed.
-const SAVINGS_MAX: usize = 4;
+const SAVINGS_MAX: [usize; 3] = [4, 4, 16];
 
 /// Who wants an export. Slow downloads of clients must not prevent the cluster's backups.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 enum Requester {
     Operator,
     Client,
+    Archiver(Span),
 }
 
 /// What the handles of one node share.
 #[derive(Debug)]
 pub(crate) struct Backups {
-    savings: [std::sync::Arc<Semaphore>; 2],
-    /// A moment, and the age that the schedule's last good backup had then.
-    last: Mutex<Option<(Instant, Duration)>>,
-    /// `None` without a schedule.
-    duty: Mutex<Option<duty::Duty>>,
+    savings: [Arc<Semaphore>; 3],
+    duty: Mutex<duty::Duty>,
+    /// An operator waits for the archive.
+    wake: Notify,
     transfers: Mutex<remote::Transfers>,
 }
 
 impl Default for Backups {
     fn default() -> Self {
-        Self {
-            savings: std::array::from_fn(|_| Semaphore::new(SAVINGS_MAX).into()),
-            last: Mutex::default(),
-            duty: Mutex::default(),
-            transfers: Mutex::default(),
-        }
+        let (duty, wake, transfers) = Default::default();
+        Self { savings: SAVINGS_MAX.map(|it| Semaphore::new(it).into()), duty, wake, transfers }
+    }
+}
+
+impl Backups {
+    fn turns(&self, requester: Requester) -> Arc<Semaphore> {
+        let [operators, clients, archiver] = &self.savings;
+        Arc::clone(match requester {
+            Requester::Operator => operators,
+            Requester::Client => clients,
+            Requester::Archiver(_) => archiver,
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
 
-use super::{Requester, Saving, lock, retention::Position, stream::STALL_MAX};
+use super::{Requester, Saving, lock, save::Position, stream::STALL_MAX};
 use crate::{
     Handle, Internal, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question,
 };
@@ -16,6 +16,7 @@ use roadstead_base::{
     env::{channel, random},
     response::{Rejection, Response},
 };
+use roadstead_kv::journal;
 use roadstead_rt::{time::Instant, worker::Executor};
 use roadstead_shard::{Hop, Operation, ReplyTo};
 use roadstead_spec::{
@@ -29,13 +30,17 @@ use tokio::sync::mpsc;
 /// Each response is a `Result` with an error message. Variants are only ever added at the end.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum Call {
-    /// Returns an optional [`super::duty::Report`].
+    /// Only nodes of 0.4 ask this, about their own schedules. The response says that there is none.
     Duty,
-    /// Returns [`Opened`].
+    /// Returns [`Opened`]. For the archiver, the position in the group's journal follows.
     Open(GroupId, Consistency, Requester),
     /// Returns the next chunk of a transfer, or an empty one at its end.
     Read(u64),
     Close(u64),
+    /// Returns an optional [`super::duty::Standing`].
+    Standing,
+    /// Returns the archive's status, if the node is on duty.
+    Status(Option<GroupId>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,7 +60,9 @@ pub(crate) fn serve(node: &Handle, to: ReplyTo, call: &[u8]) -> bool {
     let (node, Ok(call)) = (node.clone(), postcard::from_bytes(call)) else { return false };
     roadstead_rt::spawn(async move {
         let response = match call {
-            Call::Duty => encode(Ok(lock(&node.backups.duty).as_ref().map(|it| it.report()))),
+            Call::Duty => encode(Ok(None::<()>)),
+            Call::Standing => encode(Ok(node.standing())),
+            Call::Status(group) => encode(Ok(node.own_archive(group).await)),
             Call::Open(group, consistency, by) => encode(open(&node, group, consistency, by).await),
             Call::Read(transfer) => encode(read(&node, transfer).await),
             Call::Close(transfer) => {
@@ -77,7 +84,7 @@ async fn open(
     group: GroupId,
     consistency: Consistency,
     by: Requester,
-) -> Result<Opened, String> {
+) -> Result<(Opened, journal::Position), String> {
     let (saving, _) =
         node.save_for(by, group, consistency).await.map_err(|error| error.to_string())?;
     let opened = Opened {
@@ -87,11 +94,12 @@ async fn open(
         position: saving.position,
         is_used: saving.is_used,
     };
+    let journal = saving.journal;
     let chunks = saving.stream().map_err(|error| error.to_string())?;
     let mut transfers = lock(&node.backups.transfers);
     transfers.retain(|_, (read, _)| read.elapsed() < STALL_MAX);
     transfers.insert(opened.transfer, (Instant::now(), chunks));
-    Ok(opened)
+    Ok((opened, journal))
 }
 
 async fn read(node: &Handle, transfer: u64) -> Result<Bytes, String> {
@@ -108,7 +116,11 @@ impl Call {
         node: &Handle,
         peer: NodeId,
     ) -> Result<T, String> {
-        let seconds = if matches!(self, Self::Open(..) | Self::Read(_)) { 20 } else { 2 };
+        let seconds = match self {
+            Self::Open(..) | Self::Read(_) => 20,
+            Self::Status(Some(_)) => 5,
+            _ => 2,
+        };
         let bytes = postcard::to_allocvec(&(Question::Backup, self)).unwrap_or_default().into();
         let query = Operation::Query { bytes, consistency: Consistency::Stale };
         let hop = Some(Hop::new(peer, RelayKind::Survey));
@@ -139,8 +151,11 @@ impl Handle {
         consistency: Consistency,
         by: Requester,
     ) -> Result<Saving, String> {
-        let Opened { transfer, header, provenance, position, is_used } =
-            Call::Open(group, consistency, by).send(self, peer).await?;
+        let call = Call::Open(group, consistency, by);
+        let (Opened { transfer, header, provenance, position, is_used }, journal) = match by {
+            Requester::Archiver(_) => call.send(self, peer).await?,
+            _ => (call.send(self, peer).await?, journal::Position::default()),
+        };
         if header.group != group.get() {
             return Err("the node sent a backup of the wrong group".to_owned());
         }
@@ -159,7 +174,7 @@ impl Handle {
             let received = Export::receive(Incoming { chunks, left: Bytes::new() });
             received.map_or_else(|error| Ok(Err(error)), |it| it.scan(visit))
         });
-        Ok(Saving { export: export.with_provenance(provenance), is_used, position })
+        Ok(Saving { export: export.with_provenance(provenance), is_used, position, journal })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Takes the [`Export`] of a local replica.
 
-use super::{Requester, retention::Position};
+use super::Requester;
 use crate::{
     Internal,
     handle::{Command, Handle},
@@ -8,9 +8,11 @@ use crate::{
     options::NodeOptions,
     readers::ReadHandler,
 };
+use bytes::Bytes;
 use roadstead_applier::StateEpoch;
 use roadstead_backup::{
     Export, Fault,
+    archive::Span,
     file::{Header, Provenance, Record, Writer},
 };
 use roadstead_base::{
@@ -24,11 +26,13 @@ use roadstead_base::{
     response::Response,
     restore::{self, Origin, Progress},
 };
+use roadstead_kv::journal;
 use roadstead_rt::time::{Instant, sleep};
-use roadstead_spec::{GroupId, wire::body::Consistency};
+use roadstead_spec::{GroupId, tenant::TENANT, wire::body::Consistency};
 use roadstead_store::{GroupRecord, prefix};
 use std::{
     io::{self, Write},
+    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -43,12 +47,22 @@ const REST: u32 = 3;
 /// It rests after this many bytes.
 const BURST_BYTES: usize = 256 << 10;
 
+/// Where a replica was in its history when it was saved. Nodes of 0.4 need it for their retention.
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
+pub(super) struct Position {
+    incarnation: u64,
+    node: u32,
+    local: u32,
+    applied: u64,
+}
+
 /// An export, and where in its replica's history it was taken.
 pub(crate) struct View {
     export: Export,
     /// Another pass over the same data, unless the group has its own database.
     second: Option<Export>,
     position: Position,
+    journal: journal::Position,
 }
 
 /// A group that is about to be saved.
@@ -59,6 +73,8 @@ pub struct Saving {
     /// Whether clients have ever written to it.
     pub(super) is_used: bool,
     pub(super) position: Position,
+    /// Known only for the archiver.
+    pub(super) journal: journal::Position,
 }
 
 impl Handle {
@@ -74,8 +90,8 @@ impl Handle {
         if !self.try_unreserve(group).await {
             return Err(failed(restore::CLOSED.to_owned()));
         }
-        let turns = Arc::clone(&self.backups.savings[requester as usize]);
-        let turn = turns.try_acquire_owned().map_err(|_| busy())?;
+        let span = if let Requester::Archiver(span) = requester { Some(span) } else { None };
+        let turn = self.backups.turns(requester).try_acquire_owned().map_err(|_| busy())?;
         let (begun, query) = (Instant::now(), crate::router::neutral_query(consistency));
         let is_stale = consistency == Consistency::Stale;
         let response = if is_stale {
@@ -92,15 +108,18 @@ impl Handle {
         // The leader answers for a member that lags.
         loop {
             let export = self.export(group).await.map_err(|it| Fault::Transient(it.to_string()))?;
-            let View { mut export, second, position } = self
-                .ask(|reply| Command::View { group, export: export.map(Box::new), reply })
+            let View { mut export, second, position, journal } = self
+                .ask(|reply| Command::View { group, export: export.map(Box::new), span, reply })
                 .await
                 .unwrap_or_else(|| Err(busy()))?;
             if position.applied >= least.0 || is_stale {
                 export.provenance.iter_mut().for_each(|it| it.is_stale = is_stale);
                 let turn = Arc::new(turn);
                 let pace = |export| paced(export, self.clone(), Arc::clone(&turn));
-                return Ok((Saving { export: pace(export), is_used, position }, second.map(pace)));
+                return Ok((
+                    Saving { export: pace(export), is_used, position, journal },
+                    second.map(pace),
+                ));
             } else if begun.elapsed() >= CATCH_UP_TIME {
                 return Err(failed("this member lags behind the others".to_owned()));
             }
@@ -158,14 +177,42 @@ pub(crate) fn stored_export(
         .map_err(|error| error.to_string())?;
     header.applied = standing.applied.0;
     header.origin = standing.origin.unwrap_or(header.origin);
+    let items = stored_items(record, (database, epoch), None);
+    Ok((Export::of_items(header, items), standing.is_closed))
+}
+
+type State = (Arc<dyn Read + Send + Sync>, StateEpoch);
+
+/// A replica's keys and values in a range, or all of them.
+fn stored_items(
+    record: &GroupRecord,
+    (database, epoch): State,
+    range: Option<Range<&[u8]>>,
+) -> Box<dyn Iterator<Item = Result<(Bytes, Bytes), String>> + Send> {
     let prefix = prefix::state_data(record.local, epoch.0);
-    let items =
-        cursor(database, Space::State, prefix.as_slice()..&roadstead_applier::data_end(prefix));
-    let items = items.map(move |item| {
+    let key = |key: &[u8]| [prefix.as_slice(), key].concat();
+    let all = || (key(&[]), roadstead_applier::data_end(prefix).to_vec());
+    let (start, end) = range.map_or_else(all, |it| (key(it.start), key(it.end)));
+    Box::new(cursor(database, Space::State, &start[..]..&end[..]).map(move |item| {
         let (key, value) = item.map_err(|error| error.to_string())?;
         Ok((key.slice(prefix.as_slice().len()..), value))
-    });
-    Ok((Export::of_items(header, items), standing.is_closed))
+    }))
+}
+
+/// Finds a tenant's position in its journal, and narrows its export to a span.
+fn narrow(
+    export: Export,
+    span: Span,
+    record: &GroupRecord,
+    state: &State,
+) -> Result<(Export, journal::Position), String> {
+    let scan = |range: Range<&[u8]>| stored_items(record, state.clone(), Some(range));
+    let Span::Changes(from, to) = span else { return Ok((export, journal::locate(&scan, None)?)) };
+    let position = journal::locate(&scan, Some(from))?;
+    let ranges = position.continues.then(|| journal::between(from, to.unwrap_or(position.mark)));
+    let ranges = ranges.into_iter().flatten().filter(|it| !it.is_empty());
+    let cursors = Vec::from_iter(ranges.map(|it| scan(&it.start[..]..&it.end[..])));
+    Ok((Export::of_items(export.header, cursors.into_iter().flatten()), position))
 }
 
 impl NodeOptions {
@@ -198,6 +245,7 @@ impl ReadHandler<'_> {
         &self,
         group: GroupId,
         image: Option<Box<roadstead_applier::Export>>,
+        span: Option<Span>,
         reply: oneshot::Sender<Result<View, Fault>>,
     ) {
         let failed = move |why: String| Fault::Transient(format!("group {group}: {why}"));
@@ -221,6 +269,7 @@ impl ReadHandler<'_> {
             position: Position { incarnation, node, local, applied: export.header.applied },
             export: export.with_provenance(Some(provenance)),
             second: None,
+            journal: journal::Position::default(),
         };
         if let Some(mut image) = image {
             header.applied = image.applied.0;
@@ -237,6 +286,15 @@ impl ReadHandler<'_> {
             // Only a group that is being restored has no image of its database.
             if is_closed || has_database {
                 return Err(failed(restore::CLOSED.to_owned()));
+            }
+            match span {
+                Some(span) if record.service == TENANT => {
+                    let narrowed = narrow(export, span, &record, &(Arc::clone(&state), epoch));
+                    let (export, journal) = narrowed.map_err(failed)?;
+                    return Ok(View { journal, ..view_of(export) });
+                }
+                Some(_) => return Ok(view_of(export)),
+                None => {}
             }
             Ok(View { second: Some(pass().map_err(failed)?.0), ..view_of(export) })
         };

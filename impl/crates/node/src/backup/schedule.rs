@@ -1,316 +1,308 @@
-//! Saves a node's groups periodically, or with a catalog the whole cluster, and deletes old backups.
+//! Runs the [archiver](roadstead_backup::archive) while this node is on duty.
 
 use super::{
-    census,
-    duty::{Duty, Peers},
+    Requester, census,
+    duty::{Duty, Standing},
     lock,
-    retention::{Backup, Position, Retention},
+    remote::Call,
 };
 use crate::{
-    Internal,
     handle::Handle,
     options::{Data, NodeOptions, StartError},
+    router::{Scope, Target},
 };
-use roadstead_backup::{Destination, Location, file::Writer};
-use roadstead_base::env::clock::unix_time;
-use roadstead_config::BackupSchedule;
+use bytes::Bytes;
+use roadstead_backup::{
+    CatalogCopy, Location,
+    archive::{Archive, Archiver, Cluster, Listed, Opened, Round, Span, check_recipient},
+};
+use roadstead_base::{
+    catalog::Catalog,
+    env::{fs, random},
+    settings::S3Options,
+};
+use roadstead_kv::NodeRequest;
 use roadstead_rt::{
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
     worker::Executor,
 };
-use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    io,
-    path::PathBuf,
-    time::{Duration, UNIX_EPOCH},
+use roadstead_shard::Operation;
+use roadstead_spec::{
+    GroupId, NodeId,
+    archive::is_on_duty,
+    cluster::{BackupSettings, GroupState, Request},
+    version::Release,
+    wire::body::Consistency,
 };
+use std::{io, rc::Rc, time::Duration};
 
-/// Time after the start in which groups find their leaders.
+/// In the data directory: the [id](BackupSettings::id) of an archive that no catalog names.
+const ID_FILE: &str = "archive-id";
+/// Time after the start in which a new cluster creates its catalog, and so agrees on one archive.
 const START_PAUSE: Duration = Duration::from_secs(10);
-/// Time from a failure to the next attempt, unless the interval is shorter.
-const RETRY_PAUSE: Duration = Duration::from_secs(60);
-const GOOD: &str = ".backup";
-const INCOMPLETE: &str = ".backup.incomplete";
-const PART: &str = ".backup.part";
-
-/// The files in the directory. An object store is listed once, not asked about each file.
-type Names = BTreeSet<String>;
+/// How often a node looks for new groups and settings.
+const TICK: Duration = Duration::from_millis(500);
+/// How often it asks who is on duty.
+const POLL_MAX: Duration = Duration::from_secs(5);
+const DATE_TIMEOUT: Duration = Duration::from_secs(4);
 
 struct Schedule {
-    plan: BackupSchedule,
-    directory: Location,
-    /// How the names of this node's files begin. Nodes and clusters may share the folder.
-    prefix: String,
-    data: Data,
-    retention: Retention,
-    /// Backups that retention leaves alone, as last logged.
-    preserved: usize,
-    /// The last attempt reached the catalog and the directory, so no other node would do better.
-    is_fit: bool,
+    node: Handle,
+    cluster: u128,
+    s3: S3Options,
+    /// From the node's `[backup]` table.
+    configured: Option<BackupSettings>,
 }
 
-/// Makes the folder. What is returned starts the thread, which ends with the node.
+/// Checks the `[backup]` table, and makes its directory. What is returned starts the schedule, which
+/// ends with the node.
 ///
 /// # Errors
-/// When the folder cannot be made.
-pub fn keep_schedule(
-    plan: BackupSchedule,
-    options: &NodeOptions,
-) -> Result<impl FnOnce(Handle) -> io::Result<()> + use<>, StartError> {
-    let made = directory(&plan).create_dir();
-    let named = |error: io::Error| {
-        io::Error::new(error.kind(), format!("{}: {error}", plan.folder.display()))
-    };
-    made.map_err(|error| StartError::System {
-        what: "create the [backup] directory",
-        source: named(error),
-    })?;
-    let prefix = format!("{:08x}-node{}-", options.cluster as u32, options.node);
-    let (id, data) = (options.node, options.data.clone());
+/// If the directory cannot be made, or a setting is invalid.
+pub fn keep_schedule(options: &NodeOptions) -> Result<impl FnOnce(Handle) + use<>, StartError> {
+    let s3 = options.backup.as_ref().map(|it| it.s3.clone()).unwrap_or_default();
+    let configured = options.shared_settings().backup.map(|it| *it);
+    if let Some(BackupSettings { to, recipients, .. }) = &configured {
+        let checked = recipients.iter().try_for_each(|it| check_recipient(it));
+        checked.map_err(|source| StartError::System { what: "use [backup] recipients", source })?;
+        Location::from(to).with_s3(&s3).create_dir().map_err(|error| StartError::System {
+            what: "create the [backup] directory",
+            source: io::Error::new(error.kind(), format!("{to}: {error}")),
+        })?;
+    }
+    let (cluster, data) = (options.cluster, options.data.clone());
     Ok(move |node: Handle| {
-        node.set_backup_age(Duration::ZERO);
-        // The first listing may hang like a save.
-        let (interval, saving_since) = (plan.interval, Some(Instant::now()));
-        *lock(&node.backups.duty) = Some(Duty { interval, saving_since, ..Duty::default() });
-        let run = async move || {
-            crate::lower_priority();
-            Schedule::new(plan, prefix, data).run(&node, id).await;
-        };
-        Executor::new("backups").spawn(run).map(drop)
+        lock(&node.backups.duty).age =
+            configured.is_some().then(|| (Instant::now(), Duration::ZERO));
+        roadstead_rt::spawn(Schedule { node, cluster, s3, configured }.start(data));
     })
 }
 
-fn directory(plan: &BackupSchedule) -> Location {
-    Location::from(&plan.folder).with_s3(&plan.s3)
+/// It is lost with the data, so that an empty successor never expires the data's archive.
+fn own_id(data: &Data) -> u32 {
+    let (id, Data::Folder(directory)) = (random::seed() as u32, data) else {
+        return random::seed() as u32;
+    };
+    let stored =
+        fs::read_to_string(directory.join(ID_FILE)).ok().and_then(|it| it.trim().parse().ok());
+    stored.unwrap_or_else(|| {
+        if let Err(error) = fs::replace(directory, ID_FILE, id.to_string().as_bytes()) {
+            tracing::warn!(%error, "failed to write {ID_FILE}; a restart may begin a new archive");
+        }
+        id
+    })
 }
 
-impl Handle {
-    fn set_backup_age(&self, age: Duration) {
-        *lock(&self.backups.last) = Some((Instant::now(), age));
-    }
-
-    fn update_duty(&self, update: impl FnOnce(&mut Duty)) {
-        update(lock(&self.backups.duty).get_or_insert_default());
-    }
-
-    fn note_own_backup(&self, age: Duration) {
-        self.set_backup_age(age);
-        self.update_duty(|it| it.saved = Some((Instant::now(), age)));
-    }
+/// The time between two rounds. The rest of the lag is for writing.
+fn period(settings: &BackupSettings) -> Duration {
+    let lag = Duration::from_secs(settings.lag_seconds);
+    lag - (lag / 4).max(Duration::from_secs(2)).min(lag / 2)
 }
 
-impl Internal<'_> {
-    /// The age of the schedule's last good backup; without one, the time since the start. `None`
-    /// without a schedule.
-    pub fn backup_age(self) -> Option<Duration> {
-        lock(&self.0.backups.last).map(|(at, age)| age + at.elapsed())
-    }
+/// The archiver, while this node is on duty.
+struct Shift {
+    archiver: Rc<Archiver<Handle>>,
+    settings: BackupSettings,
+    next_round: Instant,
+    /// The version of the catalog at the last round.
+    revision: Option<u64>,
 }
 
 impl Schedule {
-    fn new(plan: BackupSchedule, prefix: String, data: Data) -> Self {
-        let retention = match &data {
-            Data::Folder(directory) => Retention::load(directory),
-            Data::Memory => Retention::default(),
+    /// A node gets the thread only once backups are on.
+    async fn start(mut self, data: Data) {
+        let (node, mut catalog) = (self.node.clone(), self.node.internal().watch_catalog());
+        let is_on = |it: &Option<Catalog>| {
+            it.as_ref().is_some_and(|it| it.intent.settings().shared.backup.is_some())
         };
-        let directory = directory(&plan);
-        Self { plan, directory, prefix, data, retention, preserved: 0, is_fit: true }
-    }
-
-    /// The age of the newest good backup. A name in the future proves no recent backup.
-    fn age(&self, now: Duration) -> Option<Duration> {
-        self.files(&self.names().ok()?, GOOD)
-            .iter()
-            .filter_map(|(at, _)| now.checked_sub(*at))
-            .min()
-    }
-
-    async fn run(mut self, node: &Handle, id: NodeId) {
-        let interval = self.plan.interval;
-        let age = self.age(unix_time()).inspect(|age| node.note_own_backup(*age));
-        node.update_duty(|it| it.saving_since = None);
-        let due = age.map(|age| interval.saturating_sub(age));
-        let mut pause = due.unwrap_or_default().max(START_PAUSE.min(interval));
-        while timeout(pause, node.commands.closed()).await.is_err() {
-            if node.has_catalog() {
-                let peers = Peers::survey(node).await;
-                if let Some((theirs, own)) = peers.age().zip(node.internal().backup_age()) {
-                    node.set_backup_age(theirs.min(own));
-                }
-                if let Some(delay) = peers.delay(id, interval) {
-                    pause = delay;
-                    continue;
-                }
+        tokio::select! {
+            biased;
+            () = node.commands.closed() => return,
+            () = async {}, if self.configured.is_some() => {}
+            _ = catalog.wait_for(is_on) => {}
+        }
+        let started = Executor::new("backups").spawn(async move || {
+            self.configured.iter_mut().for_each(|it| it.id = own_id(&data));
+            tokio::select! {
+                biased;
+                () = node.commands.closed() => {}
+                () = self.run() => {}
             }
-            let begun = Instant::now();
-            node.update_duty(|it| it.saving_since = Some(begun));
-            // A node that has yet to fetch the catalog saves only its own groups.
-            let is_partial = node.has_catalog() && node.internal().with_catalog(|_| ()).is_none();
-            let saved = self.save(node, unix_time()).await;
-            let has_failed = is_partial || (saved.is_err() && !self.is_fit);
-            node.update_duty(|it| (it.saving_since, it.has_failed) = (None, has_failed));
-            pause = match saved {
-                Ok(file) => {
-                    tracing::info!(file = %file.display(), "scheduled backup completed");
-                    if !is_partial {
-                        node.note_own_backup(begun.elapsed());
-                    }
-                    interval.saturating_sub(begun.elapsed()).max(Duration::from_secs(1))
-                }
-                Err(_) if node.commands.is_closed() => return,
-                Err(error) => {
-                    let folder = self.plan.folder.display();
-                    tracing::error!(%folder, %error, "scheduled backup failed or is incomplete; will retry");
-                    RETRY_PAUSE.min(interval)
-                }
-            };
+        });
+        if let Err(error) = started {
+            tracing::error!(%error, "failed to start the thread of scheduled backups");
         }
     }
 
-    /// A name without its suffix. A clock that was set back repeats times, whose files must stay.
-    fn unused_name(&self, names: &Names, mut now: Duration) -> String {
+    fn shared(&self) -> Option<BackupSettings> {
+        let shared =
+            self.node.internal().with_catalog(|it| it.intent.settings().shared.backup.clone());
+        shared.flatten().map(|it| *it)
+    }
+
+    async fn run(&self) {
+        let (node, started) = (&self.node, Instant::now());
+        let (mut shift, mut polled) = (None::<Shift>, None::<(Instant, BackupSettings)>);
         loop {
-            let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + now).to_string();
-            let name = format!("{}{}", self.prefix, time.replace([':', '-'], ""));
-            let exists = |suffix| names.contains(&format!("{name}{suffix}"));
-            if !exists(GOOD) && !exists(INCOMPLETE) {
-                return name;
-            }
-            now += Duration::from_secs(1);
-        }
-    }
-
-    async fn save(&mut self, node: &Handle, now: Duration) -> io::Result<PathBuf> {
-        self.is_fit = false;
-        let names = self.names()?;
-        let name = self.unused_name(&names, now);
-        let file = self.directory.join(&format!("{name}{GOOD}"));
-        // First, since what a crash has left may be what fills the disk.
-        self.files(&names, PART).iter().for_each(|(_, interrupted)| self.remove(interrupted));
-        let mut writer = Writer::new(Destination::create(&file)?)?;
-        let (hosts, mut manifest) = census::take(node).await.ok_or(io::ErrorKind::Interrupted)?;
-        let (mut saved, mut is_used) = (BTreeMap::new(), false);
-        for (id, hosts) in hosts {
-            let Some(group) = GroupId::new(id) else { continue };
-            match save_group(node, group, &hosts, &mut writer).await? {
-                Ok((position, has_data)) => {
-                    saved.insert(id, position);
-                    is_used |= has_data;
+            let _ = timeout(TICK, node.backups.wake.notified()).await;
+            let Some(settings) = self.settings(started).await else {
+                if polled.take().is_some() {
+                    (shift, *lock(&node.backups.duty)) = (None, Duty::default());
                 }
-                Err(errors) => manifest.add_failed(id, &errors),
+                continue;
+            };
+            let pause = period(&settings).min(POLL_MAX);
+            if polled
+                .as_ref()
+                .is_none_or(|(at, before)| at.elapsed() >= pause || *before != settings)
+            {
+                let is_on_duty = self.poll().await;
+                shift.take_if(|it| !is_on_duty || it.settings != settings);
+                if is_on_duty && shift.is_none() {
+                    shift = Some(self.begin_shift(settings.clone()));
+                }
+                lock(&node.backups.duty).status = shift.as_ref().map(|it| it.archiver.status());
+                polled = Some((Instant::now(), settings));
+            }
+            if let Some(shift) = &mut shift {
+                self.work(shift).await;
             }
         }
-        let destination = writer.finish_with(&manifest)?;
-        let has_quorum = manifest.catalog.is_some_and(|it| it.is_current);
-        if let Some(first) = manifest.failed.values().next() {
-            destination.keep_incomplete()?;
-            self.is_fit = has_quorum;
-            self.prune(Backup { name: name + INCOMPLETE, is_complete: false }, &saved, names);
-            let count = manifest.failed.len();
-            return Err(io::Error::other(format!(
-                "{count} of the groups are missing from the backup; {first}"
-            )));
-        }
-        // After a disaster, the newest backup should be the one to restore, whichever node made it.
-        let cluster = self.prefix.split_inclusive('-').next().unwrap_or_default();
-        if !is_used && names.iter().any(|it| it.starts_with(cluster) && it.ends_with(GOOD)) {
-            self.is_fit = has_quorum;
-            return Err(io::Error::other(
-                "all groups are empty, so this backup was discarded to preserve the earlier \
-                 backups",
-            ));
-        }
-        destination.keep()?;
-        self.prune(Backup { name: name + GOOD, is_complete: true }, &saved, names);
-        Ok(file.name().to_owned())
     }
 
-    /// Deletes what a new backup has made obsolete. `names` were listed before it was written.
-    fn prune(&mut self, new: Backup, groups: &BTreeMap<i32, Position>, mut names: Names) {
-        self.retention.retain(|name| names.contains(name));
-        names.insert(new.name.clone());
-        self.retention.add(new, groups);
-        if let Data::Folder(directory) = &self.data
-            && let Err(error) = self.retention.store(directory)
+    /// Those of the catalog, which gets them from a configuration if it has none. `None` if backups
+    /// are off, or the catalog may be about to have them.
+    async fn settings(&self, started: Instant) -> Option<BackupSettings> {
+        let node = &self.node;
+        if let Some(mut shared) = self.shared() {
+            if let Some(own) = self.configured.as_ref().filter(|_| shared.is_seeded) {
+                shared.to.clone_from(&own.to);
+            }
+            return Some(shared).filter(|it| !it.to.is_empty());
+        }
+        let configured = self.configured.clone()?;
+        if node.catalog_version() >= Release::CURRENT {
+            let (caller, seed) =
+                (format!("node {}", node.cluster.node), Request::SetBackup(configured.into()));
+            if let Err(why) = node.change_cluster(&caller, seed).await {
+                tracing::warn!(
+                    "failed to record [backup] in the catalog; will retry: {}",
+                    why.error
+                );
+                sleep(POLL_MAX).await;
+            }
+            return None;
+        }
+        let is_late = started.elapsed() >= START_PAUSE;
+        (is_late || !node.expects_catalog()).then_some(configured)
+    }
+
+    /// Returns whether this node is on duty, and learns the age of the archive.
+    async fn poll(&self) -> bool {
+        lock(&self.node.backups.duty).is_configured = Some(self.configured.is_some());
+        let peers = self.node.ask_peers::<Standing>(Call::Standing).await;
+        let Some((own, age)) = self.node.standing() else { return false };
+        let age = peers.iter().filter_map(|it| it.1).chain(age).min();
+        let mut duty = lock(&self.node.backups.duty);
+        duty.age = age
+            .map(|it| (Instant::now(), it))
+            .or(duty.age)
+            .or(Some((Instant::now(), Duration::ZERO)));
+        !self.node.is_leaving() && is_on_duty(own, peers.into_iter().map(|it| it.0))
+    }
+
+    fn begin_shift(&self, settings: BackupSettings) -> Shift {
+        let directory = Location::from(&settings.to).with_s3(&self.s3);
+        let archive = Archive::of_cluster(&directory, self.cluster, settings.id);
+        tracing::info!(archive = %archive.location(), "this node writes the scheduled backups");
+        let archiver =
+            Archiver::new(self.node.clone(), self.node.cluster.node.0, archive, settings.clone());
+        Shift { archiver, settings, next_round: Instant::now(), revision: None }
+    }
+
+    async fn work(&self, shift: &mut Shift) {
+        let (duty, now) = (&self.node.backups.duty, Instant::now());
+        let wanted = std::mem::take(&mut lock(duty).wanted);
+        let revision = self.node.internal().with_catalog(|it| it.head.revision);
+        let round = if now >= shift.next_round {
+            Round::Full
+        } else if !wanted.is_empty()
+            || revision != shift.revision
+            || shift.archiver.has_new_groups()
         {
-            tracing::warn!(%error, "failed to save the list of backups; old backups may not be pruned after a restart");
-        }
-        let all = self.files(&names, GOOD).len() + self.files(&names, INCOMPLETE).len();
-        let preserved = all.saturating_sub(self.retention.len());
-        if std::mem::replace(&mut self.preserved, preserved) < preserved {
-            tracing::warn!(
-                folder = %self.directory,
-                files = preserved,
-                "some old backups may hold data that this node no longer has (for example, from \
-                 before its data directory was replaced), so `keep` does not prune them; delete \
-                 them yourself when you no longer need them"
-            );
-        }
-        self.retention.expired(self.plan.keep).for_each(|name| self.remove(name));
-    }
-
-    fn names(&self) -> io::Result<Names> {
-        Ok(self.directory.list()?.into_iter().map(|it| it.name).collect())
-    }
-
-    /// The files with this node's prefix and this suffix, and the times in their names, ascending.
-    fn files<'a>(&self, names: &'a Names, suffix: &str) -> Vec<(Duration, &'a str)> {
-        let time = |name: &str| time_of(name.strip_prefix(&self.prefix)?.strip_suffix(suffix)?);
-        names.iter().filter_map(|name| Some((time(name)?, name.as_str()))).collect()
-    }
-
-    fn remove(&self, name: &str) {
-        let file = self.directory.join(name);
-        if let Err(error) = file.remove() {
-            tracing::warn!(%file, %error, "failed to delete an old backup");
-        }
-    }
-}
-
-/// Tries one host after the other. Returns the group's position and whether it is in use, or each
-/// host's error. The outer error is the file's.
-async fn save_group(
-    node: &Handle,
-    group: GroupId,
-    hosts: &[Option<NodeId>],
-    writer: &mut Writer<Destination>,
-) -> io::Result<Result<(Position, bool), Vec<String>>> {
-    let (consistency, mut errors) = (Consistency::Linearizable, Vec::new());
-    for host in hosts {
-        let saving = match *host {
-            None => {
-                node.internal().save(group, consistency).await.map_err(|error| error.to_string())
-            }
-            Some(peer) => {
-                node.save_from(peer, group, consistency, super::Requester::Operator).await
-            }
+            Round::Partial(wanted)
+        } else {
+            return;
         };
-        let written = match saving {
-            Ok(it) => writer.group(it.export)?.map(|_| (it.position, it.is_used)),
-            Err(error) => Err(error),
-        };
-        match (written, host) {
-            (Ok(saved), _) => return Ok(Ok(saved)),
-            (Err(error), None) => errors.push(error),
-            (Err(error), Some(peer)) => errors.push(format!("node {peer}: {error}")),
+        let Some(census) = census::take(&self.node).await else { return };
+        shift.revision = revision;
+        lock(duty).round_since = Some(Instant::now());
+        let works = shift.archiver.round(census, &round).await;
+        lock(duty).round_since = None;
+        if matches!(round, Round::Full) {
+            let pause = period(&shift.settings);
+            shift.next_round = now + if works { pause } else { pause.min(POLL_MAX) };
         }
     }
-    Ok(Err(errors))
 }
 
-/// Reads `20260131T235900Z`. The name counts, since a copy of a file has another time.
-fn time_of(name: &str) -> Option<Duration> {
-    let part = |range| name.get(range);
-    let (date, time) = (
-        [part(0..4)?, part(4..6)?, part(6..8)?],
-        [part(8..11)?, part(11..13)?, part(13..name.len())?],
-    );
-    humantime::parse_rfc3339(&(date.join("-") + &time.join(":")))
-        .ok()?
-        .duration_since(UNIX_EPOCH)
-        .ok()
-}
+impl Cluster for Handle {
+    async fn catalog(&self) -> Option<CatalogCopy> {
+        self.internal().catalog_copy().await.filter(|it| it.is_current)
+    }
 
-#[cfg(test)]
-mod tests;
+    fn has_ended(&self, group: i32, generation: u64) -> bool {
+        let has_ended = |catalog: &Catalog| {
+            let record = catalog.intent.groups().get(&GroupId::new(group)?)?;
+            Some(generation < record.generation + u64::from(record.state == GroupState::Deleted))
+        };
+        self.internal().with_catalog(has_ended) == Some(Some(true))
+    }
+
+    async fn open(&self, listed: &Listed, span: Span) -> Result<Opened, String> {
+        let group = listed.subject.group().and_then(|it| GroupId::new(it.0));
+        let (group, consistency) = (group.ok_or("it has no id")?, Consistency::Linearizable);
+        let mut errors = Vec::new();
+        for host in listed.hosts.iter().copied().map(NodeId) {
+            let saving = if host == self.cluster.node {
+                let saved = self.save_for(Requester::Archiver(span), group, consistency).await;
+                saved.map(|it| it.0).map_err(|error| error.to_string())
+            } else {
+                // A node of the previous release has no journals, and so only bases.
+                let is_current = self.catalog_version() >= Release::CURRENT;
+                let by = if is_current { Requester::Archiver(span) } else { Requester::Operator };
+                self.save_from(host, group, consistency, by).await
+            };
+            match saving {
+                Ok(it)
+                    if listed.subject.group()
+                        == Some((group.get(), it.export.header.generation)) =>
+                {
+                    return Ok(Opened {
+                        export: it.export,
+                        position: it.journal,
+                        is_used: it.is_used,
+                    });
+                }
+                Ok(_) => errors.push(format!("node {host} has another generation of it")),
+                Err(error) => errors.push(format!("node {host}: {error}")),
+            }
+        }
+        Err(if errors.is_empty() {
+            "no reachable node hosts it".to_owned()
+        } else {
+            errors.join("; ")
+        })
+    }
+
+    async fn date(&self, group: i32) {
+        let Some(group) = GroupId::new(group) else { return };
+        let target =
+            Target { scope: Scope::Relay, as_node: true, ..Target::new(group, DATE_TIMEOUT) };
+        // The next view shows whether it has worked.
+        let _ = self
+            .internal()
+            .send(target, Operation::Write(NodeRequest::<Bytes>::Time(0).encode()))
+            .await;
+    }
+}

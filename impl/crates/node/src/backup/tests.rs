@@ -12,7 +12,7 @@ use roadstead_base::{
     env::Instant,
     restore::{Order, Origin, Progress, Status},
 };
-use roadstead_spec::{NodeId, wire::body::Consistency};
+use roadstead_spec::wire::body::Consistency;
 use serde_json::json;
 use std::{cell::Cell, io::Write, rc::Rc, time::Duration};
 
@@ -74,17 +74,22 @@ fn a_backup_covers_the_newest_generations_on_peers_only_with_a_catalog() {
     run(async {
         let [_host, peer] = host_and_peer("text").await;
         peer.add_group(raft(2, "text", &[2]), None).await.unwrap();
-        let (own, remote) = ((2, vec![None]), (1, vec![Some(NodeId(1))]));
-        let (hosts, manifest) = census::take(&peer).await.unwrap();
-        assert_eq!((hosts, Vec::from_iter(manifest.elsewhere)), ([own.clone()].into(), vec![1]));
+        let (own, remote) = ((2, vec![2]), (1, vec![1]));
+        let take = async || {
+            let census = census::take(&peer).await.unwrap();
+            let hosts =
+                census.groups.into_iter().map(|it| (it.subject.group().unwrap().0, it.hosts));
+            (Vec::from_iter(hosts), Vec::from_iter(census.manifest.elsewhere))
+        };
+        assert_eq!(take().await, (vec![own.clone()], vec![1]));
         let tombstones = [raft(1, "text", &[1]).incarnation(0)];
         for (fields, expected) in [
             (json!({"generation": 1}), vec![remote, own.clone()]),
-            (json!({"generation": 2}), vec![own.clone()]),
+            (json!({"generation": 2}), vec![(1, vec![]), own.clone()]),
             (json!({"state": "deleted", "tombstones": tombstones}), vec![own]),
         ] {
             peer.set_catalog(head(1, 1), [group_record(1, fields)]);
-            assert_eq!(Vec::from_iter(census::take(&peer).await.unwrap().0), expected);
+            assert_eq!(take().await.0, expected);
         }
     });
 }

@@ -39,6 +39,11 @@ impl Handle {
             || self.internal().with_catalog(|_| ()).is_some()
     }
 
+    /// Whether the cluster has a catalog, or will create one when it can.
+    pub(crate) fn expects_catalog(&self) -> bool {
+        self.cluster.options.adopts || self.has_catalog()
+    }
+
     /// Whether this node's copy of the catalog says that the node is being removed, or was.
     pub(crate) fn is_leaving(&self) -> bool {
         self.internal().with_catalog(|it| it.intent.is_leaving(self.cluster.node)) == Some(true)
@@ -57,8 +62,13 @@ impl Handle {
     pub async fn change_cluster(
         &self,
         caller: &str,
-        request: Request,
+        mut request: Request,
     ) -> Result<Applied, ErrorBody> {
+        if let Request::SetBackup(change) = &mut request
+            && change.id == 0
+        {
+            change.id = roadstead_base::env::random::seed() as u32;
+        }
         self.check_request(&request)
             .await
             .map_err(|it| failure(ErrorCode::BadRequest, it, None))?;
@@ -176,6 +186,15 @@ impl Handle {
             }
             Request::SetOperator { name, operator } => {
                 check_operator(name, operator.as_ref().and_then(Operator::password))
+            }
+            Request::SetBackup(change) => {
+                if change.to.as_ref().is_some_and(|it| !it.starts_with('/') && it.contains('@')) {
+                    return Err("the URL of backups must not contain credentials".to_owned());
+                }
+                let mut recipients = change.recipients.iter().flatten();
+                recipients
+                    .try_for_each(|it| roadstead_backup::archive::check_recipient(it))
+                    .map_err(|why| why.to_string())
             }
             Request::Close { operators } => {
                 operators.iter().try_for_each(|it| check_operator(it, None))

@@ -50,6 +50,7 @@ pub(crate) fn rewrite<'a>(
     own: &Placed,
     groups: impl Iterator<Item = &'a Placed>,
     members: Option<&[NodeId]>,
+    is_recent: bool,
 ) -> Catalog {
     let mut catalog = Catalog::default();
     catalog.intent.extend(saved.intent.records().filter(|record| match record {
@@ -70,8 +71,8 @@ pub(crate) fn rewrite<'a>(
         it.members = Goal { voters: voters.iter().copied().collect(), ..Goal::default() };
         (it.genesis, it.target, it.next_leader, it.index) = (None, None, None, Index(0));
         it.tenant = it.unconfirmed_tenant();
-        // The grace period of a deleted tenant may have ended since the backup.
-        if let Some(tenant) = &mut it.tenant {
+        // An old backup may have missed the extension of a grace period.
+        if let Some(tenant) = it.tenant.as_mut().filter(|_| !is_recent) {
             tenant.purge_at = None;
         }
         Some(Record::Group(options.group, it))

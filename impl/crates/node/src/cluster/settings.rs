@@ -10,6 +10,7 @@ impl NodeOptions {
         it.tenant_domain.clone_from(&self.tenant_domain);
         let history = self.etcd.history.filter(|_| self.etcd.member.is_none());
         it.history_ms = history.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+        it.backup = self.backup.as_ref().map(|it| it.settings().into());
         it
     }
 }

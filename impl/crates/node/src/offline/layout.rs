@@ -76,7 +76,14 @@ impl Layout {
         let catalog = saved.map(|saved| {
             let members = asked.members.as_deref();
             let own = Placed::from(restored::group(saved, source.cluster, members));
-            let catalog = restored::rewrite(saved, cluster, &own, parts.iter().flatten(), members);
+            let catalog = restored::rewrite(
+                saved,
+                cluster,
+                &own,
+                parts.iter().flatten(),
+                members,
+                source.is_archive,
+            );
             (own, catalog)
         });
         let layout = Self { cluster, parts, catalog };

@@ -44,6 +44,7 @@ impl StatusView<'_> {
             let mut facts = TenantFacts::default();
             facts.data = self.shard.tenant_data(group);
             facts.load = self.handle.internal().tenants().usage_of(tenant).as_ref().map(load);
+            facts.restorable_at = self.handle.internal().restorable_at(group);
             (facts != TenantFacts::default()).then_some((group, facts))
         });
         (page.collect(), listed.get(PAGE_TENANTS).map(|it| it.0))

@@ -273,7 +273,7 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
                 }
                 Command::View { reply, .. } => {
                     views += 1;
-                    node.read_handler().view(id(views), None, reply);
+                    node.read_handler().view(id(views), None, None, reply);
                 }
                 other => node.command(other),
             });

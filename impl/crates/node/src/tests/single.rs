@@ -203,7 +203,8 @@ fn a_failed_group_leaves_a_dump() {
         leadership.lost().await;
         assert_says(group.snapshot().await.unwrap_err(), "bad command");
         assert!(group.leadership().await.is_err());
-        let view = node.ask(|reply| Command::View { group: id(1), export: None, reply }).await;
+        let view =
+            node.ask(|reply| Command::View { group: id(1), export: None, span: None, reply }).await;
         assert_says(view.unwrap().err().unwrap(), "bad command");
         node.shutdown(DEADLINE).await;
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);

@@ -103,6 +103,12 @@ impl Member for Replica {
             }
             // Of the commands that time brings about, only the primary's are proposed.
             Outcome::Proposes { commands, .. } if self.clients.intake.outage.is_known() => {
+                // An expiry does not pass the intake, which dates other commands.
+                if self.core.leads() && !commands.is_empty() {
+                    self.clients
+                        .intake
+                        .date_journal(ctx, |ctx| super::time::of_quorum(ctx, &self.core));
+                }
                 for command in commands {
                     if let Some(command) = self.expiries.take(ctx, &self.core, command)
                         && self.core.leads()

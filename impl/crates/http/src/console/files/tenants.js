@@ -11,6 +11,7 @@ const tenantsView = (() => {
     tenant_no_space: "NOSPACE",
     tenant_throttled: "throttled",
     tenant_certificate: "renew certificate",
+    tenant_backup: "not backed up",
     tenant_change_pending: "change pending",
   };
 
@@ -46,9 +47,18 @@ const tenantsView = (() => {
     { title: "Watches", cell: (it) => load(it, "watches", it.limits.watches, isPartial) },
   ];
 
+  /** @type {Column<Tenant>} */
+  const RESTORABLE = {
+    title: "Restorable until",
+    cell: ({ usage: { restorable_at: at } }) => (at ? new Date(at * 1000).toLocaleString() : format.UNKNOWN),
+  };
+
   /** @param {Tenant[]} tenants @param {NodeRow[]} nodes */
-  const table = (tenants, nodes) =>
-    tenants.length > 0 && dom.table(columns(nodes.some((it) => it.state === "unknown")), tenants);
+  function table(tenants, nodes) {
+    const shown = columns(nodes.some((it) => it.state === "unknown"));
+    if (tenants.some((it) => it.usage.restorable_at)) shown.push(RESTORABLE);
+    return tenants.length > 0 && dom.table(shown, tenants);
+  }
 
   /** @param {Overview} overview */
   function show({ tenants: all = [], nodes }) {

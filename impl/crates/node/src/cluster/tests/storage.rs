@@ -180,7 +180,7 @@ fn an_offline_restore_records_what_it_has_placed() {
     let [own, placed] = [raft(9, "store", &[1]), pbft(1)]
         .map(|options| Placed { options, voters: members.to_vec() });
     for (kept, nodes) in [(None, &[1, 2, 3][..]), (Some(&members[..]), &[1])] {
-        let new = restored::rewrite(&saved, 7, &own, [&placed].into_iter(), kept);
+        let new = restored::rewrite(&saved, 7, &own, [&placed].into_iter(), kept, false);
         assert_eq!(Vec::from_iter(new.intent.nodes().keys().map(|it| it.0)), nodes);
         assert!(new.intent.groups().keys().eq(&[id(1), id(2)]));
         let group = &new.intent.groups()[&id(1)];
