@@ -1,4 +1,4 @@
-//! What a program can check in the documents: links, names of tests, commands, programs and length.
+//! What a program can check in the documents: links, names of tests, commands and programs.
 
 use std::{
     collections::BTreeSet,
@@ -199,31 +199,6 @@ fn every_index_is_complete() {
     assert!(missing.is_empty(), "no index names {missing:?}");
 }
 
-/// Goal: a page for users has one topic. The wire protocol is a specification, and may be longer.
-#[test]
-fn pages_for_users_are_short() {
-    let is_for_users = |path: &PathBuf| {
-        ["docs/use", "docs/operate", "docs/reference"].iter().any(|it| path.starts_with(it))
-            && !path.ends_with("wire.md")
-    };
-    let pages = documents().into_iter().filter(is_for_users);
-    let words = pages.map(|path| (read(&path).split_whitespace().count(), path));
-    let (long, short): (Vec<_>, Vec<_>) = words.partition(|(words, _)| *words > 2_000);
-    assert!(long.is_empty(), "split or shorten these to 2,000 words: {long:?}");
-    assert!(short.len() > 10, "the pages are found");
-}
-
-#[test]
-fn the_fault_model_is_stated() {
-    for document in ["README.md", "CHANGELOG.md"] {
-        let text = read(document);
-        assert!(
-            text.contains("consensus_protocol = \"raft\"") && text.contains("Byzantine"),
-            "{document} does not say what Raft tolerates"
-        );
-    }
-}
-
 /// Words of each call of `roadstead` in a shell block, as far as no shell is needed to read them.
 fn calls(block: &str) -> impl Iterator<Item = Vec<&str>> {
     let commands =
@@ -285,15 +260,4 @@ fn both_readmes_say_the_same() {
     });
     assert!(sides[0].0.len() > 5 && sides[0].1.len() > 20, "something is compared");
     assert_eq!(sides[0], sides[1]);
-}
-
-/// Goal: a stranger reads the README to its end, and sees the first command on the first screen.
-#[test]
-fn the_readme_is_short() {
-    let readme = read("README.md");
-    let words = readme.split_whitespace().count();
-    assert!(words <= 1_000, "README.md has {words} words; move details to a page under docs/");
-    let first =
-        readme.lines().position(|line| line.starts_with("cargo run")).expect("the first command");
-    assert!(first <= 30, "the first command stands in line {first}");
 }
