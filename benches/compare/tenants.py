@@ -333,19 +333,20 @@ def archive() -> Iterator[Row]:
         what = f"{TENANTS:,} busy tenants, with a lag of {LAG} s"
         on, off = (statistics.mean(rates[it]) for it in (True, False))
         yield compared(f"{what}: writes with and without backups", on, off, "per second")
-        yield "each round", *(", ".join(f"{it:,.0f}" for it in rates[is_on]) for is_on in (True, False)), ""
+        rounds = {is_on: ", ".join(f"{it:,.0f}" for it in each) for is_on, each in rates.items()}
+        yield "each round", rounds[True], rounds[False], ""
         yield compared(f"{what}: lost at most, and the setting", max(lags), LAG, "s")
 
 
 def restore_etcd(cluster: Cluster) -> float:
     """Fills three members, and returns the seconds from their snapshot to three that serve it."""
-    programs, port, snapshot = Path(shutil.which(ETCD) or ETCD).parent, ETCD_FIRST_PORT, cluster.directory / "etcd.db"
+    programs, port, snapshot = Path(shutil.which(ETCD) or ETCD).parent, ETCD_FIRST_PORT, f"{cluster.directory}/db"
     tls = [f"--cacert={cluster.tls}/ca.pem", f"--cert={cluster.tls}/client.pem", f"--key={cluster.tls}/client-key.pem"]
     with ExitStack() as stack:
         start_etcd(stack, port, cluster)
         wait_for(port, cluster.tls, "/health")
         with load("gigabyte", f"127.0.0.1:{port}={cluster.tls}"):
-            save = [programs / "etcdctl", f"--endpoints=https://127.0.0.1:{port}", *tls, "snapshot", "save", snapshot]
+            save = [f"{programs}/etcdctl", f"--endpoints=https://127.0.0.1:{port}", *tls, "snapshot", "save", snapshot]
             subprocess.run(save, check=True, capture_output=True)
     members = [f"m{it}=https://127.0.0.1:{port + 3 + it}" for it in range(3)]
     for member in range(3):
@@ -355,7 +356,7 @@ def restore_etcd(cluster: Cluster) -> float:
         for member, (name, url) in enumerate(it.split("=") for it in members):
             flags = [f"--name={name}", f"--initial-cluster={','.join(members)}", f"--initial-advertise-peer-urls={url}"]
             flags.append(f"--data-dir={cluster.directory}/etcd-{port + member}")
-            command = [programs / "etcdutl", "snapshot", "restore", snapshot, *flags]
+            command = [f"{programs}/etcdutl", "snapshot", "restore", snapshot, *flags]
             stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
     with ExitStack() as stack:
         start_etcd(stack, port, cluster)
@@ -385,8 +386,8 @@ def restore() -> Iterator[Row]:
             command = int((cluster.directory / "peak").read_text()) / 1024
             figures_text = f"{times[-1]:.1f} s, {command:.0f} MiB, {node:.0f} MiB"
             yield f"restore {what}: time, and peak memory of the command and of a node", figures_text, "", ""
-    for node in cluster.nodes:
-        shutil.rmtree(node / "data")
+    for directory in cluster.nodes:
+        shutil.rmtree(directory / "data")
     yield compared("restore 1 GB on three members", times[-1], restore_etcd(cluster), "s")
 
 
