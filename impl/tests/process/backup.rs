@@ -288,8 +288,10 @@ fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
             .start_steady();
     cluster.does("kv put a b");
     let folder = cluster.nodes[0].folder.join("saved");
-    let newest =
-        |cluster: &Cluster| cluster.command(&format!("backup list {} --newest", folder.display()));
+    let newest = || {
+        let listed = roadstead(&["backup", "list", folder.to_str().unwrap(), "--newest"]);
+        String::from_utf8(listed.stdout).unwrap().trim().to_owned()
+    };
     let written = roadstead_base::env::clock::unix_time().as_secs();
     let is_saved = |cluster: &Cluster, after: u64| {
         let status: Value =
@@ -298,8 +300,7 @@ fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
     };
     until("a backup", || is_saved(&cluster, written));
     let archive = until("its list of groups", || {
-        let archive = newest(&cluster).1.trim().to_owned();
-        cluster.command(&format!("backup verify {archive}")).0.then_some(archive)
+        Some(newest()).filter(|it| roadstead(&["backup", "verify", it]).status.success())
     });
     assert!(
         admin::metric(cluster.endpoint(1), "roadstead_backup_age_seconds").unwrap()
@@ -310,7 +311,7 @@ fn a_cluster_that_starts_empty_leaves_the_archive_of_its_predecessor_alone() {
     cluster.nodes.iter().for_each(|node| fs::remove_dir_all(node.data()).unwrap());
     cluster.start_all();
     until("an attempt", || is_saved(&cluster, written));
-    assert_eq!(newest(&cluster).1.trim(), archive);
+    assert_eq!(newest(), archive);
     cluster.does(&format!("backup restore {archive}"));
     assert_eq!(cluster.does("kv get a --value-only"), "b\n");
 }

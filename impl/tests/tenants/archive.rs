@@ -199,7 +199,8 @@ fn returns_to_a_time(fixture: &Fixture, options: &str) {
     fixture.does(&format!("{prefix} --yes"));
     assert_eq!(values(&acme), ["/ns/a=1@0", "/ns/b=@7", "/other\nline=new@0"]);
     assert!(fixture.does(&format!("{prefix} --yes")).contains("0 created, 0 updated, 0 deleted"));
-    assert!(fixture.does("tenant history acme --prefix /ns/a").contains("operator client from"));
+    let history = fixture.does("tenant history acme --prefix /ns/a");
+    assert!(history.contains("client from 127.0.0.1"), "{history}");
     fixture.does(&format!("tenant restore acme --revision {last} --prefix /ns/ --yes"));
     let present = values(&acme);
     assert_eq!(present, ["/ns/new=2@0", "/other\nline=new@0"]);
