@@ -183,8 +183,13 @@ impl Model for Archive {
     /// The first node has written a base of the empty tenant.
     fn initial(&self) -> State {
         let to = Mark { entry: 1, time: 0, revision: 1 };
-        let base =
-            Object { number: 0, saved_at: 0, applied: 0, to, content: Content::Base { since: 0 } };
+        let base = Object {
+            number: 0,
+            saved_at: 0,
+            applied: 0,
+            to,
+            content: Content::Base { after: 0, since: 0 },
+        };
         let mut state =
             State { marks: vec![to], store: [(base, bits(0, 1))].into(), ..State::default() };
         state.writers[0].known = Some((0, to, 0));
@@ -270,7 +275,7 @@ impl Model for Archive {
                 );
             }
             Action::WriteBase(id) => {
-                state.write(id, Content::Base { since: 0 }, bits(0, mark.revision))
+                state.write(id, Content::Base { after: 0, since: 0 }, bits(0, mark.revision))
             }
             Action::Land(id) => {
                 let (object, held) = state.writers[id].writing.take().expect("it writes");

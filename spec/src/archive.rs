@@ -32,7 +32,9 @@ pub struct Mark {
 pub enum Content {
     /// All data.
     Base {
-        /// Until when the point before it was known to be current. A gap may follow.
+        /// The number of the object that was the newest before it, or 0.
+        after: u64,
+        /// Until when that object was known to be current. A gap may follow.
         since: u64,
     },
     /// Everything that happened after a mark.
@@ -87,11 +89,11 @@ impl Object {
         }
     }
 
-    /// The same for revisions.
+    /// The same for revisions. Changes include their first, during which leases and users may change.
     pub const fn revisions(&self) -> RangeInclusive<u64> {
         let last = self.to.revision as u64;
         match self.content {
-            Content::Changes { from } => from.revision as u64 + 1..=last,
+            Content::Changes { from } => from.revision as u64..=last,
             _ if self.to.entry == 0 => RangeInclusive::new(1, 0),
             _ => last..=last,
         }
@@ -175,7 +177,7 @@ impl<'a> Chain<'a> {
         let timeline = self.timeline();
         let period = |(place, &at): (usize, &usize)| {
             let until = match timeline.get(place + 1).map(|next| self.objects[*next].content) {
-                Some(Content::Base { since }) => since,
+                Some(Content::Base { after, since }) if after == self.objects[at].number => since,
                 Some(_) => 0,
                 None => until,
             };
@@ -183,6 +185,19 @@ impl<'a> Chain<'a> {
             (at, first..=last.max(until))
         };
         timeline.iter().enumerate().map(period).collect()
+    }
+
+    /// The bases whose predecessor has been lost, with the restorable object before each. Retention
+    /// causes none, because it deletes the oldest first.
+    pub fn breaks(&self) -> Vec<[usize; 2]> {
+        let is_break = |&[before, base]: &[usize; 2]| match self.objects[base].content {
+            Content::Base { after, .. } => {
+                self.objects[before].number < after
+                    && self.restorable().all(|it| self.objects[it].number != after)
+            }
+            _ => false,
+        };
+        self.timeline().array_windows().copied().filter(is_break).collect()
     }
 
     /// The object that has a goal. A later one wins, because a change may commit just after the
@@ -302,18 +317,20 @@ mod tests {
         object(to, Content::Changes { from: mark(from) })
     }
 
-    const fn base(time: u64, since: u64) -> Object {
-        Object { number: time + 1, ..object(time, Content::Base { since }) }
+    const fn base(time: u64, (after, since): (u64, u64)) -> Object {
+        Object { number: time + 1, ..object(time, Content::Base { after, since }) }
     }
+
+    const FIRST: (u64, u64) = (0, 0);
 
     /// A periodic base at 30, a gap before 70, and changes whose predecessor is missing.
     const OBJECTS: [Object; 8] = [
-        base(10, 0),
+        base(10, FIRST),
         changes(10, 20),
         changes(20, 30),
-        base(30, 25),
+        base(30, (30, 25)),
         changes(30, 40),
-        base(70, 50),
+        base(70, (40, 50)),
         changes(70, 80),
         changes(90, 100),
     ];
@@ -330,7 +347,7 @@ mod tests {
             (Goal::Time(51), near(Some(50), Some(71))),
             (Goal::Time(88), Ok(6)),
             (Goal::Time(89), near(Some(88), None)),
-            (Goal::Revision(20), Ok(0)),
+            (Goal::Revision(20), Ok(1)),
             (Goal::Revision(61), Ok(4)),
             (Goal::Revision(81), near(Some(80), Some(140))),
             (Goal::Revision(200), near(Some(160), None)),
@@ -339,6 +356,20 @@ mod tests {
         }
         assert_eq!((chain.path(2), chain.path(4)), ([0, 1, 2].into(), [3, 4].into()));
         assert_eq!(chain.timeline(), [0, 1, 2, 3, 4, 5, 6]);
+    }
+
+    #[test]
+    fn no_older_object_stands_in_for_a_lost_one() {
+        assert!([0, 3, 5].iter().all(|first| Chain::new(&OBJECTS[*first..]).breaks().is_empty()));
+        for (lost, time, before, after, broken) in
+            [(1, 24, 15, 31, [0, 2]), (2, 28, 25, 31, [1, 2]), (4, 48, 35, 71, [3, 4])]
+        {
+            let mut objects = OBJECTS.to_vec();
+            objects.remove(lost);
+            let (chain, before, after) = (Chain::new(&objects), Some(before), Some(after));
+            assert_eq!(chain.find(Goal::Time(time), 0), Err(Nearest { before, after }), "{lost}");
+            assert_eq!(chain.breaks(), [broken]);
+        }
     }
 
     #[test]
@@ -355,9 +386,10 @@ mod tests {
         ] {
             assert_eq!(chain.expired(now, keep), expected, "{now}, {keep}");
         }
-        let from_1970 = [base(10, 0), Object { saved_at: 0, ..base(70, 0) }, changes(70, 80)];
+        let from_1970 =
+            [base(10, FIRST), Object { saved_at: 0, ..base(70, FIRST) }, changes(70, 80)];
         assert_eq!(Chain::new(&from_1970).expired(85, 20), 0);
-        let purged = [base(10, 0), object(500, Content::End)];
+        let purged = [base(10, FIRST), object(500, Content::End)];
         assert_eq!([604, 605].map(|now| Chain::new(&purged).expired(now, 100)), [0, 2]);
         assert_eq!(Chain::new(&[]).expired(1, 1), 0);
     }

@@ -178,6 +178,8 @@ fn returns_to_a_time(fixture: &Fixture, options: &str) {
     assert_eq!(read(&copy), before);
     assert_eq!(call(&copy, "auth/user/list", &json!({})).unwrap()["users"], json!(["ann"]));
     assert_eq!(call(&copy, "lease/timetolive", &json!({ "ID": 7 })).unwrap()["grantedTTL"], "600");
+    let copy = fixture.copy(&format!("acme --revision {}", before.1), "by-revision");
+    assert_eq!(call(&copy, "auth/user/list", &json!({})).unwrap()["users"], json!(["ann"]));
     fixture.refuses(&format!("tenant restore acme --revision {deleted} --into copy"), "exists");
     fixture.does("tenant create customer");
     fixture.refuses(&format!("tenant restore acme --at {at} --into customer"), "exists");
@@ -271,6 +273,28 @@ fn a_gap_a_damaged_object_and_a_wrong_key_are_named() {
     fs::remove_file(&files[1]).unwrap();
     fails(3, "right", &format!("the object before {} is missing", files[2].display()));
     assert!(restore(5, "right").contains("0 to create, 0 to update, 0 to delete"));
+}
+
+#[test]
+fn the_object_before_a_base_is_not_replaced_by_an_older_one() {
+    let fixture = Fixture::start(1);
+    let acme = fixture.create("acme", "");
+    fixture.back_up("--backup-lag 30m");
+    fixture.archive("acme");
+    put(&acme, "key", "old");
+    fixture.archive("acme");
+    let (at, changes) = (time(quiet_second()), fixture.archived("acme").pop().unwrap());
+    fixture.does("tenant restore acme --revision 1 --yes");
+    fixture.archive("acme");
+    let verify = format!("backup verify {}", fixture.does("backup list saved --newest"));
+    let restore = format!("tenant restore acme --at {at} --dry-run");
+    assert!(
+        fixture.does(&restore).starts_with("+ key\n") && fixture.does(&verify).contains("intact")
+    );
+    fs::write(&changes, "").unwrap();
+    fixture.refuses(&verify, "truncated");
+    fs::remove_file(changes).unwrap();
+    [restore, verify].iter().for_each(|line| fixture.refuses(line, "is missing"));
 }
 
 #[test]

@@ -8,7 +8,10 @@ use roadstead_base::{
     restore::{Begin, Body, Hash, Message, link},
     state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
 };
-use roadstead_kv::restore::{Opening, is_item, is_lender};
+use roadstead_kv::{
+    restore::{Opening, is_item, is_lender},
+    tenant::{charge_of_record, charge_of_users},
+};
 use sha2::{Digest, Sha256};
 
 /// Bytes of a piece. With what is around it, it stays below 1 MiB.
@@ -37,6 +40,15 @@ pub(super) struct Chain {
     items: u64,
     #[serde(skip)]
     bytes: u64,
+    #[serde(skip)]
+    charge: u64,
+}
+
+/// The items of one part.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Tally {
+    items: u64,
+    charge: u64,
 }
 
 impl Plan {
@@ -45,13 +57,13 @@ impl Plan {
         let mut plan = Self { source, bump, chains: Vec::new() };
         let mut hashes = vec![Vec::<Hash>::new(); plan.parts().len()];
         let mut sizes = vec![0; hashes.len()];
-        let items = plan.pieces(&mut |part, body| {
+        let tallies = plan.pieces(&mut |part, body| {
             sizes[part] += body.len() as u64;
             hashes[part].push(Sha256::digest(body).into());
             Ok(())
         })?;
-        for (((part, mut next), items), bytes) in
-            plan.source.parts.iter().zip(hashes).zip(items).zip(sizes)
+        for (((part, mut next), tally), bytes) in
+            plan.source.parts.iter().zip(hashes).zip(tallies).zip(sizes)
         {
             // From the last piece back, each hash gives way to the link behind it.
             let first = next
@@ -61,9 +73,9 @@ impl Plan {
             // A tenant's genesis is its identity, which no restore changes.
             let saved = part.saved.as_ref().filter(|_| part.tenant.is_none());
             let origin = saved.map(|(header, _)| header.origin.clone());
-            let items =
-                items.ok_or_else(|| damaged(format!("group {} has no end marker", part.group)))?;
-            plan.chains.push(Chain { begin: Begin { first, origin }, next, items, bytes });
+            let Tally { items, charge } =
+                tally.ok_or_else(|| damaged(format!("group {} has no end marker", part.group)))?;
+            plan.chains.push(Chain { begin: Begin { first, origin }, next, items, bytes, charge });
         }
         Ok(plan)
     }
@@ -108,6 +120,11 @@ impl Plan {
         self.chains[part].bytes
     }
 
+    /// What a part that has keys counts against a tenant's quota.
+    pub fn charge(&self, part: usize) -> u64 {
+        self.chains[part].charge
+    }
+
     /// The number of all pieces.
     pub fn len(&self) -> u64 {
         self.chains.iter().map(|chain| chain.next.len() as u64).sum()
@@ -118,12 +135,11 @@ impl Plan {
         self.chains.is_empty()
     }
 
-    /// Hands out each piece with the index of its part. For each part that ended, returns the
-    /// number of its items.
+    /// Hands out each piece with the index of its part. Returns the tally of each part that ended.
     pub(super) fn pieces(
         &self,
         emit: &mut dyn FnMut(usize, Bytes) -> Result<(), Error>,
-    ) -> Result<Vec<Option<u64>>, Error> {
+    ) -> Result<Vec<Option<Tally>>, Error> {
         let parts = self.parts();
         let room = PIECE_BYTES;
         let mut fillings = Vec::from_iter(parts.iter().map(|_| Filling::default()));
@@ -138,11 +154,14 @@ impl Plan {
                 }
                 Event::Item(key, _) if parts[part].has_keys() && is_lender(&key) => Ok(()),
                 Event::Item(key, value) => {
-                    filling.count += u64::from(!parts[part].has_keys() || is_item(&key));
+                    filling.tally.items += u64::from(!parts[part].has_keys() || is_item(&key));
+                    filling.tally.charge += charge_of_record(&key, &value);
                     filling.add((key, value), room, &mut |body| emit(part, body))
                 }
                 Event::End(opening) => {
-                    ended[part] = Some(filling.count);
+                    let users = opening.as_ref().and_then(|it| it.users.as_deref());
+                    filling.tally.charge += users.map_or(0, charge_of_users);
+                    ended[part] = Some(filling.tally);
                     emit(part, filling.take(false))?;
                     let command = opening.map(|it| Opening { bump: self.bump, ..it }.command());
                     emit(part, Body::Open(Vec::from_iter(command)).encode())
@@ -159,7 +178,7 @@ struct Filling {
     items: Vec<(Bytes, Bytes)>,
     continues: bool,
     bytes: usize,
-    count: u64,
+    tally: Tally,
 }
 
 impl Filling {

@@ -8,7 +8,7 @@ mod tests;
 
 use super::{
     Error, Location, Manifest,
-    archive::Archive,
+    archive::{Archive, State},
     damaged,
     file::{self, Contents, Header, Provenance, Reader, Record, Totals},
     old_formats,
@@ -53,7 +53,7 @@ pub enum Format {
 pub struct Part {
     /// The id that the file gives it. A snapshot of etcd may have none, and then says 1.
     pub group: i32,
-    /// What only a [`Format::Backup`] says.
+    /// What only a [`Format::Backup`] says. The totals of a tenant's point in an archive are zero.
     pub saved: Option<(Header, Totals)>,
     /// What only a [`Format::Backup`] from format 2 on says.
     pub provenance: Option<Provenance>,
@@ -77,6 +77,11 @@ impl Part {
             service: KV.to_owned(),
             place: (0, place),
         }
+    }
+
+    fn of_saved(place: usize, saved: (Header, Totals), provenance: Option<Provenance>) -> Self {
+        let (service, part) = (saved.0.service.clone(), Self::of_keys(place, saved.0.group));
+        Self { service, saved: Some(saved), provenance, ..part }
     }
 
     /// Whether it is a `kv` group or a tenant.
@@ -111,6 +116,8 @@ pub struct Source {
     manifest: Option<Manifest>,
     /// The gaps that exist only as text, so no other file can fill them.
     remarks: Vec<String>,
+    /// Stands in for the files.
+    state: Option<State>,
     #[cfg(feature = "etcd")]
     etcd: Option<super::etcd::Snapshot>,
 }
@@ -178,6 +185,7 @@ impl Source {
             is_archive: false,
             manifest: None,
             remarks: Vec::new(),
+            state: None,
             #[cfg(feature = "etcd")]
             etcd: None,
         }
@@ -187,18 +195,18 @@ impl Source {
         let Contents { groups, provenances, gaps, manifest } =
             Contents::of(BufReader::new(location.open()?))?;
         let whole = groups.into_iter().enumerate().filter_map(|(place, (header, totals))| {
-            Some(Part {
-                group: header.group,
-                service: header.service.clone(),
-                saved: Some((header, totals?)),
-                provenance: provenances.get(&place).cloned(),
-                tenant: None,
-                tenant_id: None,
-                place: (0, place),
-            })
+            Some(Part::of_saved(place, (header, totals?), provenances.get(&place).cloned()))
         });
         let source = Self::new(location, Format::Backup, whole.collect());
         Ok(Self { manifest, remarks: gaps, ..source }.summarized())
+    }
+
+    /// A backup of one tenant, with a state that was read from `archive`.
+    pub fn of_state(archive: &Location, state: State) -> Result<Self, Error> {
+        let (header, provenance) = state.saved()?;
+        let part = Part::of_saved(0, (header, Totals::default()), provenance);
+        let source = Self::new(archive.clone(), Format::Backup, vec![part]);
+        Ok(Self { state: Some(state), ..source }.summarized())
     }
 
     /// Derives the public fields from the manifest.
@@ -278,6 +286,11 @@ impl Source {
         if let Some(etcd) = &self.etcd {
             return if self.parts.is_empty() { Ok(()) } else { etcd.read(sink) };
         }
+        if let Some(state) = self.state.as_ref().filter(|_| !self.parts.is_empty()) {
+            let mut opening = Some(Opening::default());
+            state.visit(|key, value| emit_item(0, (key, value), &mut opening, sink))?;
+            return sink(0, Event::End(opening));
+        }
         let mut wanted = BTreeMap::<usize, Wanted>::new();
         for (index, &Part { place: (file, place), .. }) in self.parts.iter().enumerate() {
             wanted.entry(file).or_default().insert(place, index);
@@ -300,13 +313,9 @@ impl Source {
                 (Record::Items(mut items), Some(part)) => {
                     while !items.is_empty() {
                         let item = file::split_item(&mut items);
-                        let (key, value) =
+                        let item =
                             item.ok_or_else(|| damaged("a key-value record cannot be decoded"))?;
-                        let is_data =
-                            opening.as_mut().map_or(Ok(true), |it| it.filter(&key, &value));
-                        if is_data.map_err(|_| damaged("the users and roles cannot be decoded"))? {
-                            sink(part, Event::Item(key, value))?;
-                        }
+                        emit_item(part, item, &mut opening, sink)?;
                     }
                 }
                 (Record::Whole(_), Some(part)) => sink(part, Event::End(opening.take()))?,
@@ -314,5 +323,19 @@ impl Source {
             }
         }
         Ok(())
+    }
+}
+
+/// A group of keys has an `opening`, which takes the records that are not restored as they are.
+fn emit_item(
+    part: usize,
+    (key, value): (Bytes, Bytes),
+    opening: &mut Option<Opening>,
+    sink: Sink<'_>,
+) -> Result<(), Error> {
+    match opening.as_mut().map_or(Ok(true), |it| it.filter(&key, &value)) {
+        Ok(true) => sink(part, Event::Item(key, value)),
+        Ok(false) => Ok(()),
+        Err(_) => Err(damaged("the users and roles cannot be decoded")),
     }
 }

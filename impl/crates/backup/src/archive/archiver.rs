@@ -1,23 +1,23 @@
 //! Writes the archive, on the node that is on duty. Each group has a task of its own, so none waits
 //! for another's failure.
 
-use super::{Archive, Archived, Status, Subject, cluster::Contents, progress::Progress};
-use crate::{CatalogCopy, Error, Export, Manifest, file::Header};
-use roadstead_base::{
-    catalog::Head,
-    env::{clock::unix_time, worker::lower_priority},
+use super::{
+    Archive, Archived, Census, Cluster, Listed, Opened, Round, Span, Status, Subject,
+    cluster::Contents,
+    progress::Progress,
+    store::{Store, blocking},
+    sweeper::Sweeper,
 };
-use roadstead_kv::journal::Position;
+use crate::{Error, Export, file::Header};
+use roadstead_base::env::clock::unix_time;
 use roadstead_rt::{
     task::spawn_local,
     time::{Instant, sleep},
-    worker,
 };
 use roadstead_spec::{
     archive::{Chain, Content, LISTING_SECONDS, Mark, Object, is_listing_fresh},
     cluster::BackupSettings,
 };
-use serde::{Deserialize, Serialize};
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
@@ -27,82 +27,18 @@ use std::{
 };
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
 
-/// Groups whose changes are written at a time, and those whose bases are.
-const CHANGES_MAX: usize = 8;
+/// Groups whose changes are written at a time, and those whose bases are. On a busy node, each
+/// spends most of its time in queues.
+const CHANGES_MAX: usize = 32;
 const BASES_MAX: usize = 4;
 /// A new group is tried in every round for this long, since it may still be electing a leader.
 const NEW_SECONDS: u64 = 30;
+/// A group that could not be read is tried again after this, and not only in the next full round.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// A leader dates a journal once per second, and learns that backups are on a little later.
 const DATE_PAUSES: [Duration; 2] = [Duration::ZERO, Duration::from_secs(1)];
 /// The service in the header of changes, which no restore takes for a whole group.
 const CHANGES: &str = "changes";
-
-/// What the archiver needs of its node.
-pub trait Cluster: 'static {
-    /// The current catalog. `None` without its quorum.
-    fn catalog(&self) -> impl Future<Output = Option<CatalogCopy>>;
-    /// Whether the catalog says that a group has been purged or removed.
-    fn has_ended(&self, group: i32, generation: u64) -> bool;
-    /// Takes a view of a group that has all acknowledged writes.
-    fn open(&self, group: &Listed, span: Span) -> impl Future<Output = Result<Opened, String>>;
-    /// Has a tenant's leader put the time into its journal.
-    fn date(&self, group: i32) -> impl Future<Output = ()>;
-}
-
-/// What to export of a group.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Span {
-    /// All its data.
-    Base,
-    /// A tenant's changes after a mark, up to another or to the present. Empty if some are gone.
-    Changes(Mark, Option<Mark>),
-}
-
-/// A view of a group.
-#[derive(Debug)]
-pub struct Opened {
-    /// The data of the [`Span`].
-    pub export: Export,
-    /// The default for a group other than a tenant's.
-    pub position: Position,
-    /// Whether clients have ever written to it.
-    pub is_used: bool,
-}
-
-/// The groups to archive, at one time.
-#[derive(Debug, Default)]
-pub struct Census {
-    /// Unix time in seconds, before any node was asked.
-    pub time: u64,
-    /// The groups.
-    pub groups: Vec<Listed>,
-    /// What other nodes have that the archive lacks.
-    pub manifest: Manifest,
-    /// The version of this node's copy of the catalog.
-    pub head: Option<Head>,
-    /// Whether tenants keep journals.
-    pub has_journals: bool,
-}
-
-/// One group of a [`Census`].
-#[derive(Clone, Debug)]
-pub struct Listed {
-    /// Its directory.
-    pub subject: Subject,
-    /// The nodes to read it from, in order.
-    pub hosts: Vec<u32>,
-    /// Its incarnation and the highest applied index, if a node claims to lead it.
-    pub applied: Option<(u64, u64)>,
-}
-
-/// Which groups a round looks at.
-#[derive(Debug)]
-pub enum Round {
-    /// All.
-    Full,
-    /// The new ones, and these.
-    Partial(BTreeSet<i32>),
-}
 
 enum Failure {
     /// Another node may do better.
@@ -124,13 +60,16 @@ struct Group {
     has_task: Cell<bool>,
     /// No changes can follow its last object yet.
     is_new: Cell<bool>,
+    /// When its last task has failed to read it.
+    failed: Cell<Option<Instant>>,
 }
 
-/// Writes one archive. It must run on an [executor](worker::Executor).
+/// Writes one archive. It must run on an [executor](roadstead_rt::worker::Executor).
 pub struct Archiver<C> {
     cluster: C,
     settings: BackupSettings,
-    archive: RefCell<Archive>,
+    store: Store,
+    sweeper: Rc<Sweeper>,
     status: watch::Sender<Status>,
     groups: RefCell<BTreeMap<Subject, Rc<Group>>>,
     changes: Semaphore,
@@ -140,24 +79,6 @@ pub struct Archiver<C> {
     /// Nothing is written before that. After a total loss, the newest archive is then the one to
     /// restore, even if the nodes have started empty.
     has_data: Cell<bool>,
-    /// When the directory of each purged or removed group expires.
-    endings: RefCell<BTreeMap<Subject, u64>>,
-    is_sweeping: Cell<bool>,
-    /// The last failure of the store since the last full round.
-    store_error: RefCell<Option<String>>,
-    /// A write has succeeded since then, so that failure was one group's.
-    has_written: Cell<bool>,
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    let (_, done) = worker::run("backup", || {
-        lower_priority();
-        work()
-    })
-    .map_err(Error::Io)?;
-    done.await.map_err(|error| Error::Io(std::io::Error::other(error)))?
 }
 
 fn now() -> u64 {
@@ -168,20 +89,18 @@ impl<C: Cluster> Archiver<C> {
     /// Begins without any knowledge of the archive.
     pub fn new(cluster: C, node: u32, archive: Archive, settings: BackupSettings) -> Rc<Self> {
         let status = Status { archive: archive.0.to_string(), node, ..Status::default() };
+        let status = watch::Sender::new(status);
         Rc::new(Self {
             cluster,
+            store: Store::new(archive, status.clone()),
+            sweeper: Sweeper::new(settings.keep_seconds),
             settings,
-            archive: archive.into(),
-            status: watch::Sender::new(status),
+            status,
             groups: RefCell::default(),
             changes: Semaphore::new(CHANGES_MAX),
             leaderless: Semaphore::new(1),
             bases: Semaphore::new(BASES_MAX).into(),
             has_data: Cell::new(false),
-            endings: RefCell::default(),
-            is_sweeping: Cell::new(false),
-            store_error: RefCell::default(),
-            has_written: Cell::new(false),
         })
     }
 
@@ -190,9 +109,10 @@ impl<C: Cluster> Archiver<C> {
         self.status.subscribe()
     }
 
-    /// Whether a group waits for its first base, so that a partial round is worthwhile.
-    pub fn has_new_groups(&self) -> bool {
-        self.groups.borrow().values().any(|it| it.is_urgent())
+    /// Whether a group waits for its first base or another attempt, so that a partial round is worthwhile.
+    pub fn has_urgent_groups(&self) -> bool {
+        self.status.borrow().error.is_none()
+            && self.groups.borrow().values().any(|it| it.is_urgent())
     }
 
     /// Starts the work that a census calls for. It only waits for one listing, and returns whether
@@ -246,82 +166,20 @@ impl<C: Cluster> Archiver<C> {
     fn group(&self, subject: &Subject) -> Rc<Group> {
         let new = || {
             let (subject, found, progress) = (subject.clone(), Instant::now(), Mutex::default());
-            Rc::new(Group { subject, found, progress, has_task: false.into(), is_new: true.into() })
+            let (has_task, is_new, failed) = (false.into(), true.into(), None.into());
+            Rc::new(Group { subject, found, progress, has_task, is_new, failed })
         };
         Rc::clone(self.groups.borrow_mut().entry(subject.clone()).or_insert_with(new))
     }
 
     /// Also starts to delete the archives of groups that have ended.
-    async fn check_store(self: &Rc<Self>) -> bool {
-        // With a new client, which reads the credentials again.
-        let archive = Archive(self.archive.borrow().0.reconnected());
-        self.archive.replace(archive.clone());
-        let listed = blocking(move || archive.subjects()).await;
-        let has_written = self.has_written.take();
-        let before = self.store_error.take().filter(|_| !has_written);
-        self.set_store_error(listed.as_ref().err().map(ToString::to_string).or(before));
-        let Ok(mut subjects) = listed else { return false };
+    async fn check_store(&self) -> bool {
+        let Some(mut subjects) = self.store.check().await else { return false };
         subjects.retain(|it| {
             it.group().is_some_and(|(id, generation)| self.cluster.has_ended(id, generation))
         });
-        if !self.is_sweeping.replace(true) {
-            let this = Rc::clone(self);
-            spawn_local(async move {
-                for subject in subjects {
-                    if let Err(error) = this.age_out(subject).await {
-                        tracing::warn!(%error, "failed to expire the archive of a deleted group");
-                    }
-                }
-                this.is_sweeping.set(false);
-            });
-        }
+        self.sweeper.start(self.store.archive(), subjects);
         true
-    }
-
-    fn set_store_error(&self, error: Option<String>) {
-        self.status.send_modify(|status| {
-            match (&status.error, &error) {
-                (None, Some(error)) => tracing::error!(error, "scheduled backups fail; will retry"),
-                (Some(_), None) => tracing::info!("scheduled backups work again"),
-                _ => {}
-            }
-            status.error = error;
-        });
-    }
-
-    /// Marks the end of a group, and deletes its objects once that has expired.
-    async fn age_out(&self, subject: Subject) -> Result<(), Error> {
-        if self.endings.borrow().get(&subject).is_some_and(|it| now() < *it) {
-            return Ok(());
-        }
-        let (folder, keep) = (self.archive.borrow().folder(&subject), self.settings.keep_seconds);
-        let ended = blocking(move || {
-            let (listing, time) = (folder.list()?, unix_time());
-            match listing.objects.last() {
-                Some(last) if last.content != Content::End => {
-                    let number = roadstead_spec::archive::next_number(
-                        Some(last.number),
-                        time.as_millis() as u64,
-                    );
-                    let end =
-                        Object { number, saved_at: time.as_secs(), content: Content::End, ..*last };
-                    folder
-                        .write(&end, &[], |it| it.finish().map(|_| Ok(())))
-                        .map(|_| Some(end.saved_at))
-                }
-                Some(last)
-                    if listing.chain().expired(time.as_secs(), keep) < listing.objects.len() =>
-                {
-                    Ok(Some(last.saved_at))
-                }
-                _ => listing.erase().map(|()| None),
-            }
-        });
-        match ended.await? {
-            Some(time) => self.endings.borrow_mut().insert(subject, time.saturating_add(keep)),
-            None => self.endings.borrow_mut().remove(&subject),
-        };
-        Ok(())
     }
 
     /// Runs a group's task, unless the last one is still at work.
@@ -331,6 +189,7 @@ impl<C: Cluster> Archiver<C> {
         task: impl AsyncFnOnce(&Rc<Self>, &Rc<Group>) -> Result<(), Failure> + 'static,
     ) {
         if !group.has_task.replace(true) {
+            group.failed.set(None);
             let this = Rc::clone(self);
             spawn_local(async move {
                 let outcome = task(&this, &group).await;
@@ -343,13 +202,13 @@ impl<C: Cluster> Archiver<C> {
     async fn publish(&self, group: &Group, outcome: Result<(), Failure>) {
         let mut progress = group.progress.lock().await;
         let error = outcome.err().map(|failure| match failure {
-            Failure::Group(why) => why,
+            Failure::Group(why) => {
+                group.failed.set(Some(Instant::now()));
+                why
+            }
             Failure::Store(error) => {
                 progress.listed = None;
-                self.store_error.replace(Some(error.to_string()));
-                if !self.has_written.get() {
-                    self.set_store_error(Some(error.to_string()));
-                }
+                self.store.note_failure(&error);
                 error.to_string()
             }
         });
@@ -375,7 +234,7 @@ impl<C: Cluster> Archiver<C> {
         if age.is_some_and(|it| is_listing_fresh(it, keep)) || progress.awaits_base.is_some() {
             return Ok(());
         }
-        let (folder, begun) = (self.archive.borrow().folder(&group.subject), Instant::now());
+        let (folder, begun) = (self.store.folder(&group.subject), Instant::now());
         let listing = blocking(move || folder.list()).await?;
         progress.continue_from(&listing);
         progress.listed = Some(begun);
@@ -506,9 +365,9 @@ impl<C: Cluster> Archiver<C> {
         let mark = base.position.mark;
         let to = if mark.entry > 0 { mark } else { Mark { time: saved_at, ..mark } };
         let follows_gap = progress.head().is_none_or(|it| it.to != to);
+        let (after, until) = (progress.head().map_or(0, |it| it.number), progress.until);
         let object =
-            progress.object(saved_at, &base.export, to, Content::Base { since: progress.until });
-        let until = progress.until;
+            progress.object(saved_at, &base.export, to, Content::Base { after, since: until });
         progress.push(object, 0);
         progress.awaits_base = Some(follows_gap);
         let (this, group) = (Rc::clone(self), Rc::clone(group));
@@ -536,7 +395,7 @@ impl<C: Cluster> Archiver<C> {
             export.header = Header { service: CHANGES.to_owned(), ..export.header };
         }
         let (folder, recipients) =
-            (self.archive.borrow().folder(&group.subject), self.settings.recipients.clone());
+            (self.store.folder(&group.subject), self.settings.recipients.clone());
         let written = blocking(move || {
             folder.write(&object, &recipients, |mut file| match file.group(export)? {
                 Ok(_) => file.finish().map(|_| Ok(())),
@@ -544,8 +403,7 @@ impl<C: Cluster> Archiver<C> {
             })
         });
         let (_, bytes) = written.await?.map_err(Failure::Group)?;
-        self.has_written.set(true);
-        self.set_store_error(None);
+        self.store.note_write();
         Ok(bytes)
     }
 
@@ -571,10 +429,10 @@ impl<C: Cluster> Archiver<C> {
             saved_at: time.as_secs(),
             applied: digest,
             to: Mark { time: time.as_secs(), ..Mark::default() },
-            content: Content::Base { since: 0 },
+            content: Content::Base { after: 0, since: 0 },
         };
         let (folder, contents) =
-            (self.archive.borrow().folder(&group.subject), Contents { subjects, manifest });
+            (self.store.folder(&group.subject), Contents { subjects, manifest });
         let _ = blocking(move || {
             folder.write(&object, &recipients, |it| contents.write_to(it).map(Ok))
         })
@@ -587,27 +445,13 @@ impl<C: Cluster> Archiver<C> {
 
 impl Group {
     fn is_urgent(&self) -> bool {
-        self.is_new.get() && self.found.elapsed().as_secs() < NEW_SECONDS
-    }
-}
-
-impl Progress {
-    fn object(&mut self, saved_at: u64, export: &Export, to: Mark, content: Content) -> Object {
-        let number = self.next_number(unix_time().as_millis() as u64);
-        Object { number, saved_at, applied: export.header.applied, to, content }
-    }
-
-    /// Forgets a base that was not written, and the changes that depend on it.
-    fn abandon(&mut self, base: Object, until: u64) {
-        let kept = self.path.iter().position(|it| *it == base).unwrap_or(0);
-        self.path.truncate(kept);
-        self.bytes.truncate(kept);
-        (self.seen, self.until) = (None, until);
+        (self.is_new.get() && self.found.elapsed().as_secs() < NEW_SECONDS)
+            || self.failed.get().is_some_and(|it| it.elapsed() >= RETRY_PAUSE)
     }
 }
 
 impl<C> std::fmt::Debug for Archiver<C> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Archiver").field("archive", &self.archive).finish_non_exhaustive()
+        f.debug_struct("Archiver").field("store", &self.store).finish_non_exhaustive()
     }
 }

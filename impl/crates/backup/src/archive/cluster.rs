@@ -1,6 +1,6 @@
 //! Reads an archive as a whole: the newest point of every group, as one backup.
 
-use super::{Archive, Listing, Point, Subject};
+use super::{Archive, Listing, Point, Subject, state::scan};
 use crate::{
     Error, Manifest, Source, damaged,
     file::{Record, Writer},
@@ -79,19 +79,24 @@ impl Archive {
         Ok(source)
     }
 
-    /// Restores up to `count` tenants to their newest base in two ways, from that base and from the
-    /// changes before it, and compares the digests. Returns those that had both.
-    pub fn compare(&self, count: usize) -> Result<Vec<Subject>, Error> {
+    /// Checks that no group lacks an object, and reads all objects of up to `count` tenants. It restores
+    /// those to their newest base in two ways, from that base and from the changes before it, and
+    /// compares the digests. Returns those that had both.
+    pub fn verify(&self, count: usize) -> Result<Vec<Subject>, Error> {
         let mut subjects = self.contents()?.1;
+        let missing = self.survey(&subjects, |it| it.all_missing())?.concat();
+        if !missing.is_empty() {
+            return Err(Error::Unfit(missing.join("; ")));
+        }
         subjects.retain(|it| it.tenant().is_some());
         let first = roadstead_base::env::random::seed() as usize % subjects.len().max(1);
         subjects.rotate_left(first);
         let mut compared = Vec::new();
-        for subject in subjects {
-            if compared.len() == count {
-                break;
-            }
-            let Some([changes, base]) = self.folder(&subject).list()?.two_ways() else { continue };
+        for subject in subjects.into_iter().take(count) {
+            let listing = self.folder(&subject).list()?;
+            let objects = listing.named(listing.chain().timeline());
+            listing.folder.read(&objects, |_, records| scan(records, |_, _| Ok(())).map(drop))?;
+            let Some([changes, base]) = listing.two_ways() else { continue };
             if changes.state(&[])?.digest()? != base.state(&[])?.digest()? {
                 let why = damaged("the changes before this base lead to other data");
                 return Err(why.at(&base.folder.0.join(&base.path[0].1)));

@@ -176,6 +176,29 @@ impl Listing {
 
     /// Why changes that have the goal, or else the last changes, cannot be restored.
     pub fn missing(&self, goal: Option<Goal>) -> Option<String> {
+        let has_goal = |&[before, base]: &[usize; 2]| {
+            let [before, base] = [before, base].map(|at| self.objects[at]);
+            match goal {
+                Some(Goal::Time(time)) => (before.saved_at..base.saved_at).contains(&time),
+                Some(Goal::Revision(it)) => (before.to.revision..base.to.revision).contains(&it),
+                None => false,
+            }
+        };
+        let at_break = || self.chain().breaks().into_iter().find(has_goal);
+        self.missing_link(goal).or_else(|| at_break().map(|[_, base]| self.lost_before(base)))
+    }
+
+    /// All objects that are missing between the oldest and the newest.
+    pub fn all_missing(&self) -> Vec<String> {
+        let breaks = self.chain().breaks().into_iter().map(|[_, base]| self.lost_before(base));
+        breaks.chain(self.missing_link(None)).collect()
+    }
+
+    fn lost_before(&self, base: usize) -> String {
+        format!("an object before {} is missing", self.folder.0.join(&self.files[base].0))
+    }
+
+    fn missing_link(&self, goal: Option<Goal>) -> Option<String> {
         let chain = self.chain();
         let has_goal = |it: &Object| match goal {
             Some(Goal::Time(time)) => it.times().contains(&time),

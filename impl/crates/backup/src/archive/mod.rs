@@ -2,6 +2,7 @@
 //! changes between them (`docs/design/archive.md`). [`roadstead_spec::archive`] has the rules.
 
 mod archiver;
+mod census;
 mod cipher;
 mod cluster;
 mod folder;
@@ -9,8 +10,11 @@ mod history;
 mod name;
 mod progress;
 mod state;
+mod store;
+mod sweeper;
 
-pub use archiver::{Archiver, Census, Cluster, Listed, Opened, Round, Span};
+pub use archiver::Archiver;
+pub use census::{Census, Cluster, Listed, Opened, Round, Span};
 pub use cipher::check_recipient;
 pub use folder::{Folder, Listing, Point};
 pub use history::{Event, Happening};

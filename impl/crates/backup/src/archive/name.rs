@@ -91,7 +91,8 @@ impl fmt::Display for Subject {
 pub(super) fn of(object: &Object, is_encrypted: bool) -> String {
     let mark = |it: Mark| format!("{}_{}_{}", it.entry, it.time, it.revision);
     let content = match object.content {
-        Content::Base { since } => format!("base-{since}"),
+        Content::Base { after: 0, since } => format!("base-{since}"),
+        Content::Base { after, since } => format!("base-{since}_{after}"),
         Content::Changes { from } => format!("changes-{}", mark(from)),
         Content::End => "end-0".to_owned(),
     };
@@ -126,7 +127,10 @@ fn fields(stem: &str) -> Option<Object> {
         return None;
     };
     let content = match kind {
-        "base" => Content::Base { since: number(from)? },
+        "base" => {
+            let (since, after) = from.split_once('_').unwrap_or((from, "0"));
+            Content::Base { after: number(after)?, since: number(since)? }
+        }
         "changes" => Content::Changes { from: mark(from)? },
         _ => Content::End,
     };

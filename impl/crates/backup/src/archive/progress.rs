@@ -1,8 +1,10 @@
 //! How far the archive of each group is.
 
 use super::Listing;
+use crate::Export;
+use roadstead_base::env::clock::unix_time;
 use roadstead_rt::time::Instant;
-use roadstead_spec::archive::{self, Object};
+use roadstead_spec::archive::{self, Content, Mark, Object};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -95,5 +97,24 @@ impl Progress {
         self.path.push(object);
         self.bytes.push(bytes);
         self.until = object.saved_at;
+    }
+
+    pub(super) fn object(
+        &mut self,
+        saved_at: u64,
+        export: &Export,
+        to: Mark,
+        content: Content,
+    ) -> Object {
+        let number = self.next_number(unix_time().as_millis() as u64);
+        Object { number, saved_at, applied: export.header.applied, to, content }
+    }
+
+    /// Forgets a base that was not written, and the changes that depend on it.
+    pub(super) fn abandon(&mut self, base: Object, until: u64) {
+        let kept = self.path.iter().position(|it| *it == base).unwrap_or(0);
+        self.path.truncate(kept);
+        self.bytes.truncate(kept);
+        (self.seen, self.until) = (None, until);
     }
 }

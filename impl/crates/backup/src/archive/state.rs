@@ -3,7 +3,7 @@
 
 use super::{Point, folder::Records};
 use crate::{
-    Error, Export, Location, Source, damaged,
+    Error, Export, damaged,
     file::{Header, Provenance, Record, Writer, split_item},
     spool::Spool,
 };
@@ -25,6 +25,8 @@ use std::{
 
 /// The bytes of one transaction that restores keys, unless a single value is larger.
 const TXN_BYTES: usize = 512 << 10;
+/// The temporary file is written and read in blocks of this size.
+const BLOCK_BYTES: usize = 256 << 10;
 
 /// A tenant at one point.
 #[derive(Debug)]
@@ -47,6 +49,18 @@ struct Slot {
     offset: u64,
     key: u32,
     value: u32,
+}
+
+impl Slot {
+    const fn end(self) -> u64 {
+        self.offset + self.key as u64 + self.value as u64
+    }
+
+    /// Its key and value, in a block of the file that begins at `start`.
+    fn within(self, block: &Bytes, start: u64) -> (Bytes, Bytes) {
+        let mut value = block.slice((self.offset - start) as usize..(self.end() - start) as usize);
+        (value.split_to(self.key as usize), value)
+    }
 }
 
 /// What a restore would do to a key.
@@ -129,7 +143,7 @@ impl Point {
 
 impl State {
     fn new(values: Spool, prefixes: &[String]) -> Self {
-        let (prefixes, values) = (prefixes.to_vec(), BufWriter::with_capacity(256 << 10, values));
+        let (prefixes, values) = (prefixes.to_vec(), BufWriter::with_capacity(BLOCK_BYTES, values));
         let (saved, records, keys, length) = Default::default();
         Self { revision: 1, prefixes, saved, records, keys, values, length }
     }
@@ -188,7 +202,7 @@ impl State {
         let saved = scan(records, |key, value| {
             if let Some((number, entry)) = Entry::decode(key, value).map_err(undecodable)? {
                 reached.entry += u64::from(number == reached.entry + 1);
-                is_cut |= entry.revision >= last;
+                is_cut |= entry.revision > last;
                 if !is_cut && matches!(goal, Some(Goal::Time(time)) if entry.time >= time) {
                     (is_cut, last) = (true, entry.revision);
                 }
@@ -197,6 +211,8 @@ impl State {
                 {
                     match value {
                         Some(value) => self.add(&key, &value)?,
+                        // The end of a lease may be what makes the next revision.
+                        None if entry.revision == last => {}
                         None => drop(self.records.remove(&key)),
                     }
                 }
@@ -221,11 +237,13 @@ impl State {
         self.keys.len()
     }
 
+    fn block(&self, start: u64, end: u64) -> io::Result<Bytes> {
+        let mut bytes = vec![0; (end - start) as usize];
+        self.values.get_ref().read_exact_at(&mut bytes, start).map(|()| bytes.into())
+    }
+
     fn stored(&self, slot: Slot) -> io::Result<(Bytes, Bytes)> {
-        let mut bytes = vec![0; slot.key as usize + slot.value as usize];
-        self.values.get_ref().read_exact_at(&mut bytes, slot.offset)?;
-        let mut value = Bytes::from(bytes);
-        Ok((value.split_to(slot.key as usize), value))
+        Ok(slot.within(&self.block(slot.offset, slot.end())?, slot.offset))
     }
 
     /// A key's value and lease.
@@ -241,16 +259,32 @@ impl State {
     }
 
     /// Visits what a group with this state stores, in ascending order.
-    fn visit(&self, mut visit: impl FnMut(&[u8], &[u8]) -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn visit(
+        &self,
+        mut visit: impl FnMut(Bytes, Bytes) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let mut records = self.records.clone();
         if self.revision > 1 {
             records.extend(restore::compacted_at(self.revision));
         }
-        records.iter().try_for_each(|(key, value)| visit(key, value))?;
+        records.into_iter().try_for_each(|(key, value)| visit(key, value))?;
         // The file has the items in the order of their revisions.
         let mut slots = Vec::from_iter(self.keys.values().copied());
         slots.sort_unstable();
-        slots.into_iter().try_for_each(|slot| self.stored(slot).and_then(|it| visit(&it.0, &it.1)))
+        let mut slots = &slots[..];
+        while let Some(first) = slots.first() {
+            // Adjacent slots only, or a few live values would keep many blocks of dead ones in memory.
+            let adjacent = slots.array_windows().take_while(|[slot, next]| {
+                slot.end() == next.offset && next.end() - first.offset <= BLOCK_BYTES as u64
+            });
+            let (run, rest) = slots.split_at(1 + adjacent.count());
+            let block = self.block(first.offset, run[run.len() - 1].end())?;
+            for (key, value) in run.iter().map(|it| it.within(&block, first.offset)) {
+                visit(key, value)?;
+            }
+            slots = rest;
+        }
+        Ok(())
     }
 
     /// Equal for equal states, whatever objects they were read from.
@@ -266,21 +300,16 @@ impl State {
         Ok(hash.finalize().into())
     }
 
-    pub(super) fn write_to(&self, to: &mut Writer<impl Write>) -> Result<(), Error> {
-        let (header, provenance) = self.saved.clone().ok_or(Error::Cut)?;
-        provenance.into_iter().try_for_each(|it| to.record(&Record::Provenance(it)))?;
-        to.record(&Record::Group(header))?;
-        self.visit(|key, value| to.item(key, value))?;
-        Ok(to.end_group().map(drop)?)
+    pub(crate) fn saved(&self) -> Result<(Header, Option<Provenance>), Error> {
+        self.saved.clone().ok_or(Error::Cut)
     }
 
-    /// As a backup of one group. Errors call it by the name of `archive`.
-    pub fn to_source(&self, archive: &Location) -> Result<Source, Error> {
-        let spool = archive.temporary()?;
-        let mut writer = Writer::new(spool.clone())?;
-        self.write_to(&mut writer)?;
-        writer.finish()?;
-        Source::open_backup(archive.spooled(spool))
+    pub(super) fn write_to(&self, to: &mut Writer<impl Write>) -> Result<(), Error> {
+        let (header, provenance) = self.saved()?;
+        provenance.into_iter().try_for_each(|it| to.record(&Record::Provenance(it)))?;
+        to.record(&Record::Group(header))?;
+        self.visit(|key, value| Ok(to.item(&key, &value)?))?;
+        Ok(to.end_group().map(drop)?)
     }
 
     /// The keys in which the `present` state differs from this one, in ascending order.

@@ -4,9 +4,8 @@
 //! gets the one in the saved catalog as its genesis. Its first genesis may accept certificates that
 //! were revoked later.
 
-use super::{Part, Source};
-use crate::Error;
-use roadstead_kv::tenant::{charge_of_record, charge_of_users, genesis, parse_genesis};
+use super::Part;
+use roadstead_kv::tenant::{genesis, parse_genesis};
 use roadstead_spec::{
     GroupId,
     cluster::{Intent, Tenant},
@@ -41,17 +40,5 @@ impl Part {
             first.certificates.clear();
             Some(Box::new(Tenant::new(first)))
         })
-    }
-}
-
-impl Source {
-    /// Reads a part, and returns the bytes that it would count against a tenant's quota.
-    pub fn quota_bytes(&self, part: usize) -> Result<u64, Error> {
-        let mut bytes = 0;
-        let opening = self.scan(part, &mut |key, value| {
-            bytes += charge_of_record(&key, &value);
-            Ok(())
-        })?;
-        Ok(bytes + opening.and_then(|it| it.users).map_or(0, |it| charge_of_users(&it)))
     }
 }

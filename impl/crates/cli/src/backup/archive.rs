@@ -122,7 +122,9 @@ impl Opened {
     pub(crate) fn advice(&self) -> String {
         match self.node.filter(|_| self.archive.location().as_path().is_some()) {
             Some(node) => {
-                format!("; node {node} writes it, so run this command where that directory is")
+                format!(
+                    "; unless files were deleted, run this command where node {node} writes that directory"
+                )
             }
             None => String::new(),
         }

@@ -29,7 +29,7 @@ pub(crate) enum Command {
     /// List the groups in a backup file
     #[command(after_help = "Example:\n  roadstead backup show all.backup")]
     Show(show::Args),
-    /// Verify a backup by reading all of it; exit with 0 if it is intact and complete
+    /// Verify a backup file, or a sample of an archive; exit with 0 if it is intact and complete
     #[command(after_help = "Example:\n  roadstead backup verify all.backup")]
     Verify(show::Args),
     Restore(restore::Args),

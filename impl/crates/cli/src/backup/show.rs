@@ -202,7 +202,7 @@ pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
     }
     let mut compared = String::new();
     for archive in args.file.iter().filter_map(|it| Archive::at(&it.into())) {
-        let count = archive.compare(SAMPLE).map_err(Failure::refused)?.len();
+        let count = archive.verify(SAMPLE).map_err(Failure::refused)?.len();
         compared += &format!("; tenants whose changes were compared with a later base: {count}");
     }
     output

@@ -239,11 +239,11 @@ pub(super) async fn plan(
     source.parts = vec![part.into_tenant(group, policy)];
     let plan = loader.plan(file, source, Some(group), reading).await?;
     if let Some(quota) = policy.limits.quota_bytes {
-        let bytes = plan.source().quota_bytes(0).map_err(|error| Failure::of_file(file, &error))?;
+        let bytes = plan.charge(0);
         if bytes > quota {
             return Err(Failure::refused(format!(
                 "the data to restore takes {}, but the quota of tenant {name} is {}, so nothing \
-                 was changed; raise the quota with `roadstead tenant set {name} --quota {}MiB`",
+                 was restored; raise the quota with `roadstead tenant set {name} --quota {}MiB`",
                 HumanBytes(bytes),
                 HumanBytes(quota),
                 (bytes + bytes / 4).div_ceil(1 << 20)

@@ -86,7 +86,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     if listing.objects.last().is_none_or(|it| it.number < newest) {
         output.warn(&format!("this archive lacks the latest changes{}", opened.advice()));
     }
-    listing.missing(None).iter().for_each(|why| output.warn(why));
+    listing.all_missing().iter().for_each(|why| output.warn(why));
     let (mut count, mut failure) = (0, None);
     let last = if args.until.is_some() { until } else { u64::MAX };
     let read = listing.history(since..=last, &args.prefix, &mut |event| {

@@ -85,16 +85,16 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
     let state =
         find(args, &opened, tenant.as_ref())?.state(&point.prefix).map_err(Failure::refused)?;
     let time = point.at.map(|it| format!("{}, ", local(it))).unwrap_or_default();
-    let what = format!("{time}revision {}", state.revision);
-    let source = || state.to_source(opened.archive.location()).map_err(Failure::refused);
+    let revision = state.revision;
+    let what = format!("{time}revision {revision}");
+    let source = |it| Source::of_state(opened.archive.location(), it).map_err(Failure::refused);
     let report = |tenant: &TenantName, text: String| {
-        let json =
-            || json!({ "tenant": tenant, "at": point.at.map(local), "revision": state.revision });
+        let json = || json!({ "tenant": tenant, "at": point.at.map(local), "revision": revision });
         output.answer(json, || (text + "\n").into_bytes())
     };
     if let Some(into) = &point.into {
         let keys = counted(state.keys() as u64, "key");
-        let origin = (args.from_id.or(tenant.as_ref().map(|it| it.id)), state.revision);
+        let origin = (args.from_id.or(tenant.as_ref().map(|it| it.id)), revision);
         let exists = block_on(has_unfinished_copy(args, into, origin))?;
         if point.dry_run {
             return report(
@@ -102,7 +102,7 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
                 format!("tenant {into} would get {keys} of tenant {name} as of {what}"),
             );
         }
-        let source = source()?;
+        let source = source(state)?;
         if !exists {
             block_on(create(args, (into, copy_id(origin, rand::random())), tenant.as_ref()))?;
         }
@@ -126,7 +126,12 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
     if !args.yes {
         return Err(backup::unconfirmed(name, &format!(" with those of {what}")));
     }
-    block_on(backup::replace(args, (opened.archive.location().name(), source()?), true, output))?;
+    block_on(backup::replace(
+        args,
+        (opened.archive.location().name(), source(state)?),
+        true,
+        output,
+    ))?;
     report(name, format!("tenant {name} has its data of {what}"))
 }
 

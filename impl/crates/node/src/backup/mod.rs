@@ -27,7 +27,7 @@ use tokio::sync::{Notify, Semaphore};
 
 /// Groups that are saved at once for each kind of [`Requester`]. Each holds a view, which keeps old
 /// data from being reclaimed.
-const SAVINGS_MAX: [usize; 3] = [4, 4, 16];
+const SAVINGS_MAX: [usize; 3] = [4, 4, 48];
 
 /// Who wants an export. Slow downloads of clients must not prevent the cluster's backups.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]

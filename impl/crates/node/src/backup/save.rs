@@ -18,11 +18,7 @@ use roadstead_backup::{
 use roadstead_base::{
     api_types::GroupState,
     engine::{Read, Space, cursor},
-    env::{
-        batch_size,
-        clock::{thread_cpu_time, unix_time},
-        worker,
-    },
+    env::clock::unix_time,
     response::Response,
     restore::{self, Origin, Progress},
 };
@@ -41,11 +37,6 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 /// How long a member may take to show all that its group has acknowledged.
 const CATCH_UP_TIME: Duration = Duration::from_secs(4);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// The reading thread rests for this many times what it has computed, so that clients keep most of
-/// a small machine.
-const REST: u32 = 3;
-/// It rests after this many bytes.
-const BURST_BYTES: usize = 256 << 10;
 
 /// Where a replica was in its history when it was saved. Nodes of 0.4 need it for their retention.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
@@ -115,10 +106,10 @@ impl Handle {
             if position.applied >= least.0 || is_stale {
                 export.provenance.iter_mut().for_each(|it| it.is_stale = is_stale);
                 let turn = Arc::new(turn);
-                let pace = |export| paced(export, self.clone(), Arc::clone(&turn));
+                let guard = |export| guarded(export, self.clone(), Arc::clone(&turn));
                 return Ok((
-                    Saving { export: pace(export), is_used, position, journal },
-                    second.map(pace),
+                    Saving { export: guard(export), is_used, position, journal },
+                    second.map(guard),
                 ));
             } else if begun.elapsed() >= CATCH_UP_TIME {
                 return Err(failed("this member lags behind the others".to_owned()));
@@ -145,25 +136,17 @@ impl Internal<'_> {
     }
 }
 
-/// Limits the CPU time of an export and its encoder, and ends it when the node stops.
-fn paced(export: Export, node: Handle, turn: Arc<OwnedSemaphorePermit>) -> Export {
+/// Holds a turn until the export has been read, and ends it when the node stops.
+fn guarded(export: Export, node: Handle, turn: Arc<OwnedSemaphorePermit>) -> Export {
     let provenance = export.provenance.clone();
-    let paced = Export::new(export.header.clone(), move |visit| {
-        let (_turn, mut bytes, mut rested) = (turn, 0, thread_cpu_time());
-        export.scan(&mut |key, value| {
-            visit(key, value)?;
-            bytes += key.len() + value.len();
-            if bytes >= batch_size(128, BURST_BYTES) {
-                if node.commands.is_closed() {
-                    return Err(io::Error::other("the node has stopped"));
-                }
-                worker::sleep(thread_cpu_time().saturating_sub(rested) * REST);
-                (bytes, rested) = (0, thread_cpu_time());
-            }
-            Ok(())
+    let guarded = Export::new(export.header.clone(), move |visit| {
+        let _turn = turn;
+        export.scan(&mut |key, value| match node.commands.is_closed() {
+            true => Err(io::Error::other("the node has stopped")),
+            false => visit(key, value),
         })
     });
-    paced.with_provenance(provenance)
+    guarded.with_provenance(provenance)
 }
 
 /// Exports a replica's part of the state database, and says whether a restore has closed it.

@@ -228,7 +228,7 @@ impl Schedule {
             Round::Full
         } else if !wanted.is_empty()
             || revision != shift.revision
-            || shift.archiver.has_new_groups()
+            || shift.archiver.has_urgent_groups()
         {
             Round::Partial(wanted)
         } else {
