@@ -106,13 +106,17 @@ impl From<AdminError> for Failure {
 impl Admin {
     /// A client without a token or password, for the routes that any client may use.
     pub fn reader(options: &Endpoints) -> Result<Self, Failure> {
-        Self::with(options.timeout, None, options.tls()?)
+        Self::of(options, None)
     }
 
     /// A client with all credentials. A cluster with tenants requires them even for its status.
     pub fn writer(options: &Writer) -> Result<Self, Failure> {
-        let authorization = options.authorization()?;
-        Self::with(options.endpoints.timeout, authorization.as_deref(), options.endpoints.tls()?)
+        Self::of(&options.endpoints, options.authorization()?.as_deref())
+    }
+
+    fn of(options: &Endpoints, authorization: Option<&str>) -> Result<Self, Failure> {
+        let admin = Self::with(options.timeout, authorization, options.tls()?)?;
+        Ok(Self { hung: Arc::clone(&options.hung), ..admin })
     }
 
     /// A client that waits so long for each answer.

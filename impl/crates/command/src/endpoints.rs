@@ -1,9 +1,11 @@
 //! The options that say which nodes a command connects to, and how.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     str::FromStr,
     sync::atomic::{AtomicBool, Ordering},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -56,6 +58,9 @@ pub struct Endpoints {
         help_heading = "TLS"
     )]
     key: Option<PathBuf>,
+    /// The nodes whose last request timed out, so that a command of many steps waits for each only once.
+    #[arg(skip)]
+    pub(crate) hung: Arc<Mutex<BTreeSet<HostPort>>>,
 }
 
 /// The value of an option that takes one item or more, with commas or spaces between them.
@@ -230,6 +235,7 @@ impl Endpoints {
             cacert: file("ETCDCTL_CACERT"),
             cert: file("ETCDCTL_CERT"),
             key: file("ETCDCTL_KEY"),
+            hung: Arc::default(),
         })
     }
 
