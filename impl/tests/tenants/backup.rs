@@ -326,6 +326,12 @@ async fn exports_and_restores_are_logged_with_their_tenant_and_caller() {
         let audit = fixture.does("cluster audit");
         let entry = audit.lines().find(|it| it.contains(&format!("restore {tenant}")))?;
         assert!(entry.contains("client from") && entry.contains("replace the data"), "{entry}");
+        let exports =
+            Vec::from_iter(audit.lines().filter(|it| it.contains(&format!("export {tenant}"))));
+        assert!(
+            exports.len() == 2 && exports.iter().all(|it| it.contains("client from")),
+            "{audit}"
+        );
         Some(())
     });
 }

@@ -1,11 +1,12 @@
 //! Logs administrative requests with their callers: every attempt in the node's log, and the changes
-//! that succeed in the catalog too.
+//! and operators' backups that succeed in the catalog too.
 
 use crate::catalog::Caller;
 use roadstead_node::Handle;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
 use std::{
+    cmp::Ordering,
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -13,7 +14,9 @@ use std::{
 
 /// A node adds at most so many entries to the catalog per window. A command for thousands of groups
 /// would otherwise keep the controller busy, and displace all older entries.
-const ENTRIES_MAX: u32 = 100;
+const CHANGES_MAX: u32 = 100;
+/// Backups of all groups are routine, so they get less room.
+const BACKUPS_MAX: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 const NAME_BYTES_MAX: usize = 128;
 const TEXT_BYTES_MAX: usize = 1024;
@@ -31,8 +34,17 @@ pub struct Done(pub &'static str);
 #[derive(Debug)]
 pub struct AuditLog {
     handle: Handle,
-    /// When the window began, and the changes since.
-    window: Mutex<(Instant, u32)>,
+    changes: Window,
+    backups: Window,
+}
+
+/// Limits the entries of one kind.
+#[derive(Debug)]
+struct Window {
+    kind: &'static str,
+    entries_max: u32,
+    /// When it began, and the entries since.
+    state: Mutex<(Instant, u32)>,
 }
 
 /// The audit log for one connection.
@@ -54,7 +66,10 @@ pub struct Entry {
 impl AuditLog {
     /// For this node.
     pub fn new(handle: Handle) -> Arc<Self> {
-        Arc::new(Self { handle, window: Mutex::new((Instant::now(), 0)) })
+        let window =
+            |kind, entries_max| Window { kind, entries_max, state: (Instant::now(), 0).into() };
+        let (changes, backups) = (window("changes", CHANGES_MAX), window("backups", BACKUPS_MAX));
+        Arc::new(Self { handle, changes, backups })
     }
 
     /// For a connection from this address.
@@ -62,20 +77,19 @@ impl AuditLog {
         Arc::new(Auditor { log: Arc::clone(self), address })
     }
 
-    fn append(&self, caller: &str, change: &str) {
-        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
-        if window.0.elapsed() >= WINDOW {
-            *window = (Instant::now(), 0);
+    fn append(&self, window: &Window, caller: &str, change: &str) {
+        let mut state = window.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.0.elapsed() >= WINDOW {
+            *state = (Instant::now(), 0);
         }
-        window.1 += 1;
-        match window.1 {
+        state.1 += 1;
+        let omitted =
+            || format!("more {} were omitted from the audit log; see the nodes' logs", window.kind);
+        match state.1.cmp(&window.entries_max) {
             _ if !self.handle.has_catalog() => {}
-            ..ENTRIES_MAX => self.handle.internal().audit(caller, change),
-            ENTRIES_MAX => self
-                .handle
-                .internal()
-                .audit(caller, "more changes were omitted from the audit log; see the nodes' logs"),
-            _ => {}
+            Ordering::Less => self.handle.internal().audit(caller, change),
+            Ordering::Equal => self.handle.internal().audit(caller, &omitted()),
+            Ordering::Greater => {}
         }
     }
 }
@@ -105,7 +119,13 @@ impl Entry {
     /// The change was made.
     pub fn record(mut self, details: &str) {
         self.change = format!("{} {details}", self.change).trim_end().to_owned();
-        self.log.append(&self.caller, &self.change);
+        self.log.append(&self.log.changes, &self.caller, &self.change);
+        self.log("ok");
+    }
+
+    /// An operator has saved a group.
+    pub fn record_backup(self) {
+        self.log.append(&self.log.backups, &self.caller, &self.change);
         self.log("ok");
     }
 

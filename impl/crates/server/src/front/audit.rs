@@ -12,8 +12,10 @@ use roadstead_spec::GroupId;
 /// A request in progress.
 pub(super) struct Change {
     entry: Entry,
-    /// The catalog records requests to it itself. Exports would displace all its other entries.
+    /// The catalog records requests to it itself.
     is_for_catalog: bool,
+    /// An operator saves a group. Clients' exports could displace the catalog's other entries.
+    is_backup: bool,
 }
 
 /// Whether a request downloads a group's data, or the catalog's.
@@ -45,6 +47,7 @@ impl Change {
         }
         let group = path.strip_prefix("/v1/groups/").and_then(|it| it.split('/').next());
         let group = group.and_then(|id| GroupId::new(id.parse().ok()?)).map(|it| auditor.group(it));
+        let is_backup = group.is_some() && !is_change && path.ends_with("/backup");
         let change = match group {
             Some(group) if !is_change => format!("export {group}: {method} {path}"),
             Some(group) if path.contains("/restore") => format!("restore {group}"),
@@ -55,6 +58,7 @@ impl Change {
             is_for_catalog: is_change
                 && !path.starts_with("/v1/catalog")
                 && !path.starts_with("/v1/tenants"),
+            is_backup,
         })
     }
 
@@ -65,6 +69,8 @@ impl Change {
             self.entry.log(&head.status.to_string());
         } else if head.extensions.get::<DryRun>().is_some() {
             self.entry.log("dry run");
+        } else if self.is_backup {
+            self.entry.record_backup();
         } else if !self.is_for_catalog {
             self.entry.log("ok");
         } else if let Some(Done(done)) = head.extensions.get() {
