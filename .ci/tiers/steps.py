@@ -40,6 +40,7 @@ SIMULATIONS = {
     "--controller --liveness": 60,
     "--controller --lose wipe,replace,old-copy,live-copy": 20,
     "--tenants": 100,
+    "--tenants --archive": 60,
     "--tenants --etcd": 20,
     "--tenants --restore": 20,
     "--tenants --lose wipe,replace,old-copy,live-copy": 20,
@@ -65,7 +66,7 @@ SIMULATIONS = {
 SHORT_SIMULATIONS = {
     "--protocol raft": 4,
     "--protocol pbft": 2,
-    **dict.fromkeys(["--etcd", "--library", "--restore", "--admin", "--controller", "--tenants"], 1),
+    **dict.fromkeys(["--etcd", "--library", "--restore", "--admin", "--controller", "--tenants --archive"], 1),
 }
 FORGETTING = "--founder --faults wipe,replace,old-copy,kill,partition"
 SICK_DISKS = "--faults slow-disk,crawling-disk,stalled-disk,all-disks-slow"

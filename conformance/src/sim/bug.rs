@@ -186,6 +186,8 @@ bugs! {
     QuotaUnenforced,
     /// a tenant loses its limit of leases when its policy changes
     LeaseLimitUnenforced,
+    /// the store of backups acknowledges a tenant's changes, and drops them
+    StoreDropsChanges,
 }
 
 /// For bugs that happen now and then.
@@ -208,6 +210,7 @@ impl Bug {
                 | Self::SuspensionUnenforced
                 | Self::QuotaUnenforced
                 | Self::LeaseLimitUnenforced
+                | Self::StoreDropsChanges
         )
     }
 

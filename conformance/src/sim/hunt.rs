@@ -49,7 +49,8 @@ impl Hunted {
     fn once(injected: Injected) -> Self {
         // A power cut at a random time hardly ever falls inside a batch that holds a vote.
         let aimed = injected.bug == Bug::LogBatchTorn;
-        let mix = Mix { aimed, tenants: injected.bug.needs_tenants(), ..Mix::default() };
+        let archive = injected.bug == Bug::StoreDropsChanges;
+        let mix = Mix { aimed, archive, tenants: injected.bug.needs_tenants(), ..Mix::default() };
         let report = run(&Plan { bug: Some(injected.bug), ..mix.plan(injected.seed) }, None);
         let after = report.violation.as_ref().map_or(report.lasted, |violation| violation.at);
         Self {

@@ -256,6 +256,7 @@ pub const MUTANTS: &[Injected] = &[
     mutant(Bug::SuspensionUnenforced, "", "", 2, "Suspension:"),
     mutant(Bug::QuotaUnenforced, "", "", 4, "Quota:"),
     mutant(Bug::LeaseLimitUnenforced, "", "", 1, "LeaseLimit:"),
+    mutant(Bug::StoreDropsChanges, "", "", 1, "ArchiveLag:"),
 ];
 
 /// What nodes must stand.

@@ -48,6 +48,9 @@ pub struct Mix {
     /// Tenants use the same keys, while an operator suspends, restores, deletes and replaces them
     #[arg(long, conflicts_with_all = WITHOUT_CATALOG, conflicts_with = "controller")]
     pub tenants: bool,
+    /// The tenants are archived in a store that fails, delays and loses replies
+    #[arg(long, requires = "tenants")]
+    pub archive: bool,
     /// Faults triggered by a request, a transfer, a log read or a batch of disk writes
     #[arg(long)]
     pub aimed: bool,
@@ -121,6 +124,7 @@ impl Mix {
         }
         if mix.tenants {
             plan.add_tenants();
+            plan.has_archive = mix.archive;
         }
         if mix.beside_pbft {
             plan.add_pbft_group();
@@ -216,6 +220,7 @@ impl Mix {
             aimed,
             lose: lose.to_vec(),
             liveness: liveness || self.liveness,
+            archive: tenants && rng.random(),
             ..Self::default()
         }
     }
@@ -239,6 +244,7 @@ impl fmt::Display for Mix {
             (self.admin, "admin"),
             (self.controller, "controller"),
             (self.tenants, "tenants"),
+            (self.archive, "archive"),
             (self.aimed, "aimed"),
             (self.liveness, "liveness"),
             (self.bounds, "bounds"),

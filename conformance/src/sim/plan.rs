@@ -194,6 +194,8 @@ pub struct Plan {
     pub has_controller: bool,
     /// See `workload/etcd/tenants`. Its operator takes the place of the controller's.
     pub has_tenants: bool,
+    /// See `workload/etcd/tenants/archive.rs`.
+    pub has_archive: bool,
     /// See `workload/etcd`.
     pub has_etcd_clients: bool,
     /// See `workload/library`.
@@ -269,6 +271,7 @@ impl Plan {
             has_admin: false,
             has_controller: false,
             has_tenants: false,
+            has_archive: false,
             has_etcd_clients: false,
             has_programs: false,
             has_restores: false,

@@ -103,6 +103,12 @@ pub enum Check {
     Lifecycle,
     /// Scheduled backups are valid, and only obsolete ones are deleted.
     Retention,
+    /// A point of a tenant's archive is a state that the tenant had (I-X10).
+    ArchivePoint,
+    /// What the archive could restore, it can until that expires; the newest point never does (I-X11).
+    ArchiveRetention,
+    /// After the faults, the archive gets a tenant's last write (I-X12).
+    ArchiveLag,
     /// A group acknowledges what NuRaft has committed, and takes over only with all of it.
     Migration,
     /// After a barrier, a program's own memory is up to date.

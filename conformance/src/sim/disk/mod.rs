@@ -10,10 +10,12 @@ mod file;
 mod inode;
 mod mistakes;
 mod names;
+mod store;
 
 pub(super) use bit_flips::flip_a_bit;
 pub(super) use inode::SECTOR_BYTES;
 pub(super) use mistakes::engines_with;
+pub(super) use store::{Mounts, STORE};
 
 use super::{bug::Bug, world};
 use engine::SimEngine;

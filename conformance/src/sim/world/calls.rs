@@ -1,13 +1,16 @@
 //! The system calls of a simulated process.
 
 use super::{
-    World, network,
+    Pid, World, network,
     scheduler::suspend,
     socket,
     tasks::{self, Task},
     with,
 };
-use crate::sim::plan::{MILLI, Micros};
+use crate::sim::{
+    disk::Mounts,
+    plan::{MILLI, Micros},
+};
 use rand::{Rng, RngExt};
 use roadstead_base::{
     engine::Engine,
@@ -77,7 +80,11 @@ impl env::Simulator for Calls {
     }
 
     fn file_system(&self) -> Arc<dyn FileSystem> {
-        Arc::new(with(|world| world.current().disk.clone()))
+        Arc::new(with(|world| Mounts {
+            own: world.current().disk.clone(),
+            store: world.store.clone(),
+            is_reliable: world.scheduler.current().pid == Pid::MAX,
+        }))
     }
 
     fn open_database(&self, path: &Path) -> Arc<dyn Engine> {

@@ -70,6 +70,8 @@ pub(super) struct World {
     pub(super) network: Network,
     /// The most that a sync usually takes.
     pub(super) disk_max: Micros,
+    /// See [`Mounts`](super::disk::Mounts).
+    store: Disk,
     scheduler: Scheduler,
     machines: BTreeMap<NodeId, Machine>,
     processes: BTreeMap<Pid, Process>,
@@ -90,6 +92,7 @@ pub(super) fn run<T: Send>(seed: u64, main: impl FnOnce() -> T + Send) -> T {
         WORLD.set(Some(World {
             network: Network::default(),
             disk_max: MILLI,
+            store: Disk::new(None),
             scheduler: Scheduler::default(),
             machines: BTreeMap::new(),
             processes: BTreeMap::new(),

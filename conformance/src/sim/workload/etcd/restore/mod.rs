@@ -177,7 +177,7 @@ impl<'a> Group<'a> {
         self.tenant.as_ref().map(|_| format!("@{}", self.id() % 1000)).unwrap_or_default()
     }
 
-    fn observe(&self, kind: Check, revision: i64, keys: &Keys) {
+    pub(super) fn observe(&self, kind: Check, revision: i64, keys: &Keys) {
         if let Some(head) = timeline::head(keys) {
             let mark = head.value.iter().skip_while(|it| **it != b'@');
             self.check(Check::Isolation, mark.eq(self.mark().as_bytes()), || {

@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, rc::Rc};
 pub(super) const HEAD: &str = "head";
 
 /// All keys of a group, in order.
-pub(super) type Keys = Vec<KeyValue>;
+pub(in crate::sim::workload::etcd) type Keys = Vec<KeyValue>;
 
 pub(super) fn head(keys: &Keys) -> Option<&KeyValue> {
     keys.iter().find(|it| it.key.ends_with(HEAD.as_bytes()))

@@ -6,6 +6,7 @@
 //! default group is theirs.
 
 mod admin;
+mod archive;
 mod defects;
 mod leases;
 mod operator;
@@ -93,6 +94,9 @@ pub(in crate::sim) async fn run(plan: Plan) {
     expect(&[Isolation, Stranger, Discretion, SingleWriter, Suspension, Quota, LeaseLimit, Purge]);
     expect(&[CompleteState, RevisionOrder, WatchCache, SameReplicas, InPlace, Undo, Service]);
     bounded(Service, "the creation of the catalog".into(), controller::adopt(&plan)).await;
+    if plan.has_archive {
+        archive::turn_on(&plan).await;
+    }
     let names = &NAMES[..if plan.seed % 7 == 3 { 3 } else { 2 }];
     let (etcd, (tenants, purged)) = (Etcd::new(Swarm::of(&plan)), Default::default());
     let workload = Workload { plan, etcd, tenants, purged };

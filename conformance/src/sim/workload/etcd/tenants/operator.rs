@@ -18,7 +18,7 @@ use crate::sim::{
         now, reach, retry, think,
     },
 };
-use futures_util::future::{join, join_all};
+use futures_util::future::{join, join_all, join3};
 use roadstead::GroupOptions;
 use roadstead_spec::{
     cluster::{Limit, TenantChange},
@@ -66,7 +66,12 @@ impl Operator<'_> {
             }
             group.step("watch", group.await_cache()).await;
         };
-        alongside(join(group.run_clients(), group.use_leases()), work).await;
+        let plan = &self.workload.plan;
+        let watch = Box::pin(group.watch_archive(plan));
+        alongside(join3(group.run_clients(), group.use_leases(), watch), work).await;
+        if plan.has_archive && successor.is_none() {
+            Box::pin(group.await_archive()).await;
+        }
         match successor {
             Some(_) => self.dispose().await,
             None => group.serve_everywhere().await,
