@@ -225,13 +225,19 @@ def clients(groups: range) -> Iterator[Callable[[int], bool]]:
             reader.result()
 
 
-def wait_for_backup() -> None:
-    """Waits until the archive has the present state of each group."""
+def wait_for_backup(of_tenants: bool = False) -> None:
+    """Waits until the archive has the present state of each group, or of each tenant and any copy of the others."""
     now = time.time()
 
+    def is_behind(group: dict[str, Any]) -> bool:
+        # Other groups are copied only once per interval, which is an hour by default.
+        return bool((group["restorable_at"] or 0) <= (0 if of_tenants and not group["tenant"] else now))
+
     def is_there() -> bool:
-        groups = json.loads(run("roadstead backup status --json"))["groups"].values()
-        return bool(groups) and all((it["restorable_at"] or 0) > now for it in groups)
+        groups = json.loads(run("roadstead backup status --json"))["groups"]
+        if behind := {number: it for number, it in groups.items() if is_behind(it)}:
+            raise Failed(f"behind {now:.0f}: {behind}")
+        return bool(groups)
 
     until("a scheduled backup", is_there)
 
@@ -321,7 +327,7 @@ def tenant_drill(names: list[str]) -> None:
         run(f"roadstead tenant delete {names[0]} --yes")
         until("the deletion", lambda: describe(names[0])[1] == "deleted")
         settings = {name: describe(name) for name in names}
-        wait_for_backup()
+        wait_for_backup(of_tenants=True)
     Path("cluster/tls").rename("old-tls")
     shutil.rmtree("cluster")
 
@@ -338,7 +344,7 @@ def tenant_drill(names: list[str]) -> None:
             found = until(name, as_tenant, name, endpoint, "kv/range", everything)["kvs"]
             assert found == keys[name], f"the keys of {name} differ"
         print(f"{len(names)} tenants of five lost nodes serve on three after {time.monotonic() - began:.0f} s")
-        wait_for_backup()
+        wait_for_backup(of_tenants=True)
 
 
 def main() -> None:
