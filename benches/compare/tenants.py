@@ -15,6 +15,7 @@ import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,7 @@ MINUTES = int(os.environ.get("MINUTES", 60))
 LAG = int(os.environ.get("LAG", 60))
 MEMORY_MIB = int(os.environ.get("MEMORY_MIB", 512))
 HOARDERS = 8
+CREATIONS_AT_ONCE = 8
 KINDS = ("put", "get", "list")
 PORTS = (28001, 28002, 28003)
 ETCD_FIRST_PORT = 28100
@@ -122,6 +124,10 @@ class Cluster:
         self.run(f"tenant create {name} --out {name}")
         request(port, self.directory / name, "/v3/kv/put", '{"key": "aGk="}')
         return f"127.0.0.1:{port}={self.directory / name}"
+
+    def create_many(self, count: int) -> list[str]:
+        with ThreadPoolExecutor(CREATIONS_AT_ONCE) as pool:
+            return list(pool.map(lambda it: self.create(f"t{it}", self.ports[it % 3]), range(count)))
 
 
 def start_etcd(stack: ExitStack, port: int, ours: Cluster) -> list[int]:
@@ -321,7 +327,7 @@ def archive() -> Iterator[Row]:
     with ExitStack() as stack:
         # Two clusters, because tenants keep their journals when backups are turned off.
         clusters = {True: Cluster(stack, "archived"), False: Cluster(stack, "plain", first_port=PORTS[-1] + 1)}
-        targets = {on: [it.create(f"t{n}", it.ports[n % 3]) for n in range(TENANTS)] for on, it in clusters.items()}
+        targets = {on: it.create_many(TENANTS) for on, it in clusters.items()}
         lags, rates = [], defaultdict(list)
         for is_on in [True, False] * ROUNDS:
             clusters[True].back_up(LAG)
