@@ -1,4 +1,4 @@
-//! `roadstead repair`: truncates the torn tail of an unacknowledged write after a power cut.
+//! `roadstead repair`: discards a stopped node's replica of a group, or truncates a torn write.
 
 use std::path::PathBuf;
 
@@ -17,20 +17,22 @@ use super::{failure::Failure, output::Output};
 const AFTER_HELP: &str = "\
 The node must be stopped. Without --yes, this is a dry run.
 
-The command truncates a damaged tail of the write-ahead log, and saves the removed bytes in the \
-data directory. It only truncates after the last write that the witness file records as durable, \
-and refuses if the node may have acknowledged the damaged data. In that case, start the node with \
-an empty data directory, using `roadstead node --replaces`.
+With --group, the command discards this node's replica of that group, whether damaged or not. The \
+replica is then rebuilt from the other members, which need a quorum and a leader.
 
-With --group, it discards this node's replica of that group, whether damaged or not. The replica \
-is then rebuilt from the other members, which need a quorum and a leader.
+A torn write after a power failure needs no repair, because the next start discards it. The \
+exception is a data directory of formats 1 to 3, before its migration. Without --group, the command \
+truncates such a tail of the write-ahead log, and saves the removed bytes in the data directory. It \
+only truncates after the last write that the witness file records as durable, and refuses if the \
+node may have acknowledged the damaged data. In that case, start the node with an empty data \
+directory, using `roadstead node --replaces`.
 
 Examples:
-  roadstead repair roadstead-dev/n1/data
-  roadstead repair roadstead-dev/n1/data --yes
-  roadstead repair roadstead-dev/n1/data --group 7 --yes";
+  roadstead repair roadstead-dev/n1/data --group 7
+  roadstead repair roadstead-dev/n1/data --group 7 --yes
+  roadstead repair /var/lib/roadstead --yes";
 
-/// Repair a stopped node's data directory after a torn write, such as from a power failure
+/// Discard a stopped node's damaged replica, or truncate a torn write before a migration
 #[derive(ClapArgs, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
@@ -39,7 +41,7 @@ pub(crate) struct Args {
     /// Discard this node's replica of the group, so that it is rebuilt from the other members
     #[arg(long, value_name = "GROUP", value_parser = clap::value_parser!(i32).range(0..))]
     group: Option<i32>,
-    /// Truncate the torn tail, or discard the replica of --group (default: dry run)
+    /// Discard the replica of --group, or else truncate the torn tail (default: dry run)
     #[arg(long)]
     yes: bool,
 }

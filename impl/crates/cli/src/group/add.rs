@@ -51,8 +51,9 @@ pub(super) struct Args {
     /// Generation of the group; increase it to reuse the id of a removed group
     #[arg(long, default_value_t = 1)]
     generation: u64,
-    /// Let clients use the group without logging in even when authentication is enabled, unless the
-    /// group has its own users
+    /// Admit every client, unless the group has its own users. Without this, only administrators
+    /// may use the group if the cluster is closed, or if it is a kv group beside a default group
+    /// with authentication enabled
     #[arg(long)]
     pub(super) public: bool,
     #[command(flatten)]

@@ -17,8 +17,9 @@ pub(super) struct Args {
     /// Do not move or replace the members automatically, even if they are down
     #[arg(long, conflicts_with = "replicas")]
     pin: bool,
-    /// Let clients use the group without logging in even when authentication is enabled, unless the
-    /// group has its own users
+    /// Admit every client, unless the group has its own users. Without this, only administrators
+    /// may use the group if the cluster is closed, or if it is a kv group beside a default group
+    /// with authentication enabled
     #[arg(long)]
     public: bool,
     /// Undo --public
