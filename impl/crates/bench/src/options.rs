@@ -1,6 +1,8 @@
 //! The options of a run, given as command-line flags or, for a single target, in the target's
 //! address.
 
+use std::ops::RangeInclusive;
+
 use clap::{Args as ClapArgs, Parser, ValueEnum};
 use serde::{Deserialize, Serialize};
 
@@ -184,27 +186,21 @@ impl Options {
     }
 }
 
-fn between(text: &str, what: &str, allowed: impl FnOnce(f64) -> bool) -> Result<f64, String> {
-    text.parse::<f64>()
-        .ok()
-        .filter(|number| allowed(*number))
-        .ok_or_else(|| format!("expected {what}"))
+fn between(text: &str, allowed: RangeInclusive<f64>) -> Option<f64> {
+    text.parse().ok().filter(|number| allowed.contains(number))
 }
 
-fn rate(text: &str) -> Result<f64, String> {
-    between(text, "a number of requests per second, 0.1 to 10000000", |rate| {
-        (0.1..=1e7).contains(&rate)
-    })
+fn rate(text: &str) -> Result<f64, &'static str> {
+    between(text, 0.1..=1e7).ok_or("expected a number of requests per second, 0.1 to 10000000")
 }
 
-fn share(text: &str) -> Result<f64, String> {
-    between(text, "a fraction from 0 (only writes) to 1 (only reads), such as 0.9", |share| {
-        (0.0..=1.0).contains(&share)
-    })
+fn share(text: &str) -> Result<f64, &'static str> {
+    between(text, 0.0..=1.0)
+        .ok_or("expected a fraction from 0 (only writes) to 1 (only reads), such as 0.9")
 }
 
-fn interval(text: &str) -> Result<f64, String> {
-    between(text, "a number of milliseconds, 0.001 to 60000", |ms| (0.001..=60_000.0).contains(&ms))
+fn interval(text: &str) -> Result<f64, &'static str> {
+    between(text, 0.001..=60_000.0).ok_or("expected a number of milliseconds, 0.001 to 60000")
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use roadstead_base::settings::HostPort;
+use roadstead_base::settings::{HostPort, NotHostPort};
 
 /// How requests are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,58 +46,64 @@ pub(super) struct NamedTarget {
     pub(super) target: Target,
 }
 
-impl FromStr for Target {
-    type Err = String;
+/// Why a text is not the address of a target.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TargetError {
+    #[error(
+        "this program was built without the feature `etcd`; rebuild with that feature, or use \
+         native://"
+    )]
+    WithoutEtcd,
+    #[error("unknown protocol `{0}`; use native://HOST:PORT,… or etcd://HOST:PORT,…")]
+    Protocol(String),
+    #[error("`{0}`: {1}")]
+    Node(String, NotHostPort),
+    #[error("invalid target option `{0}`; expected OPTION=VALUE after the `?`")]
+    Option(String),
+    #[error(
+        "target `{0}` has no name; use NAME=PROTOCOL://HOST:PORT,…, such as \
+         etcd=etcd://127.0.0.1:2379"
+    )]
+    Unnamed(String),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Target {
+    type Err = TargetError;
+
+    fn from_str(text: &str) -> Result<Self, TargetError> {
         let (address, options) = text.split_once('?').unwrap_or((text, ""));
         let (protocol, nodes) = address.split_once("://").unwrap_or((address, ""));
         let protocol = match protocol {
             "native" => Protocol::Native,
             "etcd" if cfg!(feature = "etcd") => Protocol::Etcd,
-            "etcd" => {
-                return Err(
-                    "this program was built without the feature `etcd`; rebuild with that \
-                     feature, or use native://"
-                        .to_owned(),
-                );
-            }
-            other => {
-                return Err(format!(
-                    "unknown protocol `{other}`; use native://HOST:PORT,… or etcd://HOST:PORT,…"
-                ));
-            }
+            "etcd" => return Err(TargetError::WithoutEtcd),
+            other => return Err(TargetError::Protocol(other.to_owned())),
         };
         let endpoints = nodes.split(',').filter(|node| !node.is_empty());
-        let endpoints = endpoints
-            .map(|node| node.parse::<HostPort>().map_err(|error| format!("`{node}`: {error}")));
+        let endpoints = endpoints.map(|node| {
+            node.parse::<HostPort>().map_err(|why| TargetError::Node(node.to_owned(), why))
+        });
         let overrides = options.split('&').filter(|option| !option.is_empty()).map(|option| {
-            let (name, value) = option.split_once('=').ok_or_else(|| {
-                format!("invalid target option `{option}`; expected OPTION=VALUE after the `?`")
-            })?;
+            let (name, value) =
+                option.split_once('=').ok_or_else(|| TargetError::Option(option.to_owned()))?;
             Ok((name.to_owned(), value.to_owned()))
         });
         Ok(Self {
             protocol,
-            endpoints: endpoints.collect::<Result<_, String>>()?,
-            overrides: overrides.collect::<Result<_, String>>()?,
+            endpoints: endpoints.collect::<Result<_, TargetError>>()?,
+            overrides: overrides.collect::<Result<_, TargetError>>()?,
         })
     }
 }
 
 impl FromStr for NamedTarget {
-    type Err = String;
+    type Err = TargetError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, TargetError> {
         let (name, target) = text
             .split_once('=')
             .filter(|(name, _)| !name.is_empty() && !name.contains(['/', ':', '?']))
-            .ok_or_else(|| {
-                format!(
-                    "target `{text}` has no name; use NAME=PROTOCOL://HOST:PORT,…, such as \
-                     etcd=etcd://127.0.0.1:2379"
-                )
-            })?;
+            .ok_or_else(|| TargetError::Unnamed(text.to_owned()))?;
         Ok(Self { name: name.to_owned(), target: target.parse()? })
     }
 }
@@ -131,13 +137,16 @@ mod tests {
             ("native://nowhere", "`nowhere`"),
             ("native://127.0.0.1:1?groups", "expected OPTION=VALUE"),
         ] {
-            let error = text.parse::<Target>().unwrap_err();
+            let error = text.parse::<Target>().unwrap_err().to_string();
             assert!(error.contains(part), "{text}: {error}");
         }
         for text in
             ["native://127.0.0.1:1", "=native://127.0.0.1:1", "native://127.0.0.1:1?groups=5"]
         {
-            assert!(text.parse::<NamedTarget>().unwrap_err().contains("has no name"), "{text}");
+            assert!(
+                text.parse::<NamedTarget>().unwrap_err().to_string().contains("has no name"),
+                "{text}"
+            );
         }
     }
 }

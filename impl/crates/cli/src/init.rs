@@ -68,7 +68,7 @@ pub(crate) struct Init {
     #[arg(long, value_name = "HOST[:PORT],…", required = true)]
     nodes: Vec<List<String>>,
     /// Consensus protocol of group 1: raft or pbft
-    #[arg(long, default_value = "raft", value_parser = crate::dev::protocol)]
+    #[arg(long, default_value = "raft", value_parser = crate::values::protocol)]
     protocol: Protocol,
     /// Use TLS, and require client certificates (the default)
     #[arg(long)]

@@ -41,6 +41,7 @@ mod tenant_table;
 mod time;
 mod top;
 mod trace;
+mod values;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use output::Output;

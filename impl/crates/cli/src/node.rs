@@ -147,9 +147,9 @@ pub(super) fn replace_folder(config: &NodeConfig, store: Option<u128>) -> Result
 }
 
 /// A store id as the `identity` file, the log and the status write it.
-pub(super) fn store_id(text: &str) -> Result<u128, String> {
+pub(super) fn store_id(text: &str) -> Result<u128, &'static str> {
     u128::from_str_radix(text, 16).map_err(|_| {
-        "expected a store id of 32 hexadecimal digits, as in the data directory's `identity` file".to_owned()
+        "expected a store id of 32 hexadecimal digits, as in the data directory's `identity` file"
     })
 }
 

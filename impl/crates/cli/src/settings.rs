@@ -1,7 +1,13 @@
 //! `roadstead cluster set`, `pause` and `resume`: change the cluster's settings, and print them.
 
 use crate::{
-    backup::archive, block_on, endpoints::Writer, failure::Failure, members::Nodes, output::Output,
+    backup::archive,
+    block_on,
+    endpoints::Writer,
+    failure::Failure,
+    members::Nodes,
+    output::Output,
+    values::{BadValue, history, limit, millis},
 };
 use indicatif::HumanBytes;
 use roadstead_base::input;
@@ -14,8 +20,6 @@ use std::{
     fmt::Write,
     time::{Duration, Instant},
 };
-
-const UNLIMITED: &str = "unlimited";
 
 const AFTER_HELP: &str = "\
 Without options, it only prints the settings. They override the nodes' configuration files. Members \
@@ -174,26 +178,7 @@ fn seconds(text: &str) -> Result<u64, &'static str> {
     seconds.ok_or("expected a duration of at least 1s with its unit, such as 5s, 12h or 30d")
 }
 
-fn millis(text: &str) -> Result<u64, &'static str> {
-    let time = input::duration(text, Duration::from_secs(1)).filter(|it| it.as_secs() >= 1);
-    time.and_then(|it| it.as_millis().try_into().ok())
-        .ok_or("expected a duration of at least 1s, such as 10m")
-}
-
-/// A bare number is rejected: it means minutes in a configuration file, and hours to etcd.
-pub(crate) fn history(text: &str) -> Result<u64, String> {
-    let millis = millis(text).ok().filter(|_| text.contains(char::is_alphabetic));
-    limit(text, millis, "a duration of at least 1s with its unit, such as 1h")
-}
-
-fn quota(text: &str) -> Result<u64, String> {
-    limit(text, input::size(text), "a size above 0, such as 8GiB")
-}
-
-fn limit(text: &str, number: Option<u64>, expected: &str) -> Result<u64, String> {
-    match number {
-        Some(number @ 1..) => Ok(number),
-        _ if text.trim().eq_ignore_ascii_case(UNLIMITED) => Ok(0),
-        _ => Err(format!("expected {expected}, or `{UNLIMITED}`")),
-    }
+/// Bytes, or 0 for unlimited.
+fn quota(text: &str) -> Result<u64, BadValue> {
+    Ok(limit(text, input::size(text), "a size above 0, such as 8GiB")?.unwrap_or(0))
 }

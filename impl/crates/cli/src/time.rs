@@ -19,7 +19,7 @@ pub(crate) fn local(seconds: u64) -> String {
 }
 
 /// Reads a time of today, or a date with a time, as Unix time in seconds. Without a zone it is local.
-pub(crate) fn parse(text: &str) -> Result<u64, String> {
+pub(crate) fn parse(text: &str) -> Result<u64, &'static str> {
     let text = text.trim().replacen(['T', 't'], " ", usize::from(text.contains('-')));
     let zoned = ["%F %T%.f%#z", "%F %R%#z"].map(|it| DateTime::parse_from_str(&text, it).ok());
     let dated = ["%F %T%.f", "%F %R"].map(|it| NaiveDateTime::parse_from_str(&text, it).ok());
@@ -36,11 +36,10 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
             }
             (None, None) => {
                 return Err("expected a time such as 14:37:14, \"2027-01-31 14:37\" or \
-                        2027-01-31T14:37:14+01:00"
-                    .to_owned());
+                        2027-01-31T14:37:14+01:00");
             }
         };
-    u64::try_from(seconds).map_err(|_| "expected a time after 1970".to_owned())
+    u64::try_from(seconds).map_err(|_| "expected a time after 1970")
 }
 
 #[cfg(test)]

@@ -34,13 +34,22 @@ pub(crate) struct Args {
 
 #[derive(Serialize)]
 pub(super) struct Listing {
-    /// `backup`, `kv`, `state` or `etcd`.
-    format: &'static str,
+    format: Kind,
     groups: Vec<Row>,
     gaps: Vec<String>,
     scope: Scope,
     /// Whether it has the catalog's intent.
     catalog: bool,
+}
+
+/// The format of a file.
+#[derive(Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Kind {
+    Backup,
+    Kv,
+    State,
+    Etcd,
 }
 
 /// What the gaps are measured against.
@@ -112,7 +121,7 @@ impl Listing {
         });
         let catalog = manifest.catalog.is_some() && !manifest.is_selection;
         Self {
-            format: "backup",
+            format: Kind::Backup,
             groups: groups.collect(),
             gaps,
             scope: Scope::of(manifest),
@@ -122,10 +131,10 @@ impl Listing {
 
     fn of_source(source: &Source) -> Self {
         let format = match source.format {
-            Format::Keys => "kv",
-            Format::Etcd => "etcd",
-            Format::State => "state",
-            _ => "backup",
+            Format::Keys => Kind::Kv,
+            Format::Etcd => Kind::Etcd,
+            Format::State => Kind::State,
+            _ => Kind::Backup,
         };
         let groups = source.parts.iter().map(|part| Row {
             group: part.group,
@@ -141,13 +150,13 @@ impl Listing {
     }
 
     pub(super) fn table(&self) -> String {
-        if self.format == "etcd" {
+        if self.format == Kind::Etcd {
             return "a snapshot of etcd\n".to_owned();
         }
         let headings =
             [">GROUP", "SERVICE", "PROTOCOL", "MEMBERS", ">APPLIED", ">SIZE", "SAVED", "DIGEST"];
         let mut table =
-            table(&headings[..if self.format == "backup" { headings.len() } else { 2 }]);
+            table(&headings[..if self.format == Kind::Backup { headings.len() } else { 2 }]);
         for Row { group, service, saved } in &self.groups {
             let more = saved.iter().flat_map(|it| {
                 let size = HumanBytes(it.bytes).to_string();

@@ -44,7 +44,7 @@ Examples:
 pub(crate) struct Args {
     /// Consensus protocol: raft tolerates crashes, pbft also Byzantine members [default: as in the
     /// existing cluster, else raft]
-    #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
+    #[arg(long, value_name = "PROTOCOL", value_parser = crate::values::protocol)]
     protocol: Option<Protocol>,
     /// Service (state machine) that the groups run [default: as in the existing cluster, else kv]
     #[arg(long, value_name = "SERVICE", value_parser = crate::service::name)]
@@ -72,10 +72,6 @@ pub(crate) struct Args {
     /// Delete the existing cluster in --dir, including its data, and start a new one
     #[arg(long)]
     fresh: bool,
-}
-
-pub(super) fn protocol(word: &str) -> Result<Protocol, String> {
-    Protocol::parse(word).ok_or_else(|| format!("expected {}", Protocol::ALLOWED))
 }
 
 pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {

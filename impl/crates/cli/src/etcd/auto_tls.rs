@@ -1,6 +1,9 @@
 //! `--auto-tls` and `--peer-auto-tls`: self-signed certificates, in the files where etcd keeps them.
 
-use super::{flags::Flags, node, url};
+use super::{
+    flags::{FlagError, Flags},
+    node, url,
+};
 use roadstead_net::tls::authority::{is_host, is_usable, self_signed};
 use std::{
     collections::BTreeSet,
@@ -16,7 +19,7 @@ const RENEWAL_DAYS: u32 = 7;
 
 /// The generated certificate and key for clients, or with the prefix `peer-` for peers. As in etcd,
 /// explicit files take precedence.
-pub(super) fn files(flags: &Flags, prefix: &str) -> Result<Option<[PathBuf; 2]>, String> {
+pub(super) fn files(flags: &Flags, prefix: &str) -> Result<Option<[PathBuf; 2]>, FlagError> {
     let has = |name| flags.text(&format!("{prefix}{name}")).is_some();
     let is_used =
         flags.is_set(&format!("{prefix}auto-tls"))? && !has("cert-file") && !has("key-file");
@@ -30,7 +33,7 @@ pub(super) fn files(flags: &Flags, prefix: &str) -> Result<Option<[PathBuf; 2]>,
 
 /// Creates the certificates that are missing or no longer usable. Others are kept, because clients
 /// may have been told to trust them.
-pub(super) fn generate(flags: &Flags) -> Result<(), String> {
+pub(super) fn generate(flags: &Flags) -> Result<(), FlagError> {
     for (prefix, urls) in [
         (
             "",

@@ -7,7 +7,7 @@ use super::{
     yaml::{self, Node},
 };
 use roadstead_base::input;
-use std::path::Path;
+use std::{io, path::Path};
 
 /// The nested mappings, with the prefix that their keys have as flags.
 const SECTIONS: [(&str, &str); 3] = [
@@ -16,20 +16,34 @@ const SECTIONS: [(&str, &str); 3] = [
     ("discovery-config", "discovery-"),
 ];
 
-pub(super) fn read(file: &Path) -> Result<Vec<Setting>, String> {
-    let text = input::read_text(file).map_err(|error| error.to_string())?;
-    let document = yaml::parse(&text)?;
-    let top = entries(&document).ok_or(
-        "expected YAML with lines such as `name: a`; if the file has lines such as \
-         `ETCD_NAME=a`, load it with systemd's EnvironmentFile= instead of --config-file",
-    )?;
+/// Whoever reports it adds the file's name.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Yaml(#[from] yaml::Error),
+    #[error(
+        "expected YAML with lines such as `name: a`; if the file has lines such as `ETCD_NAME=a`, \
+         load it with systemd's EnvironmentFile= instead of --config-file"
+    )]
+    NotSettings,
+    #[error("{0} must be a mapping")]
+    NotMapping(String),
+    #[error("{0} must be a value or a list of values")]
+    NotValue(String),
+}
+
+pub(super) fn read(file: &Path) -> Result<Vec<Setting>, Error> {
+    let document = yaml::parse(&input::read_text(file)?)?;
+    let top = entries(&document).ok_or(Error::NotSettings)?;
     let (file, mut settings) = (file.display(), Vec::new());
     for (key, value) in top {
         let Some((_, prefix)) = SECTIONS.iter().find(|(name, _)| *name == fold(key)) else {
             settings.push(setting(fold(key), value, format!("{key} in {file}"))?);
             continue;
         };
-        for (inner, value) in entries(value).ok_or_else(|| format!("{key} must be a mapping"))? {
+        for (inner, value) in entries(value).ok_or_else(|| Error::NotMapping(key.clone()))? {
             let path = format!("{key}.{inner}");
             let named = format!("{path} in {file}");
             settings.push(setting(
@@ -68,13 +82,11 @@ fn nested_flag(prefix: &str, key: &str) -> Option<String> {
     (fate(&flag) != Some(Fate::Used) || is_for_security(&flag)).then_some(flag)
 }
 
-fn setting(flag: String, value: &Node, named: String) -> Result<Setting, String> {
+fn setting(flag: String, value: &Node, named: String) -> Result<Setting, Error> {
     let text = |node: &Node| match node {
         Node::Scalar(text) => Ok(text.clone()),
         Node::Null => Ok(String::new()),
-        _ if fate(&flag) == Some(Fate::Used) => {
-            Err(format!("{flag} must be a value or a list of values"))
-        }
+        _ if fate(&flag) == Some(Fate::Used) => Err(Error::NotValue(flag.clone())),
         _ => Ok("{…}".to_owned()),
     };
     if let Node::Sequence(items) = value {

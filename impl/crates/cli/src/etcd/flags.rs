@@ -6,7 +6,26 @@ use super::{
     yaml,
 };
 use roadstead_base::input;
+use roadstead_net::port::BindAddress;
 use std::{collections::BTreeMap, path::Path};
+
+/// Why the settings cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FlagError {
+    /// `named` is the setting as the user has written it.
+    #[error("{named}: {why}")]
+    Refused { named: String, why: String },
+    #[error("{file}: {source}")]
+    File { file: String, source: file::Error },
+    #[error("{0:?} is not a flag; separate list items with commas, without spaces")]
+    NotFlag(String),
+    #[error("--{0}: etcd 3.4 to 3.6 have no such flag; check its spelling")]
+    Unknown(String),
+    #[error("--{0} needs a value")]
+    NoValue(String),
+    #[error("{0} appears in two --listen-*-urls flags; each needs a port of its own")]
+    SharedAddress(BindAddress),
+}
 
 /// The settings that have a meaning here. An empty one is not set.
 #[derive(Debug, Default)]
@@ -69,7 +88,7 @@ impl Flags {
     pub(super) fn read(
         arguments: &[String],
         variables: impl Iterator<Item = (String, String)>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, FlagError> {
         let of_variable = |(name, value): (String, String)| {
             let flag = name.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-");
             (!value.is_empty()).then(|| Setting::new(flag, &value, name))
@@ -86,7 +105,8 @@ impl Flags {
             flags.unused.extend(
                 overridden.iter().map(|it| format!("{} (overridden by --config-file)", it.named)),
             );
-            settings = file::read(Path::new(&file)).map_err(|why| format!("{file}: {why}"))?;
+            settings = file::read(Path::new(&file))
+                .map_err(|source| FlagError::File { file: file.clone(), source })?;
             settings.extend(own);
             flags.file = Some(file);
         }
@@ -104,14 +124,16 @@ impl Flags {
                 None => "this setting would be ignored when --config-file is used; move it into the file"
                     .to_owned(),
             };
-            return Err(format!("{}: {why}", lost.named));
+            return Err(FlagError::Refused { named: lost.named.clone(), why });
         }
         for (flag, setting) in last.into_iter().filter(|(_, it)| !it.is_empty()) {
             let is_off = boolean(&setting.value) == Some(false) && !setting.restricts();
             match fate(&flag) {
                 Some(Fate::Used) => drop(flags.values.insert(flag, setting)),
                 Some(Fate::Refused { default, .. }) if setting.value == default || is_off => {}
-                Some(Fate::Refused { why, .. }) => return Err(format!("{}: {why}", setting.named)),
+                Some(Fate::Refused { why, .. }) => {
+                    return Err(FlagError::Refused { named: setting.named, why: why.to_owned() });
+                }
                 Some(Fate::Unused) => flags.unused.push(setting.named),
                 // etcd, too, starts with them.
                 None => flags.unknown.push(setting.named),
@@ -129,7 +151,7 @@ impl Flags {
     }
 
     /// Names that may contain spaces. Empty only if the flag is not set, since that allows all.
-    pub(super) fn allow_list(&self, flag: &str) -> Result<Vec<String>, String> {
+    pub(super) fn allow_list(&self, flag: &str) -> Result<Vec<String>, FlagError> {
         let names = self.items(flag);
         if names.is_empty() && self.values.contains_key(flag) {
             return Err(self.refuse(flag, "the list is empty; add a name, or remove the setting"));
@@ -153,28 +175,29 @@ impl Flags {
         flag: &str,
         allowed: &str,
         parse: impl FnOnce(&str) -> Option<T>,
-    ) -> Result<Option<T>, String> {
+    ) -> Result<Option<T>, FlagError> {
         let parsed = |value| {
             parse(value).ok_or_else(|| self.refuse(flag, &format!("{value:?} is not {allowed}")))
         };
         self.text(flag).map(parsed).transpose()
     }
 
-    pub(super) fn is_set(&self, flag: &str) -> Result<bool, String> {
+    pub(super) fn is_set(&self, flag: &str) -> Result<bool, FlagError> {
         Ok(self.boolean(flag)?.unwrap_or(false))
     }
 
-    pub(super) fn boolean(&self, flag: &str) -> Result<Option<bool>, String> {
+    pub(super) fn boolean(&self, flag: &str) -> Result<Option<bool>, FlagError> {
         self.parsed(flag, "true or false", boolean)
     }
 
     /// An error that names the setting as the user has.
-    pub(super) fn refuse(&self, flag: &str, why: &str) -> String {
-        match (self.values.get(flag), &self.file) {
-            (Some(Setting { named, .. }), _) => format!("{named}: {why}"),
-            (None, Some(file)) => format!("the setting for --{flag} in {file}: {why}"),
-            (None, None) => format!("--{flag}: {why}"),
-        }
+    pub(super) fn refuse(&self, flag: &str, why: &str) -> FlagError {
+        let named = match (self.values.get(flag), &self.file) {
+            (Some(setting), _) => setting.named.clone(),
+            (None, Some(file)) => format!("the setting for --{flag} in {file}"),
+            (None, None) => format!("--{flag}"),
+        };
+        FlagError::Refused { named, why: why.to_owned() }
     }
 }
 
@@ -188,22 +211,20 @@ fn boolean(text: &str) -> Option<bool> {
 }
 
 /// `-flag`, `--flag=value` and `--flag value`.
-fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, String> {
+fn of_arguments(arguments: &[String]) -> Result<Vec<Setting>, FlagError> {
     let (mut arguments, mut settings) = (arguments.iter().peekable(), Vec::new());
     while let Some(argument) = arguments.next() {
         let written = argument.trim().strip_prefix('-').map(|it| it.trim_start_matches('-'));
-        let written = written.ok_or_else(|| {
-            format!("{argument:?} is not a flag; separate list items with commas, without spaces")
-        })?;
+        let written = written.ok_or_else(|| FlagError::NotFlag(argument.clone()))?;
         let is_value = |next: &&String| !next.starts_with('-') || next.parse::<i64>().is_ok();
         let (flag, value) = written.split_once('=').unwrap_or_else(|| {
             (written, arguments.next_if(is_value).map_or(SWITCH, String::as_str))
         });
         if fate(flag).is_none() {
-            return Err(format!("--{flag}: etcd 3.4 to 3.6 have no such flag; check its spelling"));
+            return Err(FlagError::Unknown(flag.to_owned()));
         }
         if value == SWITCH && fate(flag) == Some(Fate::Used) && boolean_default(flag).is_none() {
-            return Err(format!("--{flag} needs a value"));
+            return Err(FlagError::NoValue(flag.to_owned()));
         }
         settings.push(Setting::new(
             flag.to_owned(),
@@ -224,7 +245,7 @@ pub(super) mod tests {
     pub(in crate::etcd) fn read(
         arguments: &str,
         variables: &[(&str, &str)],
-    ) -> Result<Flags, String> {
+    ) -> Result<Flags, FlagError> {
         let arguments = Vec::from_iter(arguments.split_whitespace().map(str::to_owned));
         Flags::read(
             &arguments,
@@ -250,7 +271,7 @@ pub(super) mod tests {
             ["name", "data-dir", "quota-backend-bytes"].map(|it| flags.text(it).unwrap()),
             ["a", "d", "-1"]
         );
-        assert_eq!(flags.is_set("client-cert-auth"), Ok(true));
+        assert!(flags.is_set("client-cert-auth").unwrap());
         assert_eq!([flags.unused, flags.unknown], [["--snapshot-count"], ["ETCD_PORT"]]);
     }
 
@@ -262,10 +283,13 @@ pub(super) mod tests {
             ("--name=a b", "not a flag"),
             ("--proxy on", "--proxy: proxy mode is not supported"),
         ] {
-            assert!(read(arguments, &[]).unwrap_err().contains(said), "{arguments}");
+            assert!(read(arguments, &[]).unwrap_err().to_string().contains(said), "{arguments}");
         }
         assert!(
-            read("", &[("ETCD_ENABLE_V2", "true")]).unwrap_err().starts_with("ETCD_ENABLE_V2: ")
+            read("", &[("ETCD_ENABLE_V2", "true")])
+                .unwrap_err()
+                .to_string()
+                .starts_with("ETCD_ENABLE_V2: ")
         );
     }
 
@@ -284,7 +308,7 @@ pub(super) mod tests {
         assert_eq!(flags.unused, ["--name (overridden by --config-file)"]);
     }
 
-    fn read_file(text: &str, arguments: &str) -> Result<Flags, String> {
+    fn read_file(text: &str, arguments: &str) -> Result<Flags, FlagError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         read(&format!("--config-file {} {arguments}", file.path().display()), &[])
@@ -298,7 +322,7 @@ pub(super) mod tests {
                 watch-progress-notify-interval: 5e9\n\
                 data-dir: 1e3";
         let flags = read_file(text, "--client-cert-auth").unwrap();
-        assert_eq!(flags.is_set("client-cert-auth"), Ok(true));
+        assert!(flags.is_set("client-cert-auth").unwrap());
         assert_eq!(flags.allow_list("client-cert-allowed-cn").unwrap(), ["Shop, Inc.", "a b"]);
         assert_eq!(
             ["quota-backend-bytes", "watch-progress-notify-interval", "data-dir", "name"]
@@ -324,11 +348,17 @@ pub(super) mod tests {
                 "a different value",
             ),
         ] {
-            assert!(read_file(text, arguments).unwrap_err().contains(error), "{text} {arguments}");
+            assert!(
+                read_file(text, arguments).unwrap_err().to_string().contains(error),
+                "{text} {arguments}"
+            );
         }
         let variable = [("ETCD_CLIENT_CERT_AUTH", "1")];
         assert!(
-            read("--client-cert-auth=false", &variable).unwrap_err().contains("a different value")
+            read("--client-cert-auth=false", &variable)
+                .unwrap_err()
+                .to_string()
+                .contains("a different value")
         );
         assert!(read("--client-cert-auth", &variable).is_ok());
         assert!(read_file("name: a", "--client-cert-auth=false --cors *").is_ok());

@@ -14,7 +14,7 @@
 use super::member::Member;
 use roadstead_backup::{Destination, EtcdBootstrap};
 use roadstead_spec::NodeId;
-use roadstead_store::offline;
+use roadstead_store::{OpenError, offline};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     fs::{self, File},
@@ -33,6 +33,44 @@ const STORE: &str = "import";
 const IMPORTED: &str = "import.json";
 const SNAPSHOT: &str = "import.db";
 const PLAN: &str = "import.plan";
+
+/// Why the folder cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FolderError {
+    #[error(
+        "{0} contains data of both Roadstead and etcd. To continue with Roadstead's data, move \
+         {0}/{ETCD_DIR} elsewhere; it contains whatever clients wrote to etcd. To start from a \
+         restored snapshot, move everything else out of the directory"
+    )]
+    Mixed(PathBuf),
+    #[error(
+        "{0} is a data directory of `roadstead node`; use that command, or choose another \
+         --data-dir"
+    )]
+    OfNode(PathBuf),
+    #[error(
+        "{0} is an etcd data directory, which Roadstead cannot use and has not modified. Save a \
+         snapshot while etcd runs, stop etcd, move the directory aside, and run `roadstead etcd \
+         import SNAPSHOT --data-dir {0}` (docs/operate/from-etcd.md)"
+    )]
+    OfEtcd(PathBuf),
+    #[error(
+        "{0} is missing {MEMBER}; restore that file, or remove this member and add it again with \
+         an empty data directory"
+    )]
+    NoMember(PathBuf),
+    #[error("the import into {0} is incomplete; run `roadstead etcd import` again")]
+    IncompleteImport(PathBuf),
+    #[error(
+        "a node has already run in {0}, so nothing was imported; move the directory aside, or \
+         choose another --data-dir"
+    )]
+    AlreadyUsed(PathBuf),
+    #[error("{0}; or run `roadstead etcd import` again")]
+    Assign(Box<OpenError>),
+    #[error("{path}: {source}")]
+    Io { path: PathBuf, source: io::Error },
+}
 
 /// The content of `import.json`.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -54,42 +92,25 @@ pub(super) struct Folder(PathBuf);
 
 impl Folder {
     /// Writes nothing, and refuses a folder of another kind.
-    pub(super) fn open(dir: &Path) -> Result<Self, String> {
-        let shown = dir.display();
+    pub(super) fn open(dir: &Path) -> Result<Self, FolderError> {
         if has_etcd(dir) && dir.join(MEMBER).exists() {
-            return Err(format!(
-                "{shown} contains data of both Roadstead and etcd. To continue with Roadstead's \
-                 data, move {shown}/{ETCD_DIR} elsewhere; it contains whatever clients wrote to \
-                 etcd. To start from a restored snapshot, move everything else out of the \
-                 directory"
-            ));
+            return Err(FolderError::Mixed(dir.to_owned()));
         }
         if dir.join("identity").exists() {
-            return Err(format!(
-                "{shown} is a data directory of `roadstead node`; use that command, or choose \
-                 another --data-dir"
-            ));
+            return Err(FolderError::OfNode(dir.to_owned()));
         }
         Ok(Self(dir.to_owned()))
     }
 
-    pub(super) fn refuse_etcd(&self) -> Result<(), String> {
-        if !has_etcd(&self.0) {
-            return Ok(());
-        }
-        let shown = self.0.display();
-        Err(format!(
-            "{shown} is an etcd data directory, which Roadstead cannot use and has not modified. \
-             Save a snapshot while etcd runs, stop etcd, move the directory aside, and run \
-             `roadstead etcd import SNAPSHOT --data-dir {shown}` (docs/operate/from-etcd.md)"
-        ))
+    pub(super) fn refuse_etcd(&self) -> Result<(), FolderError> {
+        if has_etcd(&self.0) { Err(FolderError::OfEtcd(self.0.clone())) } else { Ok(()) }
     }
 
     /// Describes a directory fresh from `etcdutl snapshot restore`, and refuses any other of etcd.
-    pub(super) fn etcd_bootstrap(&self) -> Result<Option<EtcdBootstrap>, String> {
+    pub(super) fn etcd_bootstrap(&self) -> Result<Option<EtcdBootstrap>, FolderError> {
         let dir = self.0.join(ETCD_DIR);
         let read = if dir.is_dir() { EtcdBootstrap::read(&dir) } else { Ok(None) };
-        match read.map_err(|error| format!("{}: {error}", dir.display()))? {
+        match read.map_err(at(&dir))? {
             None => self.refuse_etcd().map(|()| None),
             fresh => Ok(fresh),
         }
@@ -100,7 +121,7 @@ impl Folder {
     }
 
     /// Otherwise etcd could start here, and serve the snapshot without the later writes.
-    pub(super) fn set_etcd_aside(&self) -> Result<PathBuf, String> {
+    pub(super) fn set_etcd_aside(&self) -> Result<PathBuf, FolderError> {
         let kept = self.0.join(ETCD_KEPT);
         self.rename(ETCD_DIR, &kept).and_then(|()| self.lock_out_etcd()).map(|()| kept)
     }
@@ -108,7 +129,7 @@ impl Folder {
     /// etcd ignores files that it does not know, and would serve an empty store from here. It stops
     /// if it cannot create its own directory. 0.3 would take anything of that name for etcd's data,
     /// except a dangling link.
-    pub(super) fn lock_out_etcd(&self) -> Result<(), String> {
+    pub(super) fn lock_out_etcd(&self) -> Result<(), FolderError> {
         if is_marked(&self.0) || has_etcd(&self.0) {
             return Ok(());
         }
@@ -117,7 +138,7 @@ impl Folder {
             // Some file systems have no links.
             .or_else(|_| File::create_new(&marker).map(drop))
             .and_then(|()| File::open(&self.0)?.sync_all())
-            .map_err(|error| format!("{}: {error}", marker.display()))
+            .map_err(at(&marker))
     }
 
     pub(super) fn data(&self) -> PathBuf {
@@ -129,20 +150,16 @@ impl Folder {
         Some([SNAPSHOT, PLAN].map(|name| self.0.join(name))).filter(|[file, _]| file.exists())
     }
 
-    pub(super) fn member(&self) -> Result<Option<Member>, String> {
+    pub(super) fn member(&self) -> Result<Option<Member>, FolderError> {
         let member = self.read(MEMBER)?;
         if member.is_none() && self.data().exists() {
-            return Err(format!(
-                "{} is missing {MEMBER}; restore that file, or remove this member and add it \
-                 again with an empty data directory",
-                self.0.display()
-            ));
+            return Err(FolderError::NoMember(self.0.clone()));
         }
         Ok(member)
     }
 
     /// An import that has broken off must not pass for an empty cluster.
-    pub(super) fn imported(&self) -> Result<Option<Imported>, String> {
+    pub(super) fn imported(&self) -> Result<Option<Imported>, FolderError> {
         let (imported, store) = (self.read::<Imported>(IMPORTED)?, self.0.join(STORE));
         let has = |name: &str| self.0.join(name).exists();
         let is_whole = match &imported {
@@ -156,64 +173,55 @@ impl Folder {
             }
         };
         if !is_whole && !self.data().exists() {
-            return Err(format!(
-                "the import into {} is incomplete; run `roadstead etcd import` again",
-                self.0.display()
-            ));
+            return Err(FolderError::IncompleteImport(self.0.clone()));
         }
         Ok(imported)
     }
 
-    pub(super) fn record(&self, member: &Member) -> Result<(), String> {
+    pub(super) fn record(&self, member: &Member) -> Result<(), FolderError> {
         self.write(MEMBER, |to| Ok(serde_json::to_writer_pretty(to, member)?))
     }
 
     /// Where an import restores its store.
-    pub(super) fn import_target(&self) -> Result<PathBuf, String> {
+    pub(super) fn import_target(&self) -> Result<PathBuf, FolderError> {
         if self.data().exists() {
-            return Err(format!(
-                "a node has already run in {}, so nothing was imported; move the directory \
-                 aside, or choose another --data-dir",
-                self.0.display()
-            ));
+            return Err(FolderError::AlreadyUsed(self.0.clone()));
         }
         Ok(self.0.join(STORE))
     }
 
     /// Removes what an earlier import or a failed start has left.
-    pub(super) fn begin_import(&self) -> Result<(), String> {
+    pub(super) fn begin_import(&self) -> Result<(), FolderError> {
         self.lock_out_etcd()?;
         let files = [MEMBER, IMPORTED, SNAPSHOT, PLAN].map(|name| self.0.join(name));
         self.synced(files.iter().filter(|it| it.exists()).try_for_each(fs::remove_file))
     }
 
-    pub(super) fn finish_import(&self, imported: &Imported) -> Result<(), String> {
+    pub(super) fn finish_import(&self, imported: &Imported) -> Result<(), FolderError> {
         self.write(IMPORTED, |to| Ok(serde_json::to_writer_pretty(to, imported)?))
     }
 
     /// Makes the imported store that of this node.
-    pub(super) fn use_import(&self, node: NodeId) -> Result<(), String> {
+    pub(super) fn use_import(&self, node: NodeId) -> Result<(), FolderError> {
         offline::assign(&self.0.join(STORE), node)
-            .map_err(|error| format!("{error}; or run `roadstead etcd import` again"))?;
+            .map_err(|error| FolderError::Assign(error.into()))?;
         self.rename(STORE, &self.data())
     }
 
-    fn rename(&self, name: &str, to: &Path) -> Result<(), String> {
-        let renamed = fs::rename(self.0.join(name), to);
-        renamed.map_err(|error| format!("{}: {error}", to.display()))?;
+    fn rename(&self, name: &str, to: &Path) -> Result<(), FolderError> {
+        fs::rename(self.0.join(name), to).map_err(at(to))?;
         self.synced(Ok(()))
     }
 
-    fn synced(&self, changed: io::Result<()>) -> Result<(), String> {
-        let synced = changed.and_then(|()| File::open(&self.0)?.sync_all());
-        synced.map_err(|error| format!("{}: {error}", self.0.display()))
+    fn synced(&self, changed: io::Result<()>) -> Result<(), FolderError> {
+        changed.and_then(|()| File::open(&self.0)?.sync_all()).map_err(at(&self.0))
     }
 
-    fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, String> {
+    fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, FolderError> {
         let file = self.0.join(name);
         match fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| format!("{}: {error}", file.display())),
+            read => read.map(Some).map_err(at(&file)),
         }
     }
 
@@ -221,18 +229,22 @@ impl Folder {
         &self,
         name: &str,
         fill: impl FnOnce(&mut Destination) -> io::Result<()>,
-    ) -> Result<(), String> {
+    ) -> Result<(), FolderError> {
         let file = self.0.join(name);
         let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
-        created.map_err(|error| format!("{}: {error}", self.0.display()))?;
+        created.map_err(at(&self.0))?;
         self.lock_out_etcd()?;
         let write = || {
             let mut destination = Destination::create(&file)?;
             fill(&mut destination)?;
             destination.keep()
         };
-        write().map_err(|error| format!("{}: {error}", file.display()))
+        write().map_err(at(&file))
     }
+}
+
+fn at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
+    move |source| FolderError::Io { path: path.to_owned(), source }
 }
 
 fn has_etcd(dir: &Path) -> bool {

@@ -2,8 +2,9 @@
 //! on a directory from `etcdutl snapshot restore`.
 
 use super::{
-    folder::{Folder, Imported},
-    imported, member,
+    folder::{Folder, FolderError, Imported},
+    imported::{self, FoundersError},
+    member,
 };
 use crate::{
     backup::{load::Reading, offline},
@@ -40,6 +41,24 @@ pub(super) struct Args {
     reading: Reading,
 }
 
+impl From<FolderError> for Failure {
+    /// A folder of another kind is a wrong `--data-dir`.
+    fn from(error: FolderError) -> Self {
+        match error {
+            FolderError::Mixed(_) | FolderError::OfNode(_) | FolderError::OfEtcd(_) => {
+                Self::Usage(error.to_string())
+            }
+            _ => Self::failed(error.to_string()),
+        }
+    }
+}
+
+impl From<FoundersError> for Failure {
+    fn from(error: FoundersError) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
+
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let (dir, existed) = (&args.data_dir, args.data_dir.exists());
     let (items, imported) = import(args).inspect_err(|_| {
@@ -64,20 +83,19 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 }
 
 fn import(args: &Args) -> Result<(u64, Imported), Failure> {
-    let (file, folder) = (&args.snapshot, Folder::open(&args.data_dir).map_err(Failure::Usage)?);
-    folder.refuse_etcd().map_err(Failure::Usage)?;
+    let (file, folder) = (&args.snapshot, Folder::open(&args.data_dir)?);
+    folder.refuse_etcd()?;
     let reservation = reserve(&folder)?;
     let mut source = args.reading.open(file)?;
     select_group(&mut source, args.group)?;
     let etcd = (source.format == Format::Etcd).then(|| source.etcd_cluster()).transpose();
     let (membership, sha256) = etcd.map_err(|error| Failure::of_file(file, &error))?.unzip();
-    let peers = imported::founders(membership.as_ref(), args.initial_cluster.as_deref());
-    let peers = peers.map_err(Failure::Usage)?;
+    let peers = imported::founders(membership.as_ref(), args.initial_cluster.as_deref())?;
     let plan = args.reading.plan(file, source)?;
     let token = args.initial_cluster_token.clone().unwrap_or_default();
     let mut imported = load(&folder, reservation, &plan, peers, token)?;
     imported.sha256 = hex::encode(&sha256.unwrap_or(plan.begin(0).first));
-    folder.finish_import(&imported).map_err(Failure::failed)?;
+    folder.finish_import(&imported)?;
     Ok((plan.items(0), imported))
 }
 
@@ -107,15 +125,15 @@ fn select_group(source: &mut Source, group: Option<i32>) -> Result<(), Failure> 
 pub(super) fn convert(folder: &Folder, etcd: &EtcdBootstrap) -> Result<(), Failure> {
     let file = folder.etcd_database();
     tracing::info!(file = %file.display(), "importing the database written by `etcdutl snapshot restore`");
-    let peers = imported::of_bootstrap(etcd).map_err(Failure::Usage)?;
+    let peers = imported::of_bootstrap(etcd)?;
     let (reservation, own) = (reserve(folder)?, Some(peers[etcd.own].clone()));
     let unreadable = |error| Failure::of_file(&file, &error);
     let mut source = Source::open(&file, false).map_err(unreadable)?;
     select_group(&mut source, None)?;
     let plan = Plan::new(source, 0).map_err(unreadable)?;
     let imported = load(folder, reservation, &plan, peers, etcd.cluster.to_string())?;
-    folder.finish_import(&Imported { own, ..imported }).map_err(Failure::failed)?;
-    let kept = folder.set_etcd_aside().map_err(Failure::failed)?;
+    folder.finish_import(&Imported { own, ..imported })?;
+    let kept = folder.set_etcd_aside()?;
     tracing::info!(
         items = plan.items(0),
         "import finished; {} is no longer needed",
@@ -125,7 +143,7 @@ pub(super) fn convert(folder: &Folder, etcd: &EtcdBootstrap) -> Result<(), Failu
 }
 
 fn reserve(folder: &Folder) -> Result<Reservation, Failure> {
-    offline::reserve(&folder.import_target().map_err(Failure::failed)?)
+    offline::reserve(&folder.import_target()?)
 }
 
 /// All members get the same store. The first start, whose flags select one, assigns its id.
@@ -145,7 +163,7 @@ fn load(
     node.groups.push(GroupOptions::raft(member::GROUP, roadstead_services::DEFAULT, &members));
     let mut options = RestoreOptions::default();
     (options.members, options.token) = (Some(members), token);
-    folder.begin_import().map_err(Failure::failed)?;
+    folder.begin_import()?;
     let restored = restore(reservation, &node, plan, &options).map_err(offline::failure)?;
     let cluster = Some(ClusterId(restored.cluster).to_string());
     Ok(Imported { peers, is_checked: true, cluster, ..Imported::default() })

@@ -5,9 +5,10 @@
 //! separate clusters with the same data.
 
 use super::{
-    flags::Flags,
+    flags::{FlagError, Flags},
     folder::{Folder, Imported},
-    member, node,
+    member::{self, ListError, MemberError},
+    node,
 };
 use roadstead_backup::{EtcdBootstrap, EtcdMembership, Source};
 use std::collections::BTreeSet;
@@ -15,19 +16,34 @@ use std::collections::BTreeSet;
 const REPEAT: &str = "run `roadstead etcd import` on every member with the same --initial-cluster \
                       NAME=URL,… that lists all voters";
 
+/// Why the founders are not known.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FoundersError {
+    #[error("--initial-cluster: {0}")]
+    List(#[from] ListError),
+    #[error("the file has no peer URLs; {REPEAT}")]
+    NoPeerUrls,
+    #[error(
+        "the snapshot's member list {doubt}. It lists {listed:?}. Compare the URLs with `etcdctl \
+         member list`, and {REPEAT}"
+    )]
+    Doubtful { doubt: &'static str, listed: String },
+    #[error(
+        "a restored member has a duplicate or unsupported peer URL; correct --initial-cluster of \
+         `etcdutl snapshot restore`"
+    )]
+    RestoredUrl,
+}
+
 /// The peer addresses of the founders, for `import`.
 pub(super) fn founders(
     stored: Option<&EtcdMembership>,
     initial_cluster: Option<&str>,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, FoundersError> {
     if let Some(text) = initial_cluster {
-        let members =
-            member::initial_cluster(text).map_err(|why| format!("--initial-cluster: {why}"))?;
-        return Ok(members.values().map(ToString::to_string).collect());
+        return Ok(member::initial_cluster(text)?.values().map(ToString::to_string).collect());
     }
-    let Some(stored) = stored.filter(|it| !it.members.is_empty()) else {
-        return Err(format!("the file has no peer URLs; {REPEAT}"));
-    };
+    let stored = stored.filter(|it| !it.members.is_empty()).ok_or(FoundersError::NoPeerUrls)?;
     let voters = voters(stored);
     let has_urls = BTreeSet::from_iter(voters.iter().flatten()).len() == voters.len();
     let doubt = stored.doubt.or((!has_urls).then_some("has a duplicate or unsupported peer URL"));
@@ -35,20 +51,15 @@ pub(super) fn founders(
     // Stored names can be empty or equal, and --initial-cluster would merge such members.
     let urls = stored.members.iter().filter_map(|it| it.peer_urls.first());
     let listed = Vec::from_iter((1..).zip(urls).map(|(n, url)| format!("m{n}={url}"))).join(",");
-    Err(format!(
-        "the snapshot's member list {doubt}. It lists {listed:?}. Compare the URLs with `etcdctl \
-         member list`, and {REPEAT}"
-    ))
+    Err(FoundersError::Doubtful { doubt, listed })
 }
 
 /// The same for a directory from `etcdutl snapshot restore`, in the order of its members.
-pub(super) fn of_bootstrap(etcd: &EtcdBootstrap) -> Result<Vec<String>, String> {
+pub(super) fn of_bootstrap(etcd: &EtcdBootstrap) -> Result<Vec<String>, FoundersError> {
     let peers = etcd.members.iter().filter_map(|it| address(it.peer_urls.iter().min()?));
     let peers = Vec::from_iter(peers);
     if BTreeSet::from_iter(&peers).len() < etcd.members.len() {
-        return Err("a restored member has a duplicate or unsupported peer URL; correct \
-                    --initial-cluster of `etcdutl snapshot restore`"
-            .to_owned());
+        return Err(FoundersError::RestoredUrl);
     }
     Ok(peers)
 }
@@ -67,7 +78,7 @@ pub(super) fn cluster(
     flags: &Flags,
     folder: &Folder,
     imported: &Imported,
-) -> Result<(String, BTreeSet<String>), String> {
+) -> Result<(String, BTreeSet<String>), MemberError> {
     if !imported.is_checked {
         check_staged_snapshot(folder, imported)?;
         // 0.3 let a cluster of one move to another address without --initial-cluster.
@@ -87,25 +98,23 @@ pub(super) fn cluster(
         let why = "the snapshot was restored for a single member, so the listed members would \
              become separate clusters; list only this member, or run `etcdutl snapshot restore` \
              again with --initial-cluster, into an empty directory";
-        return Err(flags.refuse("initial-cluster", why));
+        return Err(flags.refuse("initial-cluster", why).into());
     }
     Ok((own, all))
 }
 
 /// 0.3 took the snapshot's voters unchecked.
-fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), String> {
+fn check_staged_snapshot(folder: &Folder, imported: &Imported) -> Result<(), MemberError> {
     let Some([file, _]) = folder.snapshot() else { return Ok(()) };
-    let (stored, _) =
-        Source::open(&file, false).and_then(|source| source.etcd_cluster()).map_err(|error| {
-            format!("{}: {error}; run `roadstead etcd import` again", file.display())
-        })?;
+    let read = Source::open(&file, false).and_then(|source| source.etcd_cluster());
+    let (stored, _) = read.map_err(|source| MemberError::StagedSnapshot { file, source })?;
     if voters(&stored).iter().flatten().eq(&imported.peers) {
         founders(Some(&stored), None)?;
     }
     Ok(())
 }
 
-fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, String> {
+fn own_address(flags: &Flags, founders: &BTreeSet<String>) -> Result<String, FlagError> {
     let listed = Vec::from_iter(founders.iter().map(String::as_str)).join(", ");
     let refuse = |flag, why: &str| {
         let why = format!(
@@ -146,7 +155,7 @@ mod tests {
             let imported = Imported { peers, is_checked: true, ..Imported::default() };
             let (own, all) = cluster(&read(arguments, &[])?, &folder, &imported)?;
             assert_eq!(Vec::from_iter(all), imported.peers);
-            Ok::<_, String>(own)
+            Ok::<_, MemberError>(own)
         };
         let b_of_two = "--name b --initial-cluster a=http://a:1,b=http://b:1";
         let b_alone = "--initial-advertise-peer-urls http://z:1,http://b:1";
@@ -161,7 +170,10 @@ mod tests {
             ("a:1", b_of_two, "--initial-cluster: "),
             ("b:1", b_of_two, "--initial-cluster: "),
         ] {
-            assert!(start(peers, arguments).unwrap_err().starts_with(flag), "{peers} {arguments}");
+            assert!(
+                start(peers, arguments).unwrap_err().to_string().starts_with(flag),
+                "{peers} {arguments}"
+            );
         }
     }
 }

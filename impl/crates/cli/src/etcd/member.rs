@@ -1,10 +1,16 @@
 //! Which node of which cluster this is. etcd's flags have names and URLs, and a node needs ids. As in
 //! etcd, the flags `--initial-*` count at the first start alone.
 
-use super::{flags::Flags, folder::Folder, imported, node, url};
+use super::{
+    flags::{FlagError, Flags},
+    folder::{Folder, FolderError},
+    imported::{self, FoundersError},
+    node, url,
+};
 use crate::{
     admin::{Admin, AdminError},
     block_on,
+    failure::Failure,
 };
 use roadstead_base::{
     api_types::NodeStatus,
@@ -18,6 +24,7 @@ use roadstead_spec::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     time::{Duration, Instant},
 };
 use tokio::task::JoinSet;
@@ -28,6 +35,51 @@ pub(super) const GROUP: GroupId = GroupId::new(1).unwrap();
 const JOIN_TIME: Duration = Duration::from_secs(10);
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(200);
+
+/// Why this node cannot tell which member it is.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MemberError {
+    #[error(transparent)]
+    Flag(#[from] FlagError),
+    #[error(transparent)]
+    Folder(#[from] FolderError),
+    #[error(transparent)]
+    Founders(#[from] FoundersError),
+    #[error("{file}: {source}; run `roadstead etcd import` again")]
+    StagedSnapshot { file: PathBuf, source: roadstead_backup::Error },
+    #[error(
+        "member.json is corrupt; remove this member, and add it again with an empty data directory"
+    )]
+    Corrupt,
+    #[error("failed to query the other members: {0}")]
+    Query(Failure),
+    #[error(
+        "{0} is a member of another cluster than the one that these flags would bootstrap. After \
+         `etcdctl member add`, set --initial-cluster-state existing. Otherwise give all members \
+         the same --initial-cluster and token, or import the same snapshot on all"
+    )]
+    OtherCluster(HostPort),
+    #[error("--initial-cluster-state existing needs the other members in --initial-cluster")]
+    NoOthers,
+    /// With a reason for each of the others.
+    #[error(
+        "this member cannot join: {}. Run `etcdctl member add` first; the other members must run \
+         Roadstead, too",
+        .0.join("; ")
+    )]
+    NotAdded(Vec<String>),
+}
+
+/// What is wrong with a value of `--initial-cluster`.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ListError {
+    #[error("{0:?} is not NAME=http://HOST:PORT")]
+    Malformed(String),
+    #[error("the member list is empty")]
+    Empty,
+    #[error("two members have the same URL")]
+    SameUrl,
+}
 
 /// The content of `member.json`.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,9 +97,10 @@ pub(super) fn find(
     flags: &Flags,
     folder: &Folder,
     connector: &Connector,
-) -> Result<Member, String> {
+) -> Result<Member, MemberError> {
     if let Some(member) = folder.member()?.filter(|_| folder.data().exists()) {
-        return folder.lock_out_etcd().map(|()| member);
+        folder.lock_out_etcd()?;
+        return Ok(member);
     }
     let token = flags.text("initial-cluster-token").unwrap_or("etcd-cluster");
     let state = flags.parsed("initial-cluster-state", "new or existing", |it| {
@@ -55,11 +108,15 @@ pub(super) fn find(
     })?;
     if let Some(import) = folder.imported()? {
         let (own, founders) = imported::cluster(flags, folder, &import)?;
-        let member = Member::founder(&own, founders, &import.sha256);
-        let Some(cluster) = import.cluster else { return folder.record(&member).map(|()| member) };
-        let member = Member { cluster, ..member };
+        let mut member = Member::founder(&own, founders, &import.sha256);
+        // An import by release 0.3 has no cluster id, and no store.
+        let has_store = import.cluster.is_some();
+        member.cluster = import.cluster.unwrap_or(member.cluster);
         folder.record(&member)?;
-        return folder.use_import(NodeId(member.node)).map(|()| member);
+        if has_store {
+            folder.use_import(NodeId(member.node))?;
+        }
+        return Ok(member);
     }
     let (own, cluster) = of_flags(flags)?;
     let member = if state == Some("existing") {
@@ -69,25 +126,25 @@ pub(super) fn find(
         let member = Member::founder(&own, cluster, token);
         refuse_other_cluster(&member, answers).map(|()| member)?
     };
-    folder.record(&member).map(|()| member)
+    folder.record(&member)?;
+    Ok(member)
 }
 
 /// The address of each name. Of several, all members take the same one.
-pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, String> {
+pub(super) fn initial_cluster(text: &str) -> Result<BTreeMap<String, HostPort>, ListError> {
     let mut members = BTreeMap::<_, HostPort>::new();
     let mut sorted = Vec::from_iter(input::list(text));
     sorted.sort_unstable();
     for member in sorted {
         let parsed = member.split_once('=').and_then(|(name, url)| Some((name, url::peer(url)?)));
-        let (name, address) =
-            parsed.ok_or_else(|| format!("{member:?} is not NAME=http://HOST:PORT"))?;
+        let (name, address) = parsed.ok_or_else(|| ListError::Malformed(member.to_owned()))?;
         members.entry(name.to_owned()).or_insert(address);
     }
     if members.is_empty() {
-        return Err("the member list is empty".to_owned());
+        return Err(ListError::Empty);
     }
     if BTreeSet::from_iter(members.values().map(ToString::to_string)).len() < members.len() {
-        return Err("two members have the same URL".to_owned());
+        return Err(ListError::SameUrl);
     }
     Ok(members)
 }
@@ -98,13 +155,13 @@ pub(super) fn named_cluster(flags: &Flags) -> Option<&str> {
 }
 
 /// This member's address, and those of all.
-pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), String> {
+pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), FlagError> {
     let (name, advertised) = (node::name(flags), node::advertised(flags)?.to_string());
     let Some(text) = named_cluster(flags) else {
         return Ok((advertised.clone(), [advertised].into()));
     };
     let refuse = |why: &str| flags.refuse("initial-cluster", why);
-    let members = initial_cluster(text).map_err(|why| refuse(&why))?;
+    let members = initial_cluster(text).map_err(|why| refuse(&why.to_string()))?;
     let own = members.get(name).ok_or_else(|| {
         refuse(&format!("no member is named {name:?}; add it to this list, or correct --name"))
     })?;
@@ -130,18 +187,17 @@ impl Member {
         Self { node, cluster: format!("0x{:032x}", cluster.0), peers, is_founder: true }
     }
 
-    pub(super) fn configure(self, folder: &Folder, config: &mut NodeConfig) -> Result<(), String> {
-        let damaged = || {
-            "member.json is corrupt; remove this member, and add it again with an empty data \
-             directory"
-                .to_owned()
-        };
+    pub(super) fn configure(
+        self,
+        folder: &Folder,
+        config: &mut NodeConfig,
+    ) -> Result<(), MemberError> {
         let peers =
             self.peers.iter().map(|(id, address)| Some((NodeId(*id), address.parse().ok()?)));
-        config.peers = peers.collect::<Option<_>>().ok_or_else(damaged)?;
+        config.peers = peers.collect::<Option<_>>().ok_or(MemberError::Corrupt)?;
         config.cluster = u128::from_str_radix(self.cluster.trim_start_matches("0x"), 16)
             .map(ClusterId)
-            .map_err(|_| damaged())?;
+            .map_err(|_| MemberError::Corrupt)?;
         (config.node, config.data, config.etcd.default_group) =
             (NodeId(self.node), folder.data(), Some(GROUP));
         let group = config.etcd.default_group.filter(|_| self.is_founder).map(|id| GroupConfig {
@@ -172,7 +228,7 @@ fn ask(
     own: &str,
     cluster: &BTreeSet<String>,
     connector: &Connector,
-) -> Result<Vec<Answer>, String> {
+) -> Result<Vec<Answer>, MemberError> {
     let others =
         cluster.iter().filter(|it| *it != own).filter_map(|it| it.parse::<HostPort>().ok());
     let asking = async {
@@ -183,30 +239,25 @@ fn ask(
         });
         Ok(JoinSet::from_iter(questions).join_all().await)
     };
-    block_on(asking).map_err(|failure| format!("failed to query the other members: {failure}"))
+    block_on(asking).map_err(MemberError::Query)
 }
 
 type Answer = Result<(HostPort, NodeStatus), AdminError>;
 
 /// A founder beside a cluster that is another one would only be refused, at each start.
-fn refuse_other_cluster(member: &Member, answers: Vec<Answer>) -> Result<(), String> {
+fn refuse_other_cluster(member: &Member, answers: Vec<Answer>) -> Result<(), MemberError> {
     let other = answers.into_iter().flatten().find(|(_, status)| status.cluster != member.cluster);
-    other.map_or(Ok(()), |(address, _)| {
-        Err(format!(
-            "{address} is a member of another cluster than the one that these flags would \
-             bootstrap. After `etcdctl member add`, set --initial-cluster-state existing. \
-             Otherwise give all members the same --initial-cluster and token, or import the same \
-             snapshot on all"
-        ))
-    })
+    other.map_or(Ok(()), |(address, _)| Err(MemberError::OtherCluster(address)))
 }
 
 /// Asks the others which id `etcdctl member add` has given to this address.
-fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<Member, String> {
+fn join(
+    own: &str,
+    cluster: &BTreeSet<String>,
+    connector: &Connector,
+) -> Result<Member, MemberError> {
     if cluster.len() < 2 {
-        return Err("--initial-cluster-state existing needs the other members in \
-                    --initial-cluster"
-            .to_owned());
+        return Err(MemberError::NoOthers);
     }
     tracing::info!("requesting this member's id from the other members");
     let begun = Instant::now();
@@ -225,11 +276,7 @@ fn join(own: &str, cluster: &BTreeSet<String>, connector: &Connector) -> Result<
         if let Some(member) = found.into_iter().max_by_key(|member| member.node) {
             return Ok(member);
         } else if begun.elapsed() >= JOIN_TIME {
-            return Err(format!(
-                "this member cannot join: {}. Run `etcdctl member add` first; the other members \
-                 must run Roadstead, too",
-                reasons.join("; ")
-            ));
+            return Err(MemberError::NotAdded(reasons));
         }
         std::thread::sleep(RETRY);
     }
@@ -263,14 +310,21 @@ mod tests {
         let member = |name: &str, cluster: &str| {
             let (own, all) =
                 of_flags(&read(&format!("--name {name} --initial-cluster {cluster}"), &[])?)?;
-            Ok::<_, String>(Member::founder(&own, all, "token"))
+            Ok::<_, FlagError>(Member::founder(&own, all, "token"))
         };
         let (a, b) = (
             member("a", "a=http://y:1,b=http://x:1").unwrap(),
             member("b", "b=http://x:1/,a=http://y:1,").unwrap(),
         );
         assert_eq!((a.node, b.node, &a.cluster, &a.peers), (2, 1, &b.cluster, &b.peers));
-        assert!(member("c", "a=http://y:1").unwrap_err().contains("no member is named \"c\""));
-        assert!(member("a", "a=http://y:1,b=http://y:1").unwrap_err().contains("same URL"));
+        assert!(
+            member("c", "a=http://y:1")
+                .unwrap_err()
+                .to_string()
+                .contains("no member is named \"c\"")
+        );
+        assert!(
+            member("a", "a=http://y:1,b=http://y:1").unwrap_err().to_string().contains("same URL")
+        );
     }
 }

@@ -69,7 +69,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     }
     let flags = Flags::read(&args.flags, variables());
     logging::init(flags.as_ref().map(node::log).unwrap_or_default());
-    let usage = |why: String| Failure::logged(2, &why);
+
     let flags = flags.map_err(usage)?;
     prepare_process();
     // All flags are checked before the folder records anything.
@@ -90,7 +90,7 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     let folder = Folder::open(&node::data_dir(&flags)).map_err(usage)?;
     let bootstrap = folder.etcd_bootstrap().map_err(usage)?;
     auto_tls::generate(&flags).map_err(usage)?;
-    node::check_files(&flags, &config).map_err(usage)?;
+    node::check_files(&flags, &config)?;
     let connector = node::peer_connector(&config).map_err(usage)?;
     let is_forced = flags.is_set("force-new-cluster").map_err(usage)?;
     config.etcd.default_group = Some(member::GROUP);
@@ -112,6 +112,11 @@ pub(crate) fn run(args: &Args, output: Output, serve: Serve) -> Result<(), Failu
     }
     prepare(&mut config)?;
     serve(config, None, None, false)
+}
+
+/// A node reports a wrong configuration in its log.
+fn usage(error: impl std::error::Error) -> Failure {
+    Failure::logged(2, &error)
 }
 
 fn force_new_cluster(config: &NodeConfig) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! Makes a node's configuration of etcd's flags, but for what [`super::member`] finds out.
 
 use super::{
-    flags::Flags,
+    flags::{FlagError, Flags},
     member,
     security::{self, jwt, tls},
     url::{self, Url},
@@ -10,12 +10,12 @@ use roadstead_base::{
     input,
     settings::{ClusterId, HostPort, Timers},
 };
-use roadstead_command::connector::Connector;
+use roadstead_command::{connector::Connector, failure::Failure};
 use roadstead_config::{EtcdConfig, LogConfig, LogFormat, LogLevel, NodeConfig};
 use roadstead_kv::{Published, RequestLimits};
 use roadstead_net::{
     port::{BindAddress, Entrances, Listener, Listeners, Terms},
-    tls::{ClientTls, Demands, Protection, Role, TlsOptions},
+    tls::{ClientTls, Demands, Protection, Role, TlsError, TlsOptions},
 };
 use roadstead_spec::NodeId;
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
@@ -32,14 +32,14 @@ pub(super) fn data_dir(flags: &Flags) -> PathBuf {
     flags.text("data-dir").map_or_else(|| format!("{}.etcd", name(flags)).into(), PathBuf::from)
 }
 
-pub(super) fn advertised(flags: &Flags) -> Result<HostPort, String> {
+pub(super) fn advertised(flags: &Flags) -> Result<HostPort, FlagError> {
     let first = |urls: &str| url::peer(input::list(urls).next()?);
     let named = flags.parsed(
         "initial-advertise-peer-urls",
         "a list of http://HOST:PORT or unix://NAME:NUMBER",
         first,
     )?;
-    named.or_else(|| first(PEER_URL)).ok_or_else(|| "no peer URL".to_owned())
+    Ok(named.or_else(|| first(PEER_URL)).expect("the default is a valid URL"))
 }
 
 pub(super) fn log(flags: &Flags) -> LogConfig {
@@ -57,7 +57,7 @@ pub(super) fn log(flags: &Flags) -> LogConfig {
     log
 }
 
-pub(super) fn configure(flags: &Flags) -> Result<NodeConfig, String> {
+pub(super) fn configure(flags: &Flags) -> Result<NodeConfig, FlagError> {
     let mut listeners = peer_listeners(flags)?.into_iter();
     let own = listeners
         .next()
@@ -72,10 +72,7 @@ pub(super) fn configure(flags: &Flags) -> Result<NodeConfig, String> {
     config.listeners.has_unix_peers = has_unix_peers(flags, &own.address)?;
     let mut addresses = BTreeSet::from([&own.address]);
     if let Some(twice) = config.listeners.further.iter().find(|it| !addresses.insert(&it.address)) {
-        return Err(format!(
-            "{} appears in two --listen-*-urls flags; each needs a port of its own",
-            twice.address
-        ));
+        return Err(FlagError::SharedAddress(twice.address.clone()));
     }
     let names = |flag| flags.list(flag).into_iter().filter(|it| it != "*");
     config.browsers.origins = names("cors")
@@ -98,11 +95,12 @@ fn origin(url: &str) -> &str {
 }
 
 /// Reads the certificates once, so that an error says which of the two sets it is about.
-pub(super) fn check_files(flags: &Flags, config: &NodeConfig) -> Result<(), String> {
+pub(super) fn check_files(flags: &Flags, config: &NodeConfig) -> Result<(), Failure> {
     let open = |listeners: Listeners, own, whose: &str| {
         let opened = Entrances::open(&listeners, own, config.node).map(drop);
         opened.map_err(|error| {
-            format!("failed to load the certificate, key and CA for {whose}: {error}")
+            let why = format!("failed to load the certificate, key and CA for {whose}: {error}");
+            Failure::logged(2, &why)
         })
     };
     open(
@@ -136,7 +134,7 @@ pub(super) fn check_files(flags: &Flags, config: &NodeConfig) -> Result<(), Stri
     Ok(())
 }
 
-fn request_limits(flags: &Flags) -> Result<RequestLimits, String> {
+fn request_limits(flags: &Flags) -> Result<RequestLimits, FlagError> {
     let limits = RequestLimits::default();
     let allowed = format!("a size of at most {} bytes", RequestLimits::REQUEST_BYTES_MAX);
     let with_bytes = |it: &str| limits.with_request_bytes(input::size(it)?);
@@ -146,7 +144,7 @@ fn request_limits(flags: &Flags) -> Result<RequestLimits, String> {
     Ok(flags.parsed("max-txn-ops", &allowed, with_ops)?.unwrap_or(limits))
 }
 
-fn timers(flags: &Flags) -> Result<Timers, String> {
+fn timers(flags: &Flags) -> Result<Timers, FlagError> {
     let time = |flag| {
         flags.parsed(flag, "a number of milliseconds", |it| {
             input::duration(it, Duration::from_millis(1))
@@ -162,14 +160,14 @@ fn timers(flags: &Flags) -> Result<Timers, String> {
         election_timeout: time("election-timeout")?.unwrap_or(usual.election_timeout),
         ..usual
     };
-    timers
-        .check()
-        .map(|()| timers)
-        .map_err(|why| format!("--heartbeat-interval and --election-timeout: {why}"))
+    timers.check().map(|()| timers).map_err(|why| FlagError::Refused {
+        named: "--heartbeat-interval and --election-timeout".to_owned(),
+        why: why.to_string(),
+    })
 }
 
 /// The interval and the timeout of pings.
-fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), String> {
+fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), FlagError> {
     const SECOND: Duration = Duration::from_secs(1);
     const DAY: Duration = Duration::from_secs(86_400);
     // etcd treats a negative duration like zero.
@@ -188,7 +186,7 @@ fn keepalive(flags: &Flags, usual: &Timers) -> Result<(Duration, Duration), Stri
 }
 
 /// How keys are kept and served.
-fn keys(flags: &Flags) -> Result<EtcdConfig, String> {
+fn keys(flags: &Flags) -> Result<EtcdConfig, FlagError> {
     let mut config = EtcdConfig { jwt: jwt(flags)?, ..EtcdConfig::default() };
     config.request_limits = request_limits(flags)?;
     config.initial_cluster = initial_cluster(flags);
@@ -228,7 +226,7 @@ fn keys(flags: &Flags) -> Result<EtcdConfig, String> {
 }
 
 /// The addresses of a flag, each once, and whether each speaks TLS.
-fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(BindAddress, bool)>, String> {
+fn urls(flags: &Flags, flag: &str, default: &str) -> Result<Vec<(BindAddress, bool)>, FlagError> {
     let mut all = Vec::new();
     for url in input::list(flags.text(flag).unwrap_or(default)) {
         let read = Url::parse(url).and_then(|it| Some((it.bind_address()?, it.is_tls)));
@@ -264,7 +262,7 @@ fn initial_cluster(flags: &Flags) -> Vec<(String, String)> {
 
 /// A cluster stores its members' addresses without a scheme, so all need the same one. A restart may
 /// omit the `--initial-*` flags, and then the first peer listener decides.
-fn has_unix_peers(flags: &Flags, listener: &BindAddress) -> Result<bool, String> {
+fn has_unix_peers(flags: &Flags, listener: &BindAddress) -> Result<bool, FlagError> {
     let own = input::list(flags.text("initial-advertise-peer-urls").unwrap_or_default());
     let mut urls = cluster_urls(flags).chain(own.filter_map(Url::parse));
     let is_unix = urls.next().map_or(matches!(listener, BindAddress::Unix(_)), |it| it.is_unix);
@@ -285,7 +283,7 @@ fn protection(tls: Option<&TlsOptions>) -> Protection {
 }
 
 /// Clients are not served there: the client URLs may be closed to those who reach these.
-fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
+fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, FlagError> {
     let addresses = urls(flags, "listen-peer-urls", PEER_URL)?;
     let is_https = addresses.first().is_some_and(|(_, is_https)| *is_https);
     let others = cluster_urls(flags).map(|it| it.is_tls);
@@ -315,7 +313,7 @@ fn peer_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
 }
 
 /// No peer is taken there: no certificate for clients stands for one.
-fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
+fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, FlagError> {
     let has_gateway = flags.boolean("enable-grpc-gateway")?.unwrap_or(true);
     let has_http_urls = flags.text("listen-client-http-urls").is_some();
     let checks_host = security::checks_host(flags)?;
@@ -358,17 +356,17 @@ fn client_listeners(flags: &Flags) -> Result<Vec<Listener>, String> {
 }
 
 /// A client for the other members' peer URLs.
-pub(super) fn peer_connector(config: &NodeConfig) -> Result<Connector, String> {
+pub(super) fn peer_connector(config: &NodeConfig) -> Result<Connector, TlsError> {
     let tls = config.tls.as_ref().map(|it| ClientTls::of_node(it, &config.listeners.policy));
-    let tls = tls.transpose().map_err(|error| error.to_string())?;
-    Ok(Connector::new(member::ANSWER_TIME, tls).over_unix_sockets(config.listeners.has_unix_peers))
+    let connector = Connector::new(member::ANSWER_TIME, tls.transpose()?);
+    Ok(connector.over_unix_sockets(config.listeners.has_unix_peers))
 }
 
 #[cfg(test)]
 mod tests {
     use super::{super::flags::tests::read, *};
 
-    fn configured(arguments: &str) -> Result<NodeConfig, String> {
+    fn configured(arguments: &str) -> Result<NodeConfig, FlagError> {
         configure(&read(arguments, &[])?)
     }
 
@@ -437,7 +435,7 @@ mod tests {
             ("--max-request-bytes 33554433", "at most 33554432"),
             ("--max-txn-ops 100001", "at most 100000"),
         ] {
-            assert!(configured(arguments).unwrap_err().contains(said), "{arguments}");
+            assert!(configured(arguments).unwrap_err().to_string().contains(said), "{arguments}");
         }
     }
 }

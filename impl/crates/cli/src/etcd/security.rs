@@ -1,6 +1,10 @@
 //! Translates etcd's settings for TLS and authentication. Each takes effect, or stops the start.
 
-use super::{auto_tls, flags::Flags, url};
+use super::{
+    auto_tls,
+    flags::{FlagError, Flags},
+    url,
+};
 use roadstead_base::input;
 use roadstead_kv::jwt::{ALGORITHMS, Jwt, JwtError};
 use roadstead_net::tls::{Policy, Role, TlsOptions};
@@ -11,7 +15,7 @@ const TOKEN_TTL: Duration = Duration::from_secs(300);
 
 /// The certificates for clients, or with the prefix `peer-` those for peers. As in etcd, a CA file
 /// alone makes the other end's certificate mandatory.
-pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), String> {
+pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), FlagError> {
     let (is_peer, flag) = (!prefix.is_empty(), |name: &str| format!("{prefix}{name}"));
     let file = |name| {
         let why = format!("an https:// or unixs:// URL requires this flag or --{prefix}auto-tls");
@@ -89,7 +93,7 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), S
     Ok((TlsOptions::new(cert, key, ca), policy))
 }
 
-fn client_identity(flags: &Flags) -> Result<Option<(PathBuf, PathBuf)>, String> {
+fn client_identity(flags: &Flags) -> Result<Option<(PathBuf, PathBuf)>, FlagError> {
     let (cert, key) = ("peer-client-cert-file", "peer-client-key-file");
     match (flags.text(cert), flags.text(key)) {
         (Some(cert), Some(key)) => Ok(Some((cert.into(), key.into()))),
@@ -104,20 +108,20 @@ pub(super) fn refuse_without_tls(
     flags: &Flags,
     settings: &[&str],
     urls: &str,
-) -> Result<(), String> {
+) -> Result<(), FlagError> {
     let why =
         format!("this setting cannot be used without TLS; use https:// in --{urls}, or remove it");
     settings.iter().find(|it| flags.restricts(it)).map_or(Ok(()), |it| Err(flags.refuse(it, &why)))
 }
 
 /// Whether `--host-whitelist` excludes any host.
-pub(super) fn checks_host(flags: &Flags) -> Result<bool, String> {
+pub(super) fn checks_host(flags: &Flags) -> Result<bool, FlagError> {
     let hosts = flags.allow_list("host-whitelist")?;
     Ok(!hosts.is_empty() && hosts.iter().all(|it| it != "*"))
 }
 
 /// As in etcd, a cost outside bcrypt's range means the default.
-pub(super) fn bcrypt_cost(flags: &Flags) -> Result<Option<u32>, String> {
+pub(super) fn bcrypt_cost(flags: &Flags) -> Result<Option<u32>, FlagError> {
     let cost = flags.parsed("bcrypt-cost", "a number", |it| it.parse::<u32>().ok())?;
     if cost.is_some_and(|it| !(4..=31).contains(&it)) {
         tracing::warn!(
@@ -129,14 +133,14 @@ pub(super) fn bcrypt_cost(flags: &Flags) -> Result<Option<u32>, String> {
     Ok(cost)
 }
 
-pub(super) fn token_ttl(flags: &Flags) -> Result<Option<Duration>, String> {
+pub(super) fn token_ttl(flags: &Flags) -> Result<Option<Duration>, FlagError> {
     let seconds = flags.parsed("auth-token-ttl", "a number of seconds", |it| it.parse().ok())?;
     // As in etcd, 0 means the default.
     Ok(seconds.filter(|it| *it > 0).map(Duration::from_secs))
 }
 
 /// Empty for no tokens, `simple`, or `jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m`.
-pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, String> {
+pub(super) fn jwt(flags: &Flags) -> Result<Option<Jwt>, FlagError> {
     let (parts, refuse) = (flags.items("auth-token"), |why: &str| flags.refuse("auth-token", why));
     let has_ttl = flags.text("auth-token-ttl").is_some();
     match parts.first().map(String::as_str) {

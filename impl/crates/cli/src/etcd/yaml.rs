@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, rc::Rc, str::Chars};
 use yaml_rust2::{
     Event, Yaml,
     parser::{Parser, Tag},
-    scanner::TScalarStyle,
+    scanner::{ScanError, TScalarStyle},
 };
 
 /// Bounds the recursion. etcd's settings have three levels.
@@ -26,14 +26,24 @@ pub(super) enum Node {
     Mapping(Rc<Mapping>),
 }
 
-pub(super) fn parse(text: &str) -> Result<Node, String> {
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("invalid YAML: {0}")]
+    Syntax(#[from] ScanError),
+    #[error("line {line}: {why}")]
+    Unsupported { line: usize, why: &'static str },
+    #[error(
+        "etcd ignores all but the first YAML document; remove the others, or the `---` before them"
+    )]
+    SeveralDocuments,
+}
+
+pub(super) fn parse(text: &str) -> Result<Node, Error> {
     let mut loader = Loader { parser: Parser::new_from_str(text), anchors: BTreeMap::new() };
     let first = loader.next(0)?.unwrap_or(Node::Null);
     while let Some(document) = loader.next(0)? {
         if document != Node::Null {
-            return Err("etcd ignores all but the first YAML document; remove the others, or the \
-                        `---` before them"
-                .to_owned());
+            return Err(Error::SeveralDocuments);
         }
     }
     Ok(first)
@@ -46,10 +56,9 @@ struct Loader<'a> {
 
 impl Loader<'_> {
     /// `None` at the end of the enclosing collection, or of the text.
-    fn next(&mut self, depth: usize) -> Result<Option<Node>, String> {
-        let (event, mark) =
-            self.parser.next_token().map_err(|error| format!("invalid YAML: {error}"))?;
-        let at_line = |why: &str| format!("line {}: {why}", mark.line());
+    fn next(&mut self, depth: usize) -> Result<Option<Node>, Error> {
+        let (event, mark) = self.parser.next_token()?;
+        let at_line = |why| Error::Unsupported { line: mark.line(), why };
         let (node, anchor) = match event {
             _ if depth > DEPTH_MAX => return Err(at_line("the YAML nesting is too deep")),
             Event::Nothing | Event::StreamStart | Event::DocumentStart | Event::DocumentEnd => {
@@ -156,7 +165,7 @@ mod tests {
             ("a: 1\n---\na: 2", "first YAML document"),
             (&"- ".repeat(100), "too deep"),
         ] {
-            assert!(parse(text).unwrap_err().contains(error), "{text}");
+            assert!(parse(text).unwrap_err().to_string().contains(error), "{text}");
         }
     }
 

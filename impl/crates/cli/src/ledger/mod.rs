@@ -4,7 +4,7 @@
 mod read;
 mod write;
 
-use super::{block_on, failure::Failure, output::Output};
+use super::{block_on, failure::Failure, output::Output, values::BadValue};
 use clap::Subcommand;
 use roadstead_base::keys::SecretKey;
 use roadstead_services::ledger::Owner;
@@ -52,13 +52,9 @@ pub(crate) fn run(command: &Ledger, output: Output) -> Result<(), Failure> {
 }
 
 /// A public key, or the file of its secret.
-fn owner(text: &str) -> Result<Owner, String> {
+fn owner(text: &str) -> Result<Owner, BadValue> {
     match Path::new(text) {
-        file if file.is_file() => {
-            SecretKey::load(file).map(|key| key.public().into()).map_err(|error| error.to_string())
-        }
-        _ => text.parse().map_err(|error| {
-            format!("{error}; expected a public key, or the path of a private key file")
-        }),
+        file if file.is_file() => Ok(SecretKey::load(file)?.public().into()),
+        _ => text.parse().map_err(BadValue::Owner),
     }
 }

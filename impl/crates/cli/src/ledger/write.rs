@@ -1,7 +1,7 @@
 //! The ledger commands that write: create an asset, transfer units of it.
 
 use super::owner;
-use crate::{failure::Failure, service::Target, wallet::pay};
+use crate::{failure::Failure, service::Target, values::BadValue, wallet::pay};
 use roadstead_base::keys::SecretKey;
 use roadstead_services::ledger::{Body, Id, Operation, Output, calls};
 use serde_json::json;
@@ -86,12 +86,9 @@ impl Transfer {
     }
 }
 
-fn payment(text: &str) -> Result<Output, String> {
-    let (to, amount) = text.rsplit_once('=').ok_or("expected OWNER=AMOUNT")?;
-    Ok(Output {
-        owner: owner(to)?,
-        amount: amount.parse().map_err(|error| format!("amount: {error}"))?,
-    })
+fn payment(text: &str) -> Result<Output, BadValue> {
+    let (to, amount) = text.rsplit_once('=').ok_or(BadValue::Expected("OWNER=AMOUNT"))?;
+    Ok(Output { owner: owner(to)?, amount: amount.parse().map_err(BadValue::Amount)? })
 }
 
 fn print(output: crate::output::Output, (number, id): (u64, Id)) -> Result<(), Failure> {

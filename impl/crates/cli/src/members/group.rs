@@ -1,7 +1,7 @@
 //! `roadstead group members`: show and change the members of one group.
 
 use super::{Nodes, Seen, approvals};
-use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
+use crate::{block_on, endpoints::Writer, failure::Failure, output::Output, values::BadValue};
 use clap::{Args as ClapArgs, ValueEnum};
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, MembersChange},
@@ -80,10 +80,11 @@ pub(super) enum Verb {
     Approve,
 }
 
-fn member_key(text: &str) -> Result<(u32, String), String> {
+fn member_key(text: &str) -> Result<(u32, String), BadValue> {
     let parts = text.split_once('=').and_then(|(node, key)| Some((node.trim().parse().ok()?, key)));
-    let (node, key) = parts.ok_or("expected a node id and its public key, such as 5=ed25519:…")?;
-    let key = key.trim().trim_matches('"').parse::<PublicKey>().map_err(|why| why.to_string())?;
+    let (node, key) =
+        parts.ok_or(BadValue::Expected("a node id and its public key, such as 5=ed25519:…"))?;
+    let key = key.trim().trim_matches('"').parse::<PublicKey>()?;
     Ok((node, key.to_string()))
 }
 

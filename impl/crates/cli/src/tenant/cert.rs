@@ -7,7 +7,7 @@ use super::{
     env::{self, Env},
     pem, report, show,
 };
-use crate::{admin::Method, endpoints::Writer, failure::Failure, output::Output};
+use crate::{admin::Method, endpoints::Writer, failure::Failure, output::Output, values::BadValue};
 use roadstead_spec::{
     cluster::TenantSettings,
     tenant::{Fingerprint, TenantName},
@@ -211,9 +211,9 @@ fn published(credentials: &Credentials<'_>) -> Result<String, Failure> {
     Ok(format!("{}: {}", file.display(), show::validity(&pem::describe(&file, credentials.name)?)))
 }
 
-fn common_name(text: &str) -> Result<String, String> {
+fn common_name(text: &str) -> Result<String, BadValue> {
     if (1..=COMMON_NAME_MAX).contains(&text.len()) && !text.contains(char::is_control) {
         return Ok(text.to_owned());
     }
-    Err(format!("expected 1 to {COMMON_NAME_MAX} bytes, without control characters"))
+    Err(BadValue::Name { bytes_max: COMMON_NAME_MAX })
 }

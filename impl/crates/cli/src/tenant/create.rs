@@ -42,7 +42,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     settings: Settings,
     /// Consensus protocol: raft tolerates crashes, pbft also Byzantine members [default: raft]
-    #[arg(long, value_parser = crate::dev::protocol)]
+    #[arg(long, value_parser = crate::values::protocol)]
     protocol: Option<Protocol>,
     /// Number of replicas [default: up to 3, and 4 for pbft]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..))]

@@ -1,12 +1,14 @@
 //! The options that `tenant create` and `tenant set` share.
 
 use super::{Target, api::Tenants, report};
-use crate::{admin::Method, failure::Failure, output::Output};
+use crate::{
+    admin::Method,
+    failure::Failure,
+    output::Output,
+    values::{self, BadValue, limit},
+};
 use roadstead_base::input;
 use roadstead_spec::cluster::{Limit, TenantSettings};
-
-/// How options and tables write the absence of a limit.
-pub(super) const UNLIMITED: &str = "unlimited";
 
 const SET_HELP: &str = "\
 Each limit also accepts `unlimited`. Settings that you omit are unchanged.
@@ -91,33 +93,26 @@ struct Bound(Option<u64>);
 #[derive(Clone, Copy, Debug)]
 struct History(Option<u64>);
 
-fn history(text: &str) -> Result<History, String> {
+fn history(text: &str) -> Result<History, &'static str> {
     if text.trim().eq_ignore_ascii_case("default") {
         return Ok(History(None));
     }
-    let millis = crate::settings::history(text);
-    millis.map(|it| History(Some(it))).map_err(|why| why + "; `default` follows `cluster set`")
+    let why = "expected a duration of at least 1s with its unit, such as 1h, or `unlimited`; \
+               `default` follows `cluster set`";
+    values::history(text).map(|it| History(Some(it))).map_err(|_| why)
 }
 
-fn size(text: &str) -> Result<Bound, String> {
-    bound(text, input::size(text), "a size above 0, such as 512MiB or 2GiB")
+fn size(text: &str) -> Result<Bound, BadValue> {
+    limit(text, input::size(text), "a size above 0, such as 512MiB or 2GiB").map(Bound)
 }
 
-fn rate(text: &str) -> Result<Bound, String> {
+fn rate(text: &str) -> Result<Bound, BadValue> {
     count(text.trim().strip_suffix("/s").unwrap_or(text))
 }
 
-fn count(text: &str) -> Result<Bound, String> {
-    bound(text, text.trim().replace('_', "").parse().ok(), "a whole number above 0, such as 5000")
-}
-
-/// Rejects 0, which other programs read as either "nothing" or "no limit".
-fn bound(text: &str, number: Option<u64>, expected: &str) -> Result<Bound, String> {
-    match number {
-        Some(1..) => Ok(Bound(number)),
-        _ if text.trim().eq_ignore_ascii_case(UNLIMITED) => Ok(Bound(None)),
-        _ => Err(format!("expected {expected}, or `{UNLIMITED}`")),
-    }
+fn count(text: &str) -> Result<Bound, BadValue> {
+    limit(text, text.trim().replace('_', "").parse().ok(), "a whole number above 0, such as 5000")
+        .map(Bound)
 }
 
 /// The changes that give a tenant exactly these limits.

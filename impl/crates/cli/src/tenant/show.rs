@@ -4,7 +4,6 @@ use super::{
     Target,
     api::{Tenants, tenant_of},
     pem, report,
-    settings::UNLIMITED,
 };
 use crate::{
     endpoints::Writer,
@@ -12,6 +11,7 @@ use crate::{
     output::{self, Output, lines, table},
     tenant_table,
     time::rfc3339,
+    values::UNLIMITED,
 };
 use indicatif::HumanBytes;
 use roadstead_base::{
