@@ -10,8 +10,7 @@ use serde_json::json;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    #[command(flatten)]
-    Init(init::Command),
+    Init(init::Init),
     /// Add unlisted groups to the catalog (cluster metadata), pinned to their nodes, or create it
     #[command(after_help = "Example:\n  roadstead cluster adopt --yes")]
     Adopt {
@@ -34,14 +33,16 @@ pub(crate) enum Command {
     Resume(Writer),
     Set(settings::Set),
     Close(crate::operator::Close),
-    Audit(crate::operator::Audit),
+    /// List recent administrative changes, and who made them
+    #[command(after_help = "Example:\n  roadstead cluster audit")]
+    Audit(Writer),
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     match command {
-        Command::Init(command) => init::run(command, output),
+        Command::Init(args) => init::run(args, output),
         Command::Close(args) => crate::operator::close(args, output),
-        Command::Audit(args) => crate::operator::audit(args, output),
+        Command::Audit(writer) => crate::operator::audit(writer, output),
         Command::Adopt { yes, rebuild, writer } => block_on(adopt(writer, *yes, *rebuild, output)),
         Command::Pause(writer) => settings::pause(writer, true, output),
         Command::Resume(writer) => settings::pause(writer, false, output),

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::{Args as ClapArgs, Subcommand};
 use serde::Serialize;
 
 use roadstead_spec::NodeId;
@@ -17,16 +16,8 @@ use roadstead_net::tls::authority::{self, Authority, InitError, Plan};
 /// How this machine's own clients dial its nodes.
 pub(super) const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// Generate a certificate authority (CA) and TLS certificates
-#[derive(ClapArgs, Debug)]
-#[command(arg_required_else_help = true)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
     Init(Init),
     Add(Add),
 }
@@ -42,9 +33,9 @@ Examples:
   roadstead certs init tls --nodes 5 --host node1.example --host 10.0.0.1 --client ada";
 
 /// Generate a CA, a certificate for each node, and a client certificate
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-struct Init {
+pub(crate) struct Init {
     /// Output directory
     dir: PathBuf,
     /// Number of nodes; their ids start at 1
@@ -71,9 +62,9 @@ Examples:
   roadstead certs add tls --client ada";
 
 /// Issue another certificate from an existing CA
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = ADD_HELP, group = clap::ArgGroup::new("owner").required(true))]
-struct Add {
+pub(crate) struct Add {
     /// Directory that contains ca.pem and ca-key.pem
     dir: PathBuf,
     /// Issue a node certificate for this node id
@@ -115,8 +106,8 @@ struct Made {
     files: Vec<PathBuf>,
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let files = match &args.command {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    let files = match command {
         Command::Init(Init { dir, nodes, hosts, client, days }) => authority::init(
             dir,
             &Plan { nodes: *nodes, hosts: items(hosts), client: client.clone(), days: *days },

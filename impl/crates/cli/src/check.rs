@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 
 use roadstead_base::api_types::{ErrorBody, ErrorCode};
@@ -15,6 +14,7 @@ use roadstead_store::{
 use super::{
     failure::Failure,
     output::{Output, lines, table},
+    text::{counted, node_or_none},
 };
 
 const AFTER_HELP: &str = "\
@@ -29,7 +29,7 @@ Examples:
   roadstead check /var/lib/roadstead --json";
 
 /// Check the integrity of a stopped node's data directory
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// Data directory (`data` in the node's configuration)
@@ -46,11 +46,7 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     match report.problems.len() {
         0 => Ok(()),
         count => Err(Failure::Failed(ErrorBody {
-            error: format!(
-                "{}: {count} {}",
-                args.data.display(),
-                if count == 1 { "problem" } else { "problems" }
-            ),
+            error: format!("{}: {}", args.data.display(), counted(count as u64, "problem")),
             code: ErrorCode::Damaged,
             hint: (!output.json).then(|| "see the lines that begin with ! above".to_owned()),
         })),
@@ -104,7 +100,7 @@ fn text(report: &Report) -> String {
                     id,
                     service,
                     log.hard.term.to_string(),
-                    log.hard.vote.map_or("none".to_owned(), |vote| format!("node {vote}")),
+                    node_or_none(log.hard.vote),
                     log.base.index.to_string(),
                     log.last.to_string(),
                     log.items.to_string(),

@@ -1,7 +1,6 @@
 //! What is generated from the definition of the commands: scripts that let a shell complete them,
 //! and manual pages.
 
-use clap::Args as ClapArgs;
 use clap_complete::Shell;
 
 use super::command;
@@ -13,7 +12,7 @@ Examples:
   roadstead completions fish > ~/.config/fish/completions/roadstead.fish";
 
 /// Print a completion script for a shell
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Args {
     /// The shell
@@ -27,7 +26,7 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 }
 
 /// Generate the man pages of all commands, for packaging
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 pub(super) struct Man {
     /// Output directory
     dir: std::path::PathBuf,

@@ -33,7 +33,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// Check that all members of a group have the same data, by comparing hashes
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Group id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,

@@ -6,6 +6,7 @@ use crate::{
     failure::Failure,
     output::Output,
     shell::quoted,
+    text::joined,
 };
 use rand::{TryRng, rngs::SysRng};
 use roadstead_base::{
@@ -55,14 +56,9 @@ const ENV: &str = "env";
 /// Closes a new cluster to all but the certificate that comes with its CA. Belongs in `[catalog]`.
 pub(crate) const OPERATORS: &str = "operators = [\"client\"]\n";
 
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
-    /// Generate a ready-to-run directory for each node
-    #[command(after_help = AFTER_HELP)]
-    Init(Init),
-}
-
+/// Generate a ready-to-run directory for each node
 #[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
 pub(crate) struct Init {
     /// Advertised address of each node [default port: 7400, incremented for a repeated host]
     #[arg(long, value_name = "HOST[:PORT],…", required = true)]
@@ -113,7 +109,7 @@ impl Init {
     }
 }
 
-pub(crate) fn run(Command::Init(init): &Command, output: Output) -> Result<(), Failure> {
+pub(crate) fn run(init: &Init, output: Output) -> Result<(), Failure> {
     let nodes = addresses(&items(&init.nodes))?;
     let fewest = if init.protocol == Protocol::Pbft { PBFT_MEMBERS_MIN } else { 1 };
     if !(fewest..=NODES_MAX).contains(&nodes.len()) {
@@ -282,7 +278,7 @@ fn config(
 /// The shell commands that make `roadstead` an operator of this cluster, whatever was sourced before.
 fn env(init: &Init, nodes: &[HostPort]) -> Result<String, Failure> {
     let dir = std::path::absolute(&init.dir).map_err(|it| Failure::of_file(&init.dir, &it))?;
-    let endpoints = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(",");
+    let endpoints = joined(nodes, ",");
     let mut text = format!(
         "# Source this file, and run roadstead as the cluster's operator.\n{LEAVE}\n\
          unset ROADSTEAD_CACERT ROADSTEAD_CERT ROADSTEAD_KEY ROADSTEAD_TOKEN ROADSTEAD_TOKEN_FILE\n\

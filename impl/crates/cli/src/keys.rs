@@ -2,9 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::{Args as ClapArgs, Subcommand};
-use serde::Serialize;
-
 use super::{failure::Failure, output::Output};
 use roadstead_base::keys::SecretKey;
 
@@ -23,16 +20,9 @@ Examples:
   roadstead keys new n1.key            generate a key (mode 0600), and print its `key` line
   roadstead keys show n1.key           print that line again";
 
-/// Manage the signing keys that nodes use in pbft groups
-#[derive(ClapArgs, Debug)]
-#[command(arg_required_else_help = true, after_help = AFTER_HELP)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) enum Command {
     /// Generate a private key; an existing file is never overwritten
     #[command(after_help = "Example:\n  roadstead keys new n1.key")]
     New {
@@ -47,17 +37,11 @@ enum Command {
     },
 }
 
-#[derive(Serialize)]
-struct Shown {
-    key: String,
-}
-
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let key = match &args.command {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    let key = match command {
         Command::New { file } => SecretKey::create(file),
         Command::Show { file } => SecretKey::load(file),
     };
-    output.value(&Shown { key: key?.public().to_string() }, |shown| {
-        format!("key = \"{}\"\n", shown.key)
-    })
+    let key = key?.public().to_string();
+    output.value(&serde_json::json!({ "key": key }), |_| format!("key = \"{key}\""))
 }

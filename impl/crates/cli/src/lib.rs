@@ -33,11 +33,13 @@ mod nuraft;
 mod operator;
 mod progress;
 mod repair;
+mod retry;
 mod settings;
 mod shell;
 mod status;
 mod tenant;
 mod tenant_table;
+mod text;
 mod time;
 mod top;
 mod trace;
@@ -109,8 +111,12 @@ enum Command {
     /// Manage tenants: separate etcd stores, selected by certificate or host name
     #[command(subcommand)]
     Tenant(tenant::Command),
-    Group(group::Args),
-    Kv(kv::Args),
+    /// List, add and remove groups while the cluster runs
+    #[command(subcommand)]
+    Group(group::Command),
+    /// Read and write keys of a group, or of the tenant whose `env` file is loaded
+    #[command(subcommand)]
+    Kv(kv::Command),
     /// Deploy and call EVM smart contracts in a group that runs the contract service
     #[cfg(feature = "evm")]
     #[command(subcommand)]
@@ -127,14 +133,20 @@ enum Command {
     /// Migrate a NuRaft cluster to a Roadstead group
     #[command(subcommand)]
     Nuraft(nuraft::Command),
-    Log(log::Args),
+    /// Inspect the replicated log of a group
+    #[command(subcommand)]
+    Log(log::Command),
     /// Check a recorded run against the specification, or print it
     #[command(subcommand)]
     Trace(trace::Command),
     Check(check::Args),
     Repair(repair::Args),
-    Certs(certs::Args),
-    Keys(keys::Args),
+    /// Generate a certificate authority (CA) and TLS certificates
+    #[command(subcommand)]
+    Certs(certs::Command),
+    /// Manage the signing keys that nodes use in pbft groups
+    #[command(subcommand)]
+    Keys(keys::Command),
     Bench(Box<bench::Args>),
     Completions(completions::Args),
     #[command(hide = true)]
@@ -183,18 +195,18 @@ pub fn main(serve: node::Serve) -> ExitCode {
         Command::Status(args) => status::run(&args, output),
         Command::Top(args) => top::run(&args, output),
         Command::Tenant(command) => tenant::run(&command, output),
-        Command::Group(args) => group::run(&args, output),
-        Command::Kv(args) => kv::run(&args, output),
+        Command::Group(command) => group::run(&command, output),
+        Command::Kv(command) => kv::run(&command, output),
         #[cfg(feature = "evm")]
         Command::Contract(command) => contract::run(&command, output),
         Command::Utxo(command) => ledger::run(&ledger::Ledger::Both(command), output),
         Command::Ledger(command) => ledger::run(&command, output),
-        Command::Log(args) => log::run(&args, output),
+        Command::Log(command) => log::run(&command, output),
         Command::Trace(command) => trace::run(&command, output),
         Command::Check(args) => check::run(&args, output),
         Command::Repair(args) => repair::run(&args, output),
-        Command::Certs(args) => certs::run(&args, output),
-        Command::Keys(args) => keys::run(&args, output),
+        Command::Certs(command) => certs::run(&command, output),
+        Command::Keys(command) => keys::run(&command, output),
         Command::Bench(args) => bench::run(&args, output),
         Command::Completions(args) => completions::run(&args, output),
     };

@@ -1,7 +1,5 @@
 //! `roadstead log show`: entries of a group's log.
 
-use clap::{Args as ClapArgs, Subcommand};
-
 use roadstead_base::api_types::{EntryKind, LogEntry, LogPage};
 
 use super::{
@@ -20,23 +18,15 @@ Examples:
 /// Entries that are shown when neither end is given.
 const NEWEST_SHOWN: u64 = 20;
 
-/// Inspect the replicated log of a group
-#[derive(ClapArgs, Debug)]
-#[command(arg_required_else_help = true)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
     /// Show log entries, as stored on the first reachable endpoint
     #[command(after_help = AFTER_HELP)]
     Show(Show),
 }
 
-#[derive(ClapArgs, Debug)]
-struct Show {
+#[derive(clap::Args, Debug)]
+pub(crate) struct Show {
     /// Group id
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(i32).range(0..))]
     group: i32,
@@ -50,8 +40,7 @@ struct Show {
     writer: Writer,
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let Command::Show(show) = &args.command;
+pub(crate) fn run(Command::Show(show): &Command, output: Output) -> Result<(), Failure> {
     if let (Some(from), Some(to)) = (show.from, show.to)
         && from > to
     {

@@ -2,7 +2,6 @@
 
 use std::{num::NonZero, path::PathBuf};
 
-use clap::Args as ClapArgs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
 
@@ -33,7 +32,7 @@ Examples:
   roadstead node --config node.toml --log json 2>> node.log";
 
 /// Run a node, or manage the nodes of a cluster
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(
     after_help = AFTER_HELP,
     args_conflicts_with_subcommands = true,

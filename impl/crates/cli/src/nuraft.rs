@@ -11,10 +11,7 @@ use roadstead_base::{
 pub(crate) enum Command {
     /// Show the progress of a group that is replicating from a NuRaft cluster
     #[command(after_help = "Example:\n  roadstead nuraft status --endpoints 10.0.0.1:7400")]
-    Status {
-        #[command(flatten)]
-        writer: Writer,
-    },
+    Status(Writer),
     /// Complete the migration after NuRaft has stopped, and let the group accept client requests
     #[command(after_help = "Example, if the last log index on NuRaft's leader was 52310:\n  \
                             roadstead nuraft take-over --last-index 52310")]
@@ -29,7 +26,7 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
-    let (Command::Status { writer } | Command::TakeOver { writer, .. }) = command;
+    let (Command::Status(writer) | Command::TakeOver { writer, .. }) = command;
     let status = block_on(async {
         let nodes = Nodes::find(writer).await?;
         let (address, status) = learner(&nodes, writer).await?;

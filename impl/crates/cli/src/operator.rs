@@ -60,14 +60,6 @@ pub(crate) struct Close {
     writer: Writer,
 }
 
-/// List recent administrative changes, and who made them
-#[derive(Debug, Args)]
-#[command(after_help = "Example:\n  roadstead cluster audit")]
-pub(crate) struct Audit {
-    #[command(flatten)]
-    writer: Writer,
-}
-
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
     let (name, operator, writer, done) = match command {
         Command::Add { name, new_password_file, read_only, writer, .. } => {
@@ -113,8 +105,8 @@ pub(crate) fn close(Close { yes, writer }: &Close, output: Output) -> Result<(),
     })
 }
 
-pub(crate) fn audit(audit: &Audit, output: Output) -> Result<(), Failure> {
-    list(&audit.writer, output, ["audit", "entries"], &["TIME", "CALLER", "CHANGE"])
+pub(crate) fn audit(writer: &Writer, output: Output) -> Result<(), Failure> {
+    list(writer, output, ["audit", "entries"], &["TIME", "CALLER", "CHANGE"])
 }
 
 fn hash(file: &Path) -> Result<String, Failure> {

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 
 use roadstead_spec::GroupId;
@@ -12,7 +11,7 @@ use roadstead_store::{
     repair::{Repair, RepairError, repair, reset_group},
 };
 
-use super::{failure::Failure, output::Output};
+use super::{failure::Failure, output::Output, text::joined};
 
 const AFTER_HELP: &str = "\
 The node must be stopped. Without --yes, this is a dry run.
@@ -33,7 +32,7 @@ Examples:
   roadstead repair /var/lib/roadstead --yes";
 
 /// Discard a stopped node's damaged replica, or truncate a torn write before a migration
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// Data directory (`data` in the node's configuration)
@@ -57,10 +56,8 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
                  releases cannot open\n"
             )
         });
-        return output.answer(
-            || reset_json(&report, args.yes),
-            || (migration.unwrap_or_default() + &reset_text(&report, args.yes)).into_bytes(),
-        );
+        let text = migration.unwrap_or_default() + &reset_text(&report, args.yes);
+        return output.value(&reset_json(&report, args.yes), |_| text);
     }
     let repair = repair(&args.data, args.yes).map_err(|error| failure(&error))?;
     output.answer(
@@ -87,7 +84,6 @@ fn reset_json(group: &GroupReport, done: bool) -> Value {
 }
 
 fn reset_text(group: &GroupReport, done: bool) -> String {
-    let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
     let held = group
         .log
         .map_or("a damaged log".to_owned(), |log| format!("log entries through {}", log.last));
@@ -103,7 +99,7 @@ fn reset_text(group: &GroupReport, done: bool) -> String {
     format!(
         "{verb} this node's replica of group {} (members {}), which had {held}\n{rest}\n",
         group.group,
-        members.join(", ")
+        joined(&group.members, ", ")
     )
 }
 

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, fmt::Write};
 
-use clap::Args as ClapArgs;
 use serde::Serialize;
 
 use roadstead_base::{
@@ -20,6 +19,7 @@ use super::{
     failure::Failure,
     output::{Output, lines, seconds, table},
     tenant_table::{self, group_label},
+    text::node_or_none,
 };
 
 const AFTER_HELP: &str = "\
@@ -43,7 +43,7 @@ const TENANTS_SHOWN: usize = 16;
 const PRIORITIES_SHOWN: usize = 5;
 
 /// Show cluster health: leaders, quorums, replication lag and queued requests
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -179,7 +179,7 @@ fn groups_text(groups: &[GroupView], all: bool) -> String {
         let quorum = if group.alive < group.quorum { ", no quorum" } else { "" };
         table.add_row([
             group_label(group.id, group.tenant.as_ref()),
-            group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
+            node_or_none(group.leader),
             format!("{} of {}{quorum}", group.alive, group.members.len()),
             group.epoch.to_string(),
             group.commit.to_string(),

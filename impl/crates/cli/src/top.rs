@@ -8,6 +8,7 @@ use super::{
     output::{Output, lines, seconds, table},
     signals::Stop,
     tenant_table::{self, group_label},
+    text::node_or_none,
 };
 use crossterm::{cursor, execute, terminal};
 use indicatif::HumanBytes;
@@ -207,7 +208,7 @@ fn groups(groups: &[&GroupRow]) -> String {
     table.add_rows(groups.iter().map(|it| {
         [
             group_label(it.id, it.tenant.as_ref()),
-            it.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
+            node_or_none(it.leader),
             rate(it.writes_per_second),
             rate(it.reads_per_second),
             seconds(it.latency_seconds.into()),

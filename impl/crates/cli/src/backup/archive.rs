@@ -6,31 +6,17 @@ use crate::{
     endpoints::Writer,
     failure::Failure,
     output::{Output, lines, table},
+    retry::while_unavailable,
+    text::joined,
     time::local,
 };
 use roadstead_backup::{
     Location,
     archive::{Archive, Listing, Status, Subject},
 };
-use roadstead_base::{api_types::ErrorCode, tenants::TenantList};
+use roadstead_base::tenants::TenantList;
 use roadstead_spec::tenant::{TenantId, TenantName};
-use std::{
-    path::{Path, PathBuf},
-    time::{Duration, Instant},
-};
-
-/// Time between two questions while no node is on duty.
-const RETRY: Duration = Duration::from_millis(200);
-
-/// Show where scheduled backups go, and the newest restorable time of each group
-#[derive(clap::Args, Debug)]
-#[command(
-    after_help = "It exits with 1 if the store fails.\n\nExample:\n  roadstead backup status"
-)]
-pub(crate) struct Show {
-    #[command(flatten)]
-    writer: Writer,
-}
+use std::path::{Path, PathBuf};
 
 /// Delete the archive of a purged tenant now, rather than when it expires
 #[derive(clap::Args, Debug)]
@@ -53,24 +39,15 @@ pub(crate) struct Erase {
 
 /// With a group, the cluster first archives its latest changes.
 pub(crate) async fn status(writer: &Writer, group: Option<i32>) -> Result<Status, Failure> {
-    let (admin, begun) = (Admin::writer(writer)?, Instant::now());
+    let (admin, endpoints) = (Admin::writer(writer)?, &writer.endpoints);
     let path =
         group.map_or_else(|| "/v1/archive".to_owned(), |it| format!("/v1/archive?group={it}"));
-    loop {
-        match admin.patiently(&writer.endpoints, async |it, node| it.get(node, &path).await).await {
-            Err(Failure::Failed(why))
-                if why.code == ErrorCode::Unavailable
-                    && begun.elapsed() < writer.endpoints.timeout =>
-            {
-                tokio::time::sleep(RETRY).await;
-            }
-            response => return response,
-        }
-    }
+    let ask = async || admin.patiently(endpoints, async |it, node| it.get(node, &path).await).await;
+    while_unavailable(endpoints.timeout, ask).await
 }
 
-pub(super) fn show(args: &Show, output: Output) -> Result<(), Failure> {
-    let status = block_on(status(&args.writer, None))?;
+pub(super) fn show(writer: &Writer, output: Output) -> Result<(), Failure> {
+    let status = block_on(status(writer, None))?;
     output.value(&status, |status| {
         let mut table = table(&[">GROUP", "TENANT", "RESTORABLE UNTIL", "LAST ERROR"]);
         for (id, it) in &status.groups {
@@ -208,7 +185,7 @@ pub(super) fn erase(args: &Erase, output: Output) -> Result<(), Failure> {
             )));
         }
         _ => {
-            let ids = Vec::from_iter(ids).join(" or ");
+            let ids = joined(ids, " or ");
             return Err(Failure::Usage(format!(
                 "several purged tenants have had this name; add {ids}"
             )));
@@ -218,8 +195,6 @@ pub(super) fn erase(args: &Erase, output: Output) -> Result<(), Failure> {
         opened.list(subject)?.erase().map_err(Failure::refused)?;
     }
     let id = purged[0].0;
-    output.answer(
-        || serde_json::json!({ "tenant": name, "id": id }),
-        || format!("erased the archive of tenant {name} (id {id})\n").into_bytes(),
-    )
+    let value = serde_json::json!({ "tenant": name, "id": id });
+    output.value(&value, |_| format!("erased the archive of tenant {name} (id {id})"))
 }

@@ -111,14 +111,12 @@ pub(crate) struct Restored {
 }
 
 pub(crate) fn report(groups: &[Restored], output: Output) -> Result<(), Failure> {
-    let line = |Restored { group, items, .. }: &Restored| {
-        format!("restored group {group}: {items} items\n")
-    };
-    output.answer(
-        || serde_json::json!({ "groups": groups }),
-        || String::from_iter(groups.iter().map(line)).into_bytes(),
-    )?;
+    output.answer(|| serde_json::json!({ "groups": groups }), || describe(groups).into_bytes())?;
     report_protocols(groups, output)
+}
+
+pub(super) fn describe(groups: &[Restored]) -> String {
+    groups.iter().map(|it| format!("restored group {}: {} items\n", it.group, it.items)).collect()
 }
 
 /// Prints the protocols of the groups that were created, with their ids unless all have the same.
@@ -303,8 +301,7 @@ impl<'a> Loader<'a> {
             .members_of(spec)?
             .into_iter()
             .partition(|it| self.inventory.silent.contains(&it.0));
-        let members_per_fault =
-            if spec.consensus_protocol.as_deref().is_none_or(is_pbft) { 3 } else { 2 };
+        let members_per_fault = if group::is_raft(spec) { 2 } else { 3 };
         for (node, _) in &silent {
             let why = format!("group {}: node {node} does not respond", spec.id);
             if new.members.is_some() || silent.len() * members_per_fault >= spec.members.len() {
@@ -368,7 +365,7 @@ impl<'a> Loader<'a> {
             admin: self.admin.clone(),
             client: client.group(group),
             service: part.service().to_owned(),
-            is_pbft: spec.consensus_protocol.as_deref().is_none_or(is_pbft),
+            is_pbft: !group::is_raft(&spec),
             members: self.founders(&spec, new, output).await?,
             to_add: Some(spec),
             current: 0.into(),

@@ -16,7 +16,7 @@ mod show;
 mod space;
 pub(crate) mod undo;
 
-use crate::{failure::Failure, output::Output, progress::progress};
+use crate::{endpoints::Writer, failure::Failure, output::Output, progress::progress};
 use roadstead_backup::Destination;
 use std::path::Path;
 
@@ -34,7 +34,11 @@ pub(crate) enum Command {
     Verify(show::Args),
     Restore(restore::Args),
     Undo(undo::Args),
-    Status(archive::Show),
+    /// Show where scheduled backups go, and the newest restorable time of each group
+    #[command(
+        after_help = "It exits with 1 if the store fails.\n\nExample:\n  roadstead backup status"
+    )]
+    Status(Writer),
     Erase(archive::Erase),
 }
 
@@ -48,7 +52,7 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
         Command::Verify(args) => show::verify(args, output),
         Command::Restore(args) => restore::run(args, output),
         Command::Undo(args) => undo::run(args, output),
-        Command::Status(args) => archive::show(args, output),
+        Command::Status(writer) => archive::show(writer, output),
         Command::Erase(args) => archive::erase(args, output),
     }
 }

@@ -1,6 +1,10 @@
 //! `backup restore` into a data directory, and the directory that `backup save` reads.
 
-use super::{intent::When, load::Restored, restore};
+use super::{
+    intent::When,
+    load::{self, Restored},
+    restore,
+};
 use crate::{
     endpoints::items,
     failure::Failure,
@@ -122,14 +126,12 @@ pub(super) fn run(args: &restore::Args, output: Output) -> Result<(), Failure> {
         items,
         protocol: restored.protocols.get(&group).copied(),
     }));
-    let lines =
-        groups.iter().map(|it| format!("restored group {}: {} items\n", it.group, it.items));
     let last = format!("{} is ready for node {id} of cluster {cluster}\n", dir.display());
     output.answer(
         || serde_json::json!({ "groups": groups, "node": id, "cluster": cluster }),
-        || String::from_iter(lines.chain([last])).into_bytes(),
+        || (load::describe(&groups) + &last).into_bytes(),
     )?;
-    super::load::report_protocols(&groups, output)
+    load::report_protocols(&groups, output)
 }
 
 fn open(args: &restore::Args, node: &NodeOptions) -> Result<Source, Failure> {

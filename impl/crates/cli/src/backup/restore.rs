@@ -9,6 +9,7 @@ use crate::{
     endpoints::{List, Writer, items},
     failure::Failure,
     output::Output,
+    text::joined,
 };
 use roadstead_backup::Source;
 use roadstead_command::ids::Ids;
@@ -142,8 +143,7 @@ fn run_online(args: &Args, output: Output) -> Result<(), Failure> {
         let loader = Loader::connect(&args.writer, &ids, must_be_closed).await?;
         let plan = loader.plan(&args.files[0], source, args.to, &args.reading).await?;
         if args.in_place && !args.yes {
-            let groups =
-                Vec::from_iter(plan.parts().iter().map(|it| it.group.to_string())).join(", ");
+            let groups = joined(plan.parts().iter().map(|it| it.group), ", ");
             return Err(Failure::Usage(format!(
                 "this takes group {groups} offline, and replaces its data and users with those \
                  in the backup; the old data is kept for `roadstead backup undo`, and data kept \

@@ -3,6 +3,8 @@
 use crate::{
     failure::Failure,
     output::{Output, lines, list, table},
+    text::joined,
+    time::rfc3339,
 };
 use indicatif::HumanBytes;
 use roadstead_backup::{
@@ -14,13 +16,8 @@ use roadstead_base::hex;
 use roadstead_kv::tenant::parse_genesis;
 use roadstead_spec::tenant::{TENANT, TenantName};
 use serde::Serialize;
-use std::{
-    path::PathBuf,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::path::PathBuf;
 
-/// The end of the year 9999, which no date is written beyond.
-const SECONDS_MAX: u64 = 253_402_300_799;
 /// How many tenants of an archive `verify` restores twice.
 const SAMPLE: usize = 10;
 
@@ -92,7 +89,6 @@ struct Saved {
 
 impl Saved {
     fn of(header: &Header, totals: &Totals) -> Self {
-        let time = UNIX_EPOCH + Duration::from_secs(header.saved_at.min(SECONDS_MAX));
         let policy = (header.service == TENANT).then(|| parse_genesis(&header.origin.genesis));
         Self {
             tenant: policy.and_then(Result::ok).map(|it| it.name),
@@ -101,7 +97,7 @@ impl Saved {
             members: header.members.clone(),
             node: header.node,
             applied: header.applied,
-            saved_at: humantime::format_rfc3339_seconds(time).to_string(),
+            saved_at: rfc3339(header.saved_at),
             bytes: totals.bytes,
             sha256: hex::encode(&totals.sha256),
         }
@@ -192,7 +188,7 @@ pub(super) fn show(args: &Args, output: Output) -> Result<(), Failure> {
 pub(super) fn verify(args: &Args, output: Output) -> Result<(), Failure> {
     let source = open(args)?;
     let listing = Listing::of_source(&source);
-    let names = Vec::from_iter(args.file.iter().map(|it| it.display().to_string())).join(", ");
+    let names = joined(args.file.iter().map(|it| it.display()), ", ");
     let failed = |why: &dyn std::fmt::Display| Failure::of_file(names.as_ref(), why);
     let verdict = match (source.format, listing.scope) {
         (Format::State, _) => "readable, but its format has no checksum",

@@ -18,10 +18,8 @@ use roadstead_config::{CatalogOptions, GroupConfig, NodeConfig, Protocol};
 use roadstead_net::tls::{authority, authority::Plan};
 use roadstead_services as service;
 
-use super::{
-    super::{certs::LOCAL_HOSTS, failure::Failure, init::OPERATORS},
-    Args, CLUSTER, users,
-};
+use super::{Args, CLUSTER, users};
+use crate::{certs::LOCAL_HOSTS, failure::Failure, init::OPERATORS, text::joined};
 
 const NODES: u32 = 3;
 /// The fewest of which one may lie.
@@ -36,7 +34,7 @@ const TENANT_DOMAIN: &str = "db.localhost";
 const CERTIFICATE_DAYS: i32 = 3650;
 
 /// All of it: the files are written, the ports were free.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Layout {
     /// The cluster's folder.
     pub(super) dir: PathBuf,
@@ -189,7 +187,8 @@ struct Content<'a> {
 /// The nodes' public keys. Those that have no secret yet get one.
 fn keys(places: &[Place]) -> Result<BTreeMap<u32, PublicKey>, Failure> {
     let key = |place: &Place| {
-        fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
+        fs::create_dir_all(&place.folder)
+            .map_err(|error| Failure::of_file(&place.folder, &error))?;
         let file = place.key();
         let key = if file.exists() { SecretKey::load(&file) } else { SecretKey::create(&file) }?;
         Ok((place.id, key.public()))
@@ -228,10 +227,6 @@ fn certificates(dir: &Path, nodes: u32) -> Result<PathBuf, Failure> {
         authority::init(&folder, &plan)?;
     }
     Ok(folder)
-}
-
-pub(super) fn failed(what: &Path, error: &io::Error) -> Failure {
-    Failure::failed(format!("{}: {error}", what.display()))
 }
 
 /// The nodes that the folder holds, ascending; none if there is no folder yet.
@@ -309,14 +304,14 @@ fn check_port(place: &Place) -> Result<(), Failure> {
 
 /// Deletes what an earlier start made, and nothing else that may be in the folder.
 fn clear(dir: &Path, found: &[NodeConfig]) -> Result<(), Failure> {
+    let remove = |dir: &Path| fs::remove_dir_all(dir).map_err(|it| Failure::of_file(dir, &it));
     for id in 1..=count(found).unwrap_or(0) {
-        let place = Place::new(dir, id, PORT);
-        fs::remove_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
+        remove(&Place::new(dir, id, PORT).folder)?;
     }
     found.iter().for_each(|node| users::clear(dir, &node.groups));
     let certificates = dir.join(TLS);
     if found.iter().any(|node| node.tls.is_some()) && certificates.exists() {
-        fs::remove_dir_all(&certificates).map_err(|error| failed(&certificates, &error))?;
+        remove(&certificates)?;
     }
     Ok(())
 }
@@ -326,7 +321,7 @@ fn clear(dir: &Path, found: &[NodeConfig]) -> Result<(), Failure> {
 fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failure> {
     let file = place.config();
     let text = config_text(place, content);
-    fs::create_dir_all(&place.folder).map_err(|error| failed(&place.folder, &error))?;
+    fs::create_dir_all(&place.folder).map_err(|error| Failure::of_file(&place.folder, &error))?;
     let new = NodeConfig::parse(&file, &text)?;
     if file.exists() {
         let old = NodeConfig::load(&file)?;
@@ -336,7 +331,7 @@ fn write_config(place: &Place, content: &Content<'_>) -> Result<ClusterId, Failu
             return Ok(old.cluster);
         }
     }
-    fs::write(&file, text).map_err(|error| failed(&file, &error))?;
+    fs::write(&file, text).map_err(|error| Failure::of_file(&file, &error))?;
     Ok(new.cluster)
 }
 
@@ -361,7 +356,7 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
             let _ = writeln!(text, "key = \"{key}\"");
         }
     }
-    let members = places.iter().map(|place| place.id.to_string()).collect::<Vec<_>>().join(", ");
+    let members = joined(places.iter().map(|place| place.id), ", ");
     for (id, generation) in *groups {
         let _ = write!(
             text,
@@ -389,7 +384,6 @@ fn config_text(place: &Place, content: &Content<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Args, Layout, NodeConfig};
-    use crate::failure::Failure;
     use roadstead_config::Protocol;
     use roadstead_tools::free_ports;
     use std::{fs, net::TcpListener, path::Path};
@@ -413,14 +407,7 @@ mod tests {
     }
 
     fn refusal(args: &Args) -> String {
-        match Layout::prepare(args) {
-            Ok(layout) => panic!("accepted: {layout:?}"),
-            Err(Failure::Failed(body)) => {
-                format!("{} {}", body.error, body.hint.unwrap_or_default())
-            }
-            Err(Failure::Usage(text)) => text,
-            Err(other) => format!("{other:?}"),
-        }
+        Layout::prepare(args).unwrap_err().to_string()
     }
 
     #[test]
@@ -479,7 +466,6 @@ mod tests {
         assert!(fresh.tls.is_none() && !folder.exists(), "a fresh one asks for it anew");
     }
 
-    /// Goal: a cluster whose groups survive a lie keeps its keys, and its protocol.
     #[test]
     fn a_new_cluster_refuses_a_used_trace_directory_before_it_deletes_anything() {
         let (dir, traces) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -493,6 +479,7 @@ mod tests {
         assert!(log.exists());
     }
 
+    /// Goal: a cluster whose groups survive a lie keeps its keys, and its protocol.
     #[test]
     fn a_folder_remembers_its_protocol_and_keys() {
         let dir = tempfile::tempdir().unwrap();

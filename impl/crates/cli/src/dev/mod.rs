@@ -14,8 +14,6 @@ mod watch;
 
 use std::{io::IsTerminal, path::PathBuf};
 
-use clap::Args as ClapArgs;
-
 use self::{layout::Layout, screen::Screen};
 use super::{block_on, failure::Failure, output::Output};
 use roadstead_config::Protocol;
@@ -39,7 +37,7 @@ Examples:
   kill -9 $(cat roadstead-dev/n1/pid)          from another terminal: see a new leader take over";
 
 /// Start a local development cluster (three nodes and eight groups by default)
-#[derive(ClapArgs, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// Consensus protocol: raft tolerates crashes, pbft also Byzantine members [default: as in the

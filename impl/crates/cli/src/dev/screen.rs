@@ -3,7 +3,7 @@
 use std::{
     env,
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use comfy_table::{Cell, Color};
@@ -13,14 +13,15 @@ use roadstead_base::api_types::Role;
 use roadstead_command::dev;
 
 use super::{
-    super::{
-        cluster::GroupView,
-        failure::Failure,
-        output::{Output, lines, table},
-        shell::quoted,
-    },
     layout::{Layout, Place},
     watch::{Event, Watch},
+};
+use crate::{
+    cluster::GroupView,
+    failure::Failure,
+    output::{Output, lines, table},
+    shell::quoted,
+    text::joined,
 };
 
 /// Where the table goes and what the commands look like that it names.
@@ -31,13 +32,7 @@ pub(super) struct Screen {
     live: bool,
     /// This program as the user would type it.
     program: String,
-    places: Vec<Place>,
-    dir: PathBuf,
-    /// The folder with the certificates, if the nodes speak TLS.
-    tls: Option<PathBuf>,
-    groups: usize,
-    protocol: roadstead_config::Protocol,
-    to_try: [&'static str; 2],
+    layout: Layout,
     /// Lines of the table that is on the terminal now.
     drawn: u16,
 }
@@ -45,18 +40,7 @@ pub(super) struct Screen {
 impl Screen {
     /// A screen on which nothing is drawn yet.
     pub(super) fn new(output: Output, live: bool, program: &Path, layout: &Layout) -> Self {
-        Self {
-            output,
-            live,
-            program: shown(program),
-            places: layout.nodes.clone(),
-            dir: layout.dir.clone(),
-            tls: layout.tls.clone(),
-            groups: layout.groups.len(),
-            protocol: layout.protocol,
-            to_try: super::users::to_try(&layout.service),
-            drawn: 0,
-        }
+        Self { output, live, program: shown(program), layout: layout.clone(), drawn: 0 }
     }
 
     /// Whether it draws a live table.
@@ -78,15 +62,16 @@ impl Screen {
         if self.output.json {
             return Ok(());
         }
-        let out = self.output;
+        let (out, Layout { dir, nodes, groups, service, protocol, tls, .. }) =
+            (self.output, &self.layout);
         out.line(&format!(
             "{} nodes, {} groups, in {}; Ctrl-C stops all",
-            self.places.len(),
-            self.groups,
-            quoted(&self.dir)
+            nodes.len(),
+            groups.len(),
+            quoted(dir)
         ))?;
-        out.line(&format!("consensus protocol: {}", self.protocol))?;
-        for (place, pid) in self.places.iter().zip(pids) {
+        out.line(&format!("consensus protocol: {protocol}"))?;
+        for (place, pid) in nodes.iter().zip(pids) {
             out.line(&format!(
                 "  node {}  {}  pid {pid}  log {}",
                 place.id,
@@ -94,11 +79,11 @@ impl Screen {
                 quoted(&place.log())
             ))?;
         }
-        if let Some(place) = self.places.first() {
-            let scheme = if self.tls.is_some() { "https" } else { "http" };
+        if let Some(place) = nodes.first() {
+            let scheme = if tls.is_some() { "https" } else { "http" };
             out.line(&format!("console: {scheme}://{}/ui", place.endpoint))?;
         }
-        if self.tls.is_some() {
+        if tls.is_some() {
             out.line("  the console needs a login; `roadstead operator add` creates one")?;
         }
         if cfg!(debug_assertions) {
@@ -109,7 +94,7 @@ impl Screen {
         }
         let endpoints = self.endpoints_option();
         out.line("try, in another terminal:")?;
-        if let Some(folder) = self.tls.as_ref().filter(|_| self.dir != Path::new(dev::DIR)) {
+        if let Some(folder) = tls.as_ref().filter(|_| dir != Path::new(dev::DIR)) {
             let file = |name: &str| quoted(&folder.join(name));
             out.line(&format!(
                 "  export ROADSTEAD_CACERT={} ROADSTEAD_CERT={} ROADSTEAD_KEY={}",
@@ -118,17 +103,17 @@ impl Screen {
                 file("client-key.pem")
             ))?;
         }
-        for command in ["status"].into_iter().chain(self.to_try) {
-            let command = command.replace("DIR", &quoted(&self.dir));
+        for command in ["status"].into_iter().chain(super::users::to_try(service)) {
+            let command = command.replace("DIR", &quoted(dir));
             out.line(&format!("  {} {command}{endpoints}", self.program))?;
         }
-        if self.tls.is_some() {
+        if tls.is_some() {
             out.line(&format!("  {} tenant create acme --out acme/{endpoints}", self.program))?;
             out.line("  . acme/env && etcdctl put hello world")?;
         }
-        let first = self.places.first().map(Place::pid).unwrap_or_default();
+        let first = nodes.first().map(Place::pid).unwrap_or_default();
         out.line(&format!("  kill -9 $(cat {})", quoted(&first)))?;
-        if let Some(trace) = self.places.first().and_then(|place| place.trace.as_ref()) {
+        if let Some(trace) = nodes.first().and_then(|place| place.trace.as_ref()) {
             out.line(&format!("  {} trace check {}", self.program, quoted(trace)))?;
         }
         Ok(())
@@ -136,13 +121,8 @@ impl Screen {
 
     /// The default endpoints are those of a default cluster; others must be named.
     fn endpoints_option(&self) -> String {
-        let list = self
-            .places
-            .iter()
-            .map(|place| place.endpoint.to_string())
-            .collect::<Vec<_>>()
-            .join(",");
-        if list == super::super::endpoints::DEFAULT_ENDPOINTS {
+        let list = joined(self.layout.nodes.iter().map(|place| &place.endpoint), ",");
+        if list == crate::endpoints::DEFAULT_ENDPOINTS {
             String::new()
         } else {
             format!(" --endpoints {list}")
@@ -169,11 +149,7 @@ impl Screen {
         if self.live {
             execute!(io::stdout(), cursor::MoveToColumn(0), cursor::Show)?;
         }
-        if self.output.json {
-            Ok(())
-        } else {
-            self.output.line("stopping all nodes; Ctrl-C again to kill them")
-        }
+        self.output.note("stopping all nodes; Ctrl-C again to kill them")
     }
 
     fn erase(&mut self) -> Result<(), Failure> {
@@ -193,15 +169,10 @@ impl Screen {
     fn draw(&mut self, watch: &Watch, down: &[u32]) -> Result<(), Failure> {
         let (_, rows) = terminal::size()?;
         let room = usize::from(rows).saturating_sub(4).max(1);
-        let mut headings = vec![
-            ">GROUP".to_owned(),
-            "LEADER".to_owned(),
-            ">TERM".to_owned(),
-            ">COMMIT".to_owned(),
-            ">WRITES/S".to_owned(),
-        ];
-        headings.extend(self.places.iter().map(|place| format!("NODE {}", place.id)));
-        let mut table = table(&headings.iter().map(String::as_str).collect::<Vec<_>>());
+        let nodes = Vec::from_iter(self.layout.nodes.iter().map(|it| format!("NODE {}", it.id)));
+        let mut headings = vec![">GROUP", "LEADER", ">TERM", ">COMMIT", ">WRITES/S"];
+        headings.extend(nodes.iter().map(String::as_str));
+        let mut table = table(&headings);
         for group in watch.groups.iter().take(room) {
             table.add_row(self.row(group, watch, down));
         }
@@ -235,7 +206,7 @@ impl Screen {
             Cell::new(group.commit),
             Cell::new(format!("{rate:.0}")),
         ];
-        row.extend(self.places.iter().map(|place| {
+        row.extend(self.layout.nodes.iter().map(|place| {
             let role = group
                 .members
                 .iter()

@@ -12,16 +12,16 @@ use roadstead_command::dev;
 use roadstead_config::ClusterId;
 
 use super::{
-    super::{
-        admin::Admin,
-        cluster::{self, NodeAnswer},
-        failure::Failure,
-        signals::Stop,
-    },
     layout::{Layout, Place},
     process::{Process, log_tail},
     screen::Screen,
     watch::{Event, Watch},
+};
+use crate::{
+    admin::Admin,
+    cluster::{self, NodeAnswer},
+    failure::Failure,
+    signals::Stop,
 };
 
 /// Time between two looks at the nodes.

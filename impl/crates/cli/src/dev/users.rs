@@ -1,7 +1,6 @@
 //! Prepares what is needed to try a service in `roadstead dev`: two users with keys, a genesis, and
 //! example commands.
 
-use super::layout::failed;
 use crate::failure::Failure;
 use roadstead_base::keys::SecretKey;
 use roadstead_config::genesis_sha256;
@@ -15,7 +14,7 @@ pub(super) fn prepare(
     service: &str,
     groups: impl Iterator<Item = i32>,
 ) -> Result<BTreeMap<i32, String>, Failure> {
-    fs::create_dir_all(dir).map_err(|error| failed(dir, &error))?;
+    fs::create_dir_all(dir).map_err(|error| Failure::of_file(dir, &error))?;
     let mut lines = BTreeMap::new();
     for group in groups {
         let Some(new) = genesis(dir, service, group)? else { break };
@@ -25,7 +24,7 @@ pub(super) fn prepare(
         } else {
             fs::write(&file, &new).map(|()| new)
         };
-        let hash = genesis_sha256(&text.map_err(|error| failed(&file, &error))?);
+        let hash = genesis_sha256(&text.map_err(|error| Failure::of_file(&file, &error))?);
         lines.insert(group, format!("genesis = \"../{name}\"\ngenesis_sha256 = \"{hash}\"\n"));
     }
     Ok(lines)

@@ -7,7 +7,10 @@ use std::{
 
 use serde::Serialize;
 
-use super::super::cluster::{self, GroupView, NodeAnswer};
+use crate::{
+    cluster::{self, GroupView, NodeAnswer},
+    text::joined,
+};
 
 /// Time over which writes per second are counted.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -53,7 +56,7 @@ pub(super) enum Event {
 }
 
 /// What was seen last.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Watch {
     /// Groups that must have a leader before the cluster is ready.
     wanted: Vec<i32>,
@@ -70,15 +73,7 @@ pub(super) struct Watch {
 impl Watch {
     /// Nothing seen yet; these groups will have to have leaders.
     pub(super) fn new(wanted: Vec<i32>) -> Self {
-        Self {
-            wanted,
-            groups: Vec::new(),
-            rates: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            up: BTreeMap::new(),
-            counted: None,
-            ready: false,
-        }
+        Self { wanted, ..Self::default() }
     }
 
     /// Whether the cluster was ready once.
@@ -125,8 +120,7 @@ impl Watch {
         }
         if !self.ready && self.is_ready(answers) {
             self.ready = true;
-            let endpoints =
-                answers.iter().map(|node| node.endpoint.to_string()).collect::<Vec<_>>().join(",");
+            let endpoints = joined(answers.iter().map(|node| &node.endpoint), ",");
             events.push(Event::Ready { groups: self.groups.len(), endpoints });
         }
         events

@@ -182,6 +182,12 @@ impl Flags {
         self.text(flag).map(parsed).transpose()
     }
 
+    /// A setting that must be one of these words.
+    pub(super) fn word(&self, flag: &str, words: &[&str]) -> Result<Option<&str>, FlagError> {
+        self.parsed(flag, &words.join(" or "), |it| words.contains(&it).then_some(()))?;
+        Ok(self.text(flag))
+    }
+
     pub(super) fn is_set(&self, flag: &str) -> Result<bool, FlagError> {
         Ok(self.boolean(flag)?.unwrap_or(false))
     }

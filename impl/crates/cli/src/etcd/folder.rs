@@ -179,7 +179,7 @@ impl Folder {
     }
 
     pub(super) fn record(&self, member: &Member) -> Result<(), FolderError> {
-        self.write(MEMBER, |to| Ok(serde_json::to_writer_pretty(to, member)?))
+        self.write(MEMBER, member)
     }
 
     /// Where an import restores its store.
@@ -198,7 +198,7 @@ impl Folder {
     }
 
     pub(super) fn finish_import(&self, imported: &Imported) -> Result<(), FolderError> {
-        self.write(IMPORTED, |to| Ok(serde_json::to_writer_pretty(to, imported)?))
+        self.write(IMPORTED, imported)
     }
 
     /// Makes the imported store that of this node.
@@ -225,18 +225,14 @@ impl Folder {
         }
     }
 
-    fn write(
-        &self,
-        name: &str,
-        fill: impl FnOnce(&mut Destination) -> io::Result<()>,
-    ) -> Result<(), FolderError> {
+    fn write(&self, name: &str, content: &impl Serialize) -> Result<(), FolderError> {
         let file = self.0.join(name);
         let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0);
         created.map_err(at(&self.0))?;
         self.lock_out_etcd()?;
         let write = || {
             let mut destination = Destination::create(&file)?;
-            fill(&mut destination)?;
+            serde_json::to_writer_pretty(&mut destination, content)?;
             destination.keep()
         };
         write().map_err(at(&file))

@@ -11,6 +11,7 @@ use crate::{
     admin::{Admin, AdminError},
     block_on,
     failure::Failure,
+    text::joined,
 };
 use roadstead_base::{
     api_types::NodeStatus,
@@ -103,9 +104,7 @@ pub(super) fn find(
         return Ok(member);
     }
     let token = flags.text("initial-cluster-token").unwrap_or("etcd-cluster");
-    let state = flags.parsed("initial-cluster-state", "new or existing", |it| {
-        ["new", "existing"].into_iter().find(|known| *known == it)
-    })?;
+    let state = flags.word("initial-cluster-state", &["new", "existing"])?;
     if let Some(import) = folder.imported()? {
         let (own, founders) = imported::cluster(flags, folder, &import)?;
         let mut member = Member::founder(&own, founders, &import.sha256);
@@ -178,10 +177,7 @@ pub(super) fn of_flags(flags: &Flags) -> Result<(String, BTreeSet<String>), Flag
 impl Member {
     /// All founders have the same list, and so come to the same ids.
     fn founder(own: &str, all: BTreeSet<String>, token: &str) -> Self {
-        let cluster = ClusterId::of_name(&format!(
-            "{token} {}",
-            Vec::from_iter(all.iter().cloned()).join(" ")
-        ));
+        let cluster = ClusterId::of_name(&format!("{token} {}", joined(&all, " ")));
         let peers = BTreeMap::from_iter((1..).zip(all));
         let node = peers.iter().find(|(_, address)| *address == own).map_or(1, |(id, _)| *id);
         Self { node, cluster: format!("0x{:032x}", cluster.0), peers, is_founder: true }
@@ -298,7 +294,7 @@ fn seen_by(status: NodeStatus, address: &HostPort, own: &str) -> Option<Member> 
 
 /// The id from which an import for these founders, in the order of their ids, derives the cluster's.
 pub(super) fn base_cluster_id<'a>(founders: impl Iterator<Item = &'a String>) -> ClusterId {
-    ClusterId::of_name(&Vec::from_iter(founders.map(String::as_str)).join(" "))
+    ClusterId::of_name(&joined(founders, " "))
 }
 
 #[cfg(test)]

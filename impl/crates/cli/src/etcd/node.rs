@@ -201,8 +201,7 @@ fn keys(flags: &Flags) -> Result<EtcdConfig, FlagError> {
     config.quota_bytes =
         flags.parsed("quota-backend-bytes", "a number of bytes", bytes)?.filter(|it| *it > 0);
     let retention = "auto-compaction-retention";
-    let is_revision = |mode: &str| ["periodic", "revision"].iter().position(|it| *it == mode);
-    if flags.parsed("auto-compaction-mode", "periodic or revision", is_revision)? == Some(1) {
+    if flags.word("auto-compaction-mode", &["periodic", "revision"])? == Some("revision") {
         config.history_revisions = flags
             .parsed(retention, "a number of revisions", |it| it.parse().ok())?
             .filter(|it| *it > 0);

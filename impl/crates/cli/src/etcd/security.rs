@@ -56,11 +56,7 @@ pub(super) fn tls(flags: &Flags, prefix: &str) -> Result<(TlsOptions, Policy), F
         }
         ca => ca.unwrap_or_default(),
     };
-    let version = |flag| {
-        flags.parsed(flag, "TLS1.2 or TLS1.3", |it| {
-            ["TLS1.2", "TLS1.3"].into_iter().find(|known| *known == it)
-        })
-    };
+    let version = |flag| flags.word(flag, &["TLS1.2", "TLS1.3"]);
     let only_13 = version("tls-min-version")? == Some("TLS1.3");
     let only_12 = version("tls-max-version")? == Some("TLS1.2");
     if only_12 && only_13 {

@@ -29,7 +29,7 @@ Examples:
 
 #[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("placement").required(true).args(["members", "replicas"]))]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Group id, 0 to 2147483647, or an inclusive range such as 1..1000
     #[arg(allow_negative_numbers = true)]
     pub(super) id: Ids,
@@ -87,7 +87,7 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     place::run(&nodes, args, &spec, output).await
 }
 
-pub(super) fn is_raft(spec: &GroupSpec) -> bool {
+pub(crate) fn is_raft(spec: &GroupSpec) -> bool {
     spec.consensus_protocol.as_deref().and_then(Protocol::parse) == Some(Protocol::Raft)
 }
 

@@ -21,7 +21,7 @@ Examples:
   roadstead group lead 7 --to 2 --endpoints 10.0.0.1:7400 --token \"$TOKEN\"";
 
 #[derive(clap::Args, Debug)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,

@@ -6,6 +6,7 @@ use crate::{
     intent::numbers,
     members::Nodes,
     output::{Output, lines, list, table},
+    text::{joined, node_or_none},
 };
 use roadstead_base::api_types::{GroupList, GroupStatus, Role};
 use roadstead_command::{catalog::Catalog, ids::Ids};
@@ -55,7 +56,6 @@ fn text(Listed { here, elsewhere, missing, tenants }: &Listed) -> String {
     let mut table =
         table(&[">GROUP", ">GENERATION", "SERVICE", "PROTOCOL", "MEMBERS", "LEADER", "ROLE HERE"]);
     for (group, role) in rows {
-        let members: Vec<String> = group.members.iter().map(ToString::to_string).collect();
         table.add_row([
             group.id.to_string(),
             group.generation.to_string(),
@@ -63,8 +63,8 @@ fn text(Listed { here, elsewhere, missing, tenants }: &Listed) -> String {
                 .get(&group.id)
                 .map_or_else(|| group.service.clone(), |it| format!("tenant {it}")),
             group.consensus_protocol.clone(),
-            members.join(","),
-            group.leader.map_or("none".to_owned(), |leader| format!("node {leader}")),
+            joined(&group.members, ","),
+            node_or_none(group.leader),
             role,
         ]);
     }
@@ -80,7 +80,7 @@ fn text(Listed { here, elsewhere, missing, tenants }: &Listed) -> String {
 /// Show the current state of groups, and their desired state in the catalog
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead group show 7")]
-pub(super) struct Show {
+pub(crate) struct Show {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,

@@ -9,22 +9,13 @@ mod place;
 mod remove;
 mod set;
 
-pub(crate) use add::{refuse, same};
+pub(crate) use add::{is_raft, refuse, same};
 pub(crate) use founders::check_keys;
 
 use super::{block_on, endpoints::Writer, failure::Failure, members, output::Output};
-use clap::{Args as ClapArgs, Subcommand};
 
-/// List, add and remove groups while the cluster runs
-#[derive(ClapArgs, Debug)]
-#[command(arg_required_else_help = true)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
     /// List the groups of all nodes
     #[command(after_help = "Example:\n  roadstead group list --endpoints 10.0.0.1:7400")]
     List(Writer),
@@ -45,8 +36,8 @@ enum Command {
     Digest(super::digest::Args),
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    match &args.command {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    match command {
         Command::List(args) => block_on(list::groups(args, output)),
         Command::Show(args) => block_on(list::show(args, output)),
         Command::Set(args) => block_on(set::run(args, output)),

@@ -34,7 +34,7 @@ Examples:
 const REMOVED_MAX: usize = 16;
 
 #[derive(clap::Args, Debug)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Group id, or an inclusive range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,
@@ -138,7 +138,7 @@ async fn each(
     let batch = Batch::new(output, "removing groups", REMOVED_MAX);
     let failed = batch.run(ids.into_iter(), work, show).await?;
     all_done(failed, || format!("{failed} of {count} groups are not removed from all members"))?;
-    if output.json { Ok(()) } else { output.line(&format!("{}: {count} removed", args.id)) }
+    output.note(&format!("{}: {count} removed", args.id))
 }
 
 /// Waits for the controller, and deletes what it cannot: PBFT replicas, those of former members,

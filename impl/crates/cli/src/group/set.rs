@@ -7,7 +7,7 @@ use roadstead_spec::cluster::Request;
 /// Change the desired state of groups in the catalog
 #[derive(clap::Args, Debug)]
 #[command(after_help = "Example:\n  roadstead group set 1..1000 --replicas 3")]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The group's id, or a range such as 100..199
     #[arg(value_parser = Ids::valid)]
     id: Ids,

@@ -1,13 +1,11 @@
 //! `roadstead kv del`: deletes keys.
 
-use clap::Args as ClapArgs;
-
 use super::{
-    super::{failure::Failure, output::Output},
     Target,
     print::{delete_json, delete_text},
     txn_json::delete,
 };
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Prints how many keys were deleted.
@@ -18,9 +16,9 @@ Examples:
   roadstead kv del a c                         from \"a\" to before \"c\"";
 
 /// Delete a key, a range of keys, or all keys with a prefix
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The key, or the start of the range
     #[arg(allow_hyphen_values = true)]
     key: String,

@@ -1,13 +1,7 @@
 //! `roadstead kv get`: one key, or all with a prefix.
 
-use clap::Args as ClapArgs;
-
-use super::{
-    super::{failure::Failure, output::Output},
-    Target,
-    read::Read,
-    txn_json::get,
-};
+use super::{Target, read::Read, txn_json::get};
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Prints the key and the value on separate lines, or nothing if the key does not exist.
@@ -19,9 +13,9 @@ Examples:
   roadstead kv get hello --rev 5 --json";
 
 /// Read a key, or all keys with a prefix
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,

@@ -33,11 +33,11 @@ impl Target {
         if let Some(group) = self.group {
             return Ok(group);
         }
-        let admin = Admin::reader(&self.endpoints)?;
-        let deadline = Instant::now() + self.endpoints.timeout;
+        let admin = Admin::reader(&self.writer.endpoints)?;
+        let deadline = Instant::now() + self.writer.endpoints.timeout;
         loop {
             match self.default_group(&admin).await {
-                Err(_) if Instant::now() + RETRY < deadline => self.endpoints.check_tls()?,
+                Err(_) if Instant::now() + RETRY < deadline => self.writer.endpoints.check_tls()?,
                 outcome => return outcome,
             }
             tokio::time::sleep(RETRY).await;
@@ -47,7 +47,7 @@ impl Target {
     /// Asks all nodes at once, since one may not answer. That a node has no default group counts only
     /// when no other has one, or the group would depend on who is faster.
     async fn default_group(&self, admin: &Admin) -> Result<i32, Failure> {
-        let nodes = self.endpoints.nodes();
+        let nodes = self.writer.endpoints.nodes();
         let ask = |node| admin.get::<DefaultGroup>(node, "/v1/route");
         let mut answers = FuturesUnordered::from_iter(nodes.iter().map(ask));
         let (mut reasons, mut fallback) = (Vec::new(), None);
@@ -60,6 +60,6 @@ impl Target {
                 },
             }
         }
-        fallback.ok_or_else(|| self.endpoints.nobody(&reasons))
+        fallback.ok_or_else(|| self.writer.endpoints.nobody(&reasons))
     }
 }

@@ -20,29 +20,15 @@ mod watch;
 
 use std::path::PathBuf;
 
-use clap::{Args as ClapArgs, Subcommand};
-
 use roadstead_client::KvClient;
 use roadstead_spec::GroupId;
 
 pub(crate) use self::read::Freshness;
 use self::text::Encoding;
-use super::{
-    endpoints::{AdminToken, Endpoints, User},
-    failure::Failure,
-    output::Output,
-};
+use super::{endpoints::Writer, failure::Failure, output::Output};
 
-/// Read and write keys of a group, or of the tenant whose `env` file is loaded
-#[derive(ClapArgs, Debug)]
-#[command(arg_required_else_help = true)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
     Put(put::Args),
     Get(get::Args),
     Range(range::Args),
@@ -57,7 +43,7 @@ enum Command {
 }
 
 /// Options of every command: which group of which cluster, and how keys and values are written.
-#[derive(ClapArgs, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug)]
 struct Target {
     /// Group id [default: the nodes' default group, else 1]
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
@@ -70,16 +56,12 @@ struct Target {
     #[arg(long, value_name = "FILE", requires = "group")]
     verify: Option<PathBuf>,
     #[command(flatten)]
-    endpoints: Endpoints,
-    #[command(flatten)]
-    token: AdminToken,
-    #[command(flatten)]
-    user: User,
+    writer: Writer,
 }
 
-pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    tenant::check(&args.command)?;
-    match &args.command {
+pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
+    tenant::check(command)?;
+    match command {
         Command::Put(args) => put::run(args, output),
         Command::Get(args) => get::run(args, output),
         Command::Range(args) => range::run(args, output),
@@ -97,12 +79,20 @@ pub(crate) fn run(args: &Args, output: Output) -> Result<(), Failure> {
 impl Target {
     /// Speaks with a group.
     fn client(&self, group: GroupId) -> Result<KvClient, Failure> {
-        let kv =
-            KvClient::from(super::service::client(&self.endpoints, group, self.verify.as_deref())?);
-        Ok(match self.user.credentials()? {
+        let Writer { endpoints, user, .. } = &self.writer;
+        let kv = KvClient::from(super::service::client(endpoints, group, self.verify.as_deref())?);
+        Ok(match user.credentials()? {
             Some(it) => kv.with_user(it.user, it.password),
             None => kv,
         })
+    }
+
+    /// For a command whose responses are not signed.
+    fn refuse_verify(&self, command: &str) -> Result<(), Failure> {
+        let why =
+            "cannot verify PBFT signatures; omit --verify, and connect to a node that you trust";
+        let refusal = Failure::Usage(format!("`kv {command}` {why}"));
+        if self.verify.is_some() { Err(refusal) } else { Ok(()) }
     }
 
     fn encoding(&self) -> Encoding {

@@ -170,10 +170,7 @@ pub(super) fn txn_json(response: &TxnResponse, encoding: Encoding) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        DeleteRangeResponse, Encoding, KeyValue, PutResponse, RangeResponse, ResponseOp, Show,
-        TxnResponse, json, range_json, range_text, txn_json, txn_text,
-    };
+    use super::*;
 
     fn kv(key: &'static [u8], value: &'static [u8]) -> KeyValue {
         KeyValue {

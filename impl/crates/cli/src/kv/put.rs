@@ -3,16 +3,15 @@
 use std::io::{self, Read};
 
 use bytes::Bytes;
-use clap::Args as ClapArgs;
 
 use roadstead_kv::PutRequest;
 
 use super::{
-    super::{failure::Failure, output::Output},
     Target,
     print::{put_json, put_text},
     text::Encoding,
 };
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Prints OK once a quorum of the members has stored the write durably.
@@ -23,9 +22,9 @@ Examples:
   roadstead kv put picture < picture.png";
 
 /// Set a key
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,

@@ -1,15 +1,11 @@
 //! `roadstead kv range`: reads a range of keys.
 
 use bytes::Bytes;
-use clap::Args as ClapArgs;
 
 use roadstead_kv::RangeRequest;
 
-use super::{
-    super::{failure::Failure, output::Output},
-    Target,
-    read::Read,
-};
+use super::{Target, read::Read};
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -19,9 +15,9 @@ Examples:
   roadstead kv range --sort-by mod --descending --limit 5";
 
 /// Read all keys from FIRST up to, but not including, END
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// First key [default: the lowest key]
     #[arg(allow_hyphen_values = true)]
     first: Option<String>,

@@ -1,18 +1,18 @@
 //! What `get` and `range` have in common: options of a read, and the read itself.
 
-use clap::{Args as ClapArgs, ValueEnum};
+use clap::ValueEnum;
 
 use roadstead_client::Consistency;
 use roadstead_kv::{RangeRequest, SortOrder, SortTarget};
 
 use super::{
-    super::{failure::Failure, output::Output},
     Target,
     print::{Show, range_json, range_text},
 };
+use crate::{failure::Failure, output::Output};
 
 /// Options of a read.
-#[derive(ClapArgs, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug)]
 pub(super) struct Read {
     /// Print values without their keys
     #[arg(long, conflicts_with_all = ["keys_only", "count_only"])]

@@ -7,7 +7,6 @@ use crate::{
         load::{self, How, Loader, Reading},
     },
     block_on,
-    endpoints::Writer,
     failure::Failure,
     output::Output,
 };
@@ -26,7 +25,7 @@ Examples:
 /// Restore a backup file into empty groups
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// A path or s3://BUCKET/KEY
     file: PathBuf,
     #[command(flatten)]
@@ -58,13 +57,8 @@ pub(super) fn run(
                 .to_owned(),
         ));
     }
-    let writer = Writer {
-        endpoints: target.endpoints.clone(),
-        token: target.token.clone(),
-        user: target.user.clone(),
-    };
     let restored = block_on(async {
-        let loader = Loader::connect(&writer, &[], has_closed_groups(&source)).await?;
+        let loader = Loader::connect(&target.writer, &[], has_closed_groups(&source)).await?;
         let plan = loader.plan(file, source, target.group, reading).await?;
         loader.load(&plan, &How::data_only(*unfinished), output).await
     })?;

@@ -2,19 +2,15 @@
 
 use std::{io, path::PathBuf};
 
-use clap::Args as ClapArgs;
 use serde_json::json;
 
-use super::{
-    super::{
-        admin::Admin,
-        backup::download::{Downloader, Runtime},
-        failure::Failure,
-        output::Output,
-        progress::progress,
-    },
-    Target,
-    read::Freshness,
+use super::{Target, read::Freshness};
+use crate::{
+    admin::Admin,
+    backup::download::{Downloader, Runtime},
+    failure::Failure,
+    output::Output,
+    progress::progress,
 };
 use roadstead_kv::RangeRequest;
 
@@ -32,9 +28,9 @@ Examples:
                                                this node's replica of a group without a leader";
 
 /// Write a group's data to a file
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// Output path or s3://BUCKET/KEY; `-` writes to standard output
     file: PathBuf,
     /// A linearizable backup has every acknowledged write; a stale one has the endpoint's local
@@ -46,13 +42,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    if args.target.verify.is_some() {
-        return Err(Failure::Usage(
-            "`kv save` cannot verify PBFT signatures; omit --verify, and connect to a node that \
-             you trust"
-                .to_owned(),
-        ));
-    }
+    args.target.refuse_verify("save")?;
     let failed = |error: io::Error| Failure::of_file(&args.file, &error);
     let mut file = crate::backup::destination(&args.file)?;
     let is_stream = file.is_stream();
@@ -62,7 +52,8 @@ pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
         kv.range(any, args.consistency.into()).await?;
         Ok::<_, Failure>((kv.group().get(), kv.token()))
     })?;
-    let (endpoints, bearer) = (&args.target.endpoints, token.map(|it| format!("Bearer {it}")));
+    let (endpoints, bearer) =
+        (&args.target.writer.endpoints, token.map(|it| format!("Bearer {it}")));
     let downloader = Downloader {
         admin: Admin::with(endpoints.timeout, bearer.as_deref(), endpoints.tls()?)?,
         runtime: Runtime::start()?,

@@ -24,6 +24,6 @@ pub(super) fn call<T>(
         if target.group.is_some() {
             return Err(tenant.refuse("--group does not apply there"));
         }
-        call(tenant.connect(&target.endpoints, &target.user).await?).await
+        call(tenant.connect(&target.writer.endpoints, &target.writer.user).await?).await
     }))
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::super::failure::Failure;
+use crate::failure::Failure;
 use roadstead_base::hex;
 use roadstead_command::terminal;
 

@@ -2,19 +2,17 @@
 
 use std::{io, path::PathBuf};
 
-use clap::Args as ClapArgs;
-
 use roadstead_base::input;
 use roadstead_kv::TxnRequest;
 
 use super::{
-    super::{failure::Failure, output::Output},
     Target,
     print::{txn_json, txn_text},
     text::Encoding,
     txn_json::from_json,
     txn_text::from_text,
 };
+use crate::{failure::Failure, output::Output};
 
 const AFTER_HELP: &str = r#"As text, a transaction has three parts, separated by blank lines:
 the comparisons, the operations to run if all of them succeed, and the operations to run otherwise.
@@ -39,9 +37,9 @@ Examples:
   printf 'version("lock") = 0\n\nput lock me\n\nget lock\n' | roadstead kv txn"#;
 
 /// Run an atomic transaction: compare keys, then apply the success or the failure operations
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// A file with the transaction [default: stdin]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -51,8 +49,7 @@ pub(super) struct Args {
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let encoding = args.target.encoding();
     let text = match &args.file {
-        Some(file) => input::read_text(file)
-            .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?,
+        Some(file) => input::read_text(file).map_err(|error| Failure::of_file(file, &error))?,
         None => {
             input::text(io::stdin()).map_err(|error| Failure::failed(format!("stdin: {error}")))?
         }

@@ -7,7 +7,8 @@ use roadstead_kv::{
     TXN_DEPTH_MAX, TxnRequest,
 };
 
-use super::{super::failure::Failure, text::Encoding};
+use super::text::Encoding;
+use crate::failure::Failure;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -208,10 +209,7 @@ pub(super) fn delete(
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        Compare, CompareResult, CompareTarget, DeleteRangeRequest, Encoding, PutRequest,
-        RangeRequest, RequestOp, TxnRequest, from_json,
-    };
+    use super::*;
 
     #[test]
     fn everything_of_the_json_form_arrives() {

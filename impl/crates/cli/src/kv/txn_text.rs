@@ -6,10 +6,10 @@ use roadstead_kv::{
 };
 
 use super::{
-    super::failure::Failure,
     text::Encoding,
     txn_json::{delete, get},
 };
+use crate::failure::Failure;
 
 /// Reads a transaction; errors name the line.
 pub(super) fn from_text(text: &str, encoding: Encoding) -> Result<TxnRequest, Failure> {
@@ -191,11 +191,7 @@ fn quoted(rest: &mut impl Iterator<Item = char>) -> Result<String, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        Compare, CompareResult, CompareTarget, DeleteRangeRequest, Encoding, PutRequest, RequestOp,
-        TxnRequest, from_text,
-    };
-    use crate::failure::Failure;
+    use super::*;
     use roadstead_kv::RangeRequest;
 
     fn compare(key: &'static str, result: CompareResult, target: CompareTarget) -> Compare {

@@ -1,10 +1,7 @@
 //! `roadstead kv history` and `roadstead kv cas`: versions of one key.
 
-use super::{
-    super::{failure::Failure, output::Output},
-    Target,
-    print::kvs_json,
-};
+use super::{Target, print::kvs_json};
+use crate::{failure::Failure, output::Output};
 use roadstead_kv::{KeyValue, PutRequest};
 use serde_json::json;
 
@@ -24,7 +21,7 @@ Examples:
 /// Read the earlier values of a key
 #[derive(clap::Args, Debug)]
 #[command(after_help = HISTORY_HELP)]
-pub(super) struct History {
+pub(crate) struct History {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,
@@ -38,7 +35,7 @@ pub(super) struct History {
 /// Set a key if its version matches (compare-and-swap)
 #[derive(clap::Args, Debug)]
 #[command(after_help = CAS_HELP)]
-pub(super) struct Cas {
+pub(crate) struct Cas {
     /// The key
     #[arg(allow_hyphen_values = true)]
     key: String,

@@ -30,7 +30,7 @@ Examples:
 /// Watch a key, a range of keys, or all keys with a prefix
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct Args {
+pub(crate) struct Args {
     /// The key, or the start of the range
     #[arg(allow_hyphen_values = true)]
     key: String,
@@ -51,11 +51,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    if args.target.verify.is_some() {
-        let why = "`kv watch` cannot verify PBFT signatures; omit --verify, and connect to a node \
-                   that you trust";
-        return Err(Failure::Usage(why.to_owned()));
-    }
+    args.target.refuse_verify("watch")?;
     let RangeRequest { key, range_end, .. } =
         get(args.target.encoding(), &args.key, args.end.as_deref(), args.prefix)?;
     // No change is that late, so this request returns only the current revision.

@@ -140,11 +140,7 @@ impl Nodes {
                 } else if self.has(&seen, wanted).await {
                     return Ok(seen);
                 } else if now.index > wanted.on || under_way.elapsed() >= JOIN {
-                    let progress = seen.progress();
-                    return Err(Failure::refused(format!(
-                        "the membership change was cancelled or superseded by another request; \
-                         {progress}"
-                    )));
+                    return Err(super::superseded(&seen));
                 }
             }
             if checked.elapsed() >= JOIN {

@@ -2,7 +2,7 @@
 
 use super::{Nodes, Seen, approvals};
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output, values::BadValue};
-use clap::{Args as ClapArgs, ValueEnum};
+use clap::ValueEnum;
 use roadstead_base::{
     api_types::{Approval, Approvals, GroupStatus, MembersChange},
     keys::PublicKey,
@@ -29,7 +29,7 @@ Examples:
   roadstead group members 7 approve";
 
 /// Show or change the members of a group
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// Group id, or a range such as 100..199

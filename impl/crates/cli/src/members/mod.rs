@@ -340,12 +340,7 @@ impl Nodes {
                 .map(|it| (it.goal() == change.goal(), it.index))
             {
                 Some((true, _)) if seen.status.is_settled() => return Ok(seen),
-                Some((false, index)) if index > change.on => {
-                    return Err(Failure::refused(format!(
-                        "the membership change was cancelled or superseded by another request; {}",
-                        seen.progress()
-                    )));
-                }
+                Some((false, index)) if index > change.on => return Err(superseded(&seen)),
                 _ => {}
             }
             if checked.elapsed() >= JOIN {
@@ -371,6 +366,11 @@ pub(super) async fn pause(begun: Instant) {
 pub(super) const fn is_transient(code: ErrorCode) -> bool {
     use ErrorCode::{Busy, NoSuchGroup, OutcomeUnknown, Unavailable};
     matches!(code, Unavailable | Busy | OutcomeUnknown | NoSuchGroup)
+}
+
+fn superseded(seen: &Seen) -> Failure {
+    let why = "the membership change was cancelled or superseded by another request";
+    Failure::refused(format!("{why}; {}", seen.progress()))
 }
 
 fn another_change(seen: &Seen) -> Failure {

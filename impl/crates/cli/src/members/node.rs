@@ -114,12 +114,7 @@ pub(crate) enum Command {
     },
     /// Approve a node's new signing key, so that it can vote in its pbft groups again
     #[command(after_help = REKEY_HELP)]
-    Rekey {
-        /// Node id
-        node: u32,
-        #[command(flatten)]
-        writer: Writer,
-    },
+    Rekey(OneNode),
     /// Set a node's address on all nodes; overrides the configured address
     #[command(after_help = "Example:\n  roadstead node address 4 10.0.0.4:7400")]
     Address {
@@ -149,12 +144,7 @@ pub(crate) enum Command {
     },
     /// Transfer leadership of all groups away from a node; a node also does this on SIGTERM
     #[command(after_help = "Example:\n  roadstead node drain 2")]
-    Drain {
-        /// Node id
-        node: u32,
-        #[command(flatten)]
-        writer: Writer,
-    },
+    Drain(OneNode),
     /// Set a node's leader election priority, until it restarts
     #[command(after_help = PRIORITY_HELP)]
     Priority {
@@ -170,12 +160,15 @@ pub(crate) enum Command {
     },
     /// Clear a node's set_aside alarm, which reports data that the node has quarantined
     #[command(after_help = CLEAR_ALARM_HELP)]
-    ClearAlarm {
-        /// Node id
-        node: u32,
-        #[command(flatten)]
-        writer: Writer,
-    },
+    ClearAlarm(OneNode),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct OneNode {
+    /// Node id
+    node: u32,
+    #[command(flatten)]
+    writer: Writer,
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
@@ -188,11 +181,11 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
             Command::Remove { node, moving, writer } => {
                 remove(writer, *node, *moving, output).await
             }
-            Command::Rekey { node, writer } => rekey(writer, *node, output).await,
+            Command::Rekey(OneNode { node, writer }) => rekey(writer, *node, output).await,
             Command::Forget { node, own, writer } => {
                 set_address(Nodes::of(writer, *own).await?, *node, None, output).await
             }
-            Command::Drain { node, writer } => {
+            Command::Drain(OneNode { node, writer }) => {
                 let request = Request::DrainLeaders { node: NodeId(*node) };
                 moves::run(&Nodes::find(writer).await?, request, Moving::default(), output).await
             }
@@ -204,7 +197,9 @@ pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {
                 let Some(ids) = *group else { return set(None).await };
                 nodes.each(ids, output, async |id| set(Some(id)).await).await
             }
-            Command::ClearAlarm { node, writer } => clear_alarm(writer, *node, output).await,
+            Command::ClearAlarm(OneNode { node, writer }) => {
+                clear_alarm(writer, *node, output).await
+            }
             Command::Replace { old, new, addr, writer } => {
                 if addr.is_some() {
                     let nodes = Nodes::find(writer).await?;

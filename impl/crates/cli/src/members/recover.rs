@@ -6,8 +6,8 @@ use crate::{
     endpoints::Writer,
     failure::Failure,
     output::{Output, list},
+    text::joined,
 };
-use clap::Args as ClapArgs;
 use futures_util::TryFutureExt;
 use roadstead_base::api_types::Role;
 use roadstead_command::ids::Ids;
@@ -25,7 +25,7 @@ Example:
   roadstead group recover 7 --lost 1,2";
 
 /// Recover a group that has permanently lost its quorum
-#[derive(ClapArgs, Debug)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Args {
     /// Group id, or a range such as 100..199
@@ -125,9 +125,8 @@ fn has_quorum(views: &[Seen]) -> bool {
 
 fn plan(args: &Args, id: i32, views: &[Seen]) -> Result<(Seen, Plan), Failure> {
     let refuse = |why: String| Err(Failure::refused(format!("group {id}: {why}")));
-    if let Some(alive) =
-        views.iter().find(|seen| crate::endpoints::items(&args.lost).contains(&seen.node))
-    {
+    let lost = crate::endpoints::items(&args.lost);
+    if let Some(alive) = views.iter().find(|seen| lost.contains(&seen.node)) {
         return refuse(format!(
             "node {} is listed in --lost, but is still running this group",
             alive.node
@@ -139,9 +138,7 @@ fn plan(args: &Args, id: i32, views: &[Seen]) -> Result<(Seen, Plan), Failure> {
     let runs = |node: &u32| views.iter().any(|seen| seen.node == *node);
     let (survivors, silent): (Vec<u32>, Vec<u32>) =
         best.status.everybody().into_iter().partition(runs);
-    if let Some(node) =
-        silent.iter().find(|node| !crate::endpoints::items(&args.lost).contains(node))
-    {
+    if let Some(node) = silent.iter().find(|node| !lost.contains(node)) {
         return refuse(format!(
             "member {node} does not respond, and may have newer writes; start it, or add it to \
              --lost"
@@ -171,13 +168,12 @@ pub(super) fn warn_of_lost_quorums(nodes: &Nodes, node: u32, output: Output) {
         _ => format!("{} groups", groups.len()),
     };
     let members = groups.iter().flat_map(|it| it.everybody());
-    let lost = BTreeSet::from_iter(members.filter(|it| !is_reachable(it)));
-    let lost = Vec::from_iter(lost.iter().map(ToString::to_string)).join(",");
+    let lost = joined(BTreeSet::from_iter(members.filter(|it| !is_reachable(it))), ",");
     let ranges = Ids::covering(groups.iter().map(|it| it.id)).into_iter().take(ADVISED_MAX);
     let command = |ids: Ids| format!("`roadstead group recover {} --lost {lost}`", ids.argument());
     output.warn(&format!(
         "no quorum is reachable for {named}, and a membership change needs one; start the missing \
          nodes or, if they are permanently lost, first run {}",
-        Vec::from_iter(ranges.map(command)).join(" and ")
+        joined(ranges.map(command), " and ")
     ));
 }

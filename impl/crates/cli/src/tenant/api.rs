@@ -4,6 +4,7 @@ use crate::{
     admin::{Admin, AdminError, Method},
     endpoints::{Endpoints, Writer},
     failure::Failure,
+    retry::while_unavailable,
 };
 use roadstead_base::{
     api_types::ErrorCode,
@@ -17,7 +18,6 @@ use roadstead_spec::{
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 const PATH: &str = "/v1/tenants";
-const RETRY: std::time::Duration = std::time::Duration::from_millis(200);
 
 /// The tenants of a cluster.
 pub(super) struct Tenants {
@@ -78,24 +78,12 @@ impl Tenants {
         group: i32,
         command: bytes::Bytes,
     ) -> Result<(), Failure> {
-        let (path, begun) =
-            (format!("/v1/groups/{group}/restore/keys"), tokio::time::Instant::now());
-        loop {
-            match self
-                .call(async |admin, node| {
-                    admin.send(Method::POST, node, &path, command.clone()).await
-                })
+        let path = format!("/v1/groups/{group}/restore/keys");
+        let send = async || {
+            self.call(async |it, node| it.send(Method::POST, node, &path, command.clone()).await)
                 .await
-            {
-                Err(Failure::Failed(why))
-                    if why.code == ErrorCode::Unavailable
-                        && begun.elapsed() < self.endpoints.timeout =>
-                {
-                    tokio::time::sleep(RETRY).await;
-                }
-                sent => return sent.map(|IgnoredAny| ()),
-            }
-        }
+        };
+        while_unavailable(self.endpoints.timeout, send).await.map(|IgnoredAny| ())
     }
 
     pub(super) async fn post(

@@ -143,10 +143,7 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
         }
         None => block_on(undo(args))?,
     };
-    output.answer(
-        || json!({ "tenant": name, "group": group }),
-        || format!("tenant {name} {done}\n").into_bytes(),
-    )
+    output.value(&json!({ "tenant": name, "group": group }), |_| format!("tenant {name} {done}"))
 }
 
 pub(super) fn unconfirmed(name: &TenantName, with: &str) -> Failure {
@@ -228,8 +225,23 @@ async fn is_unused(loader: &Loader<'_>, group: i32, plan: &Plan) -> Result<bool,
     Ok(status.stage == Stage::Idle && status.progress != Progress::InUse)
 }
 
+/// Gives an unused tenant the first part of a file.
+pub(super) async fn fill(
+    (loader, name): (&Loader<'_>, &TenantName),
+    (file, source): (&Path, Source),
+    reading: &Reading,
+    unfinished: Unfinished,
+    output: Output,
+) -> Result<(), Failure> {
+    let part =
+        source.parts.first().cloned().ok_or_else(|| Failure::failed("the node sent no data"))?;
+    let tenant = find(loader.inventory.catalog.as_ref(), name, None)?;
+    let plan = plan(loader, (file, source, part), tenant, reading).await?;
+    loader.load(&plan, &How::data_only(unfinished), output).await.map(drop)
+}
+
 /// Plans to load one part of a file into a tenant, if it fits the quota.
-pub(super) async fn plan(
+async fn plan(
     loader: &Loader<'_>,
     (file, mut source, part): (&Path, Source, Part),
     (group, policy): (i32, &Policy),
@@ -273,7 +285,7 @@ async fn undo(args: &Restore) -> Result<(i32, &'static str), Failure> {
 }
 
 /// The group and policy of the newest tenant of a name, or of the one with `id`.
-pub(super) fn find<'a>(
+fn find<'a>(
     catalog: Option<&'a Catalog>,
     name: &TenantName,
     id: Option<TenantId>,

@@ -1,10 +1,10 @@
 //! `roadstead tenant delete`.
 
-use super::{Target, api::Tenants, report};
+use super::{Namesake, api::Tenants, report};
 use crate::{failure::Failure, nodes, output::Output, time::rfc3339};
 use roadstead_base::{api_types::ErrorCode, input, tenants::TenantInfo};
 use roadstead_config::Protocol;
-use roadstead_spec::tenant::{TenantId, TenantName};
+use roadstead_spec::tenant::TenantName;
 use serde::de::IgnoredAny;
 use std::time::Duration;
 
@@ -29,15 +29,13 @@ pub(crate) struct Args {
     /// Remove the tenant's data immediately
     #[arg(long, conflicts_with = "grace")]
     purge: bool,
-    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
-    #[arg(long)]
-    id: Option<TenantId>,
     #[command(flatten)]
-    target: Target,
+    tenant: Namesake,
 }
 
 pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
-    let name = &args.target.name;
+    let Namesake { id, target } = &args.tenant;
+    let name = &target.name;
     if !args.yes {
         let when = if args.purge { "now" } else { "after the grace period" };
         return Err(Failure::Usage(format!(
@@ -48,9 +46,9 @@ pub(super) async fn run(args: &Args, output: Output) -> Result<(), Failure> {
     let query = [
         args.grace.map(|grace| format!("grace_seconds={}", grace.as_secs())),
         args.purge.then(|| "purge=true".to_owned()),
-        args.id.map(|id| format!("id={id}")),
+        id.map(|id| format!("id={id}")),
     ];
-    let tenants = Tenants::new(&args.target.writer)?;
+    let tenants = Tenants::new(&target.writer)?;
     let response =
         tenants.delete(name, &Vec::from_iter(query.into_iter().flatten()).join("&")).await?;
     let Some(tenant) = &response.tenant else {

@@ -3,7 +3,7 @@
 use super::{Target, backup, create};
 use crate::{
     backup::{
-        load::{How, Loader, Reading, Unfinished},
+        load::{Loader, Reading, Unfinished},
         save,
     },
     block_on,
@@ -34,13 +34,10 @@ pub(super) async fn load(
     output: Output,
 ) -> Result<(), Failure> {
     let (loader, reading) = (Loader::new(&target.writer).await?, Reading::default());
-    let source = reading.open(file.path())?;
-    let part =
-        source.parts.first().cloned().ok_or_else(|| Failure::failed("the node sent no data"))?;
-    let tenant = backup::find(loader.inventory.catalog.as_ref(), &target.name, None)?;
-    let plan = backup::plan(&loader, (file.path(), source, part), tenant, &reading).await?;
+    let source = (file.path(), reading.open(file.path())?);
     // An interrupted run had another file. A tenant that has been used is never overwritten.
-    loader.load(&plan, &How::data_only(Unfinished { start_over: true }), output).await.map(drop)
+    let unfinished = Unfinished { start_over: true };
+    backup::fill((&loader, &target.name), source, &reading, unfinished, output).await
 }
 
 pub(super) fn download(

@@ -7,6 +7,7 @@ use crate::{
     endpoints::Writer,
     failure::Failure,
     output::Output,
+    text::{counted, joined},
     time::{self, local},
 };
 use roadstead_backup::{
@@ -132,15 +133,10 @@ pub(super) fn shown(bytes: &[u8]) -> String {
         .collect()
 }
 
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
 fn describe(what: &Happening) -> String {
     let both = |verbs: [&str; 2], counts: [u64; 2], noun| {
         let parts = verbs.into_iter().zip(counts).filter(|it| it.1 > 0);
-        Vec::from_iter(parts.map(|(verb, count)| format!("{verb} {}", counted(count, noun))))
-            .join(" and ")
+        joined(parts.map(|(verb, count)| format!("{verb} {}", counted(count, noun))), " and ")
     };
     match what {
         Happening::Keys { puts: 1, deletions: 0, prefix } => format!("put {}", shown(prefix)),

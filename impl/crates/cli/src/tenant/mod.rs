@@ -19,13 +19,15 @@ mod undelete;
 use self::api::Tenants;
 use crate::{block_on, endpoints::Writer, failure::Failure, output::Output};
 use roadstead_base::tenants::TenantResponse;
-use roadstead_spec::tenant::TenantName;
+use roadstead_spec::tenant::{TenantId, TenantName};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     Create(create::Args),
     List(show::List),
-    Show(show::Show),
+    /// Show a tenant's state, usage, limits and certificates
+    #[command(after_help = "Example:\n  roadstead tenant show acme")]
+    Show(Namesake),
     Set(settings::Set),
     /// Suspend a tenant: reject all its clients, but keep its data and leases
     #[command(after_help = "Example:\n  roadstead tenant suspend acme")]
@@ -34,7 +36,9 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  roadstead tenant resume acme")]
     Resume(Target),
     Delete(delete::Args),
-    Undelete(undelete::Args),
+    /// Bring a deleted tenant back during its grace period
+    #[command(after_help = undelete::HELP)]
+    Undelete(Namesake),
     History(history::Args),
     #[cfg(feature = "etcd")]
     Backup(backup::Backup),
@@ -50,6 +54,15 @@ pub(crate) struct Target {
     name: TenantName,
     #[command(flatten, next_help_heading = "Connection")]
     writer: Writer,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Namesake {
+    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
+    #[arg(long)]
+    id: Option<TenantId>,
+    #[command(flatten)]
+    target: Target,
 }
 
 pub(crate) fn run(command: &Command, output: Output) -> Result<(), Failure> {

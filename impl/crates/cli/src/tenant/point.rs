@@ -4,19 +4,20 @@
 use super::{
     api::{Tenants, tenant_of},
     backup::{self, Restore},
-    history::{counted, shown},
+    history::shown,
     settings::limits_of,
 };
 use crate::{
     backup::{
         archive::{self, Opened},
-        load::{How, Loader},
+        load::Loader,
         save,
     },
     block_on,
     failure::Failure,
     kv::Freshness,
     output::Output,
+    text::counted,
     time::{self, local},
 };
 use indicatif::HumanBytes;
@@ -106,7 +107,10 @@ pub(super) fn restore(args: &Restore, output: Output) -> Result<(), Failure> {
         if !exists {
             block_on(create(args, (into, copy_id(origin, rand::random())), tenant.as_ref()))?;
         }
-        block_on(copy(args, into, source, output))?;
+        block_on(async {
+            let (loader, source) = (Loader::new(writer).await?, (into.as_str().as_ref(), source));
+            backup::fill((&loader, into), source, &args.reading, args.unfinished, output).await
+        })?;
         return report(
             into,
             format!(
@@ -253,25 +257,6 @@ async fn create(
     let mut settings = TenantSettings::default();
     settings.limits.extend(original.into_iter().flat_map(|it| limits_of(it.limits)));
     Tenants::new(&args.writer)?.create_with_id(into, id, &settings).await.map(drop)
-}
-
-async fn copy(
-    args: &Restore,
-    into: &TenantName,
-    source: Source,
-    output: Output,
-) -> Result<(), Failure> {
-    let loader = Loader::new(&args.writer).await?;
-    let (group, policy) = backup::find(loader.inventory.catalog.as_ref(), into, None)?;
-    let part = source.parts[0].clone();
-    let plan = backup::plan(
-        &loader,
-        (into.as_str().as_ref(), source, part),
-        (group, policy),
-        &args.reading,
-    )
-    .await?;
-    loader.load(&plan, &How::data_only(args.unfinished), output).await.map(drop)
 }
 
 /// A write above the quota would raise the alarm that stops the tenant's own writes.

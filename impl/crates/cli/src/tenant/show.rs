@@ -1,7 +1,7 @@
 //! `roadstead tenant list` and `tenant show`.
 
 use super::{
-    Target,
+    Namesake, Target,
     api::{Tenants, tenant_of},
     pem, report,
 };
@@ -20,7 +20,7 @@ use roadstead_base::{
 };
 use roadstead_spec::{
     cluster::{Certificate, health::Health},
-    tenant::{TenantId, TenantState},
+    tenant::TenantState,
 };
 use std::time::Duration;
 
@@ -33,17 +33,6 @@ pub(crate) struct List {
     deleted: bool,
     #[command(flatten, next_help_heading = "Connection")]
     writer: Writer,
-}
-
-/// Show a tenant's state, usage, limits and certificates
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  roadstead tenant show acme")]
-pub(crate) struct Show {
-    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
-    #[arg(long)]
-    id: Option<TenantId>,
-    #[command(flatten)]
-    target: Target,
 }
 
 pub(super) async fn list(args: &List, output: Output) -> Result<(), Failure> {
@@ -60,7 +49,7 @@ pub(super) async fn list(args: &List, output: Output) -> Result<(), Failure> {
     })
 }
 
-pub(super) async fn show(args: &Show, output: Output) -> Result<(), Failure> {
+pub(super) async fn show(args: &Namesake, output: Output) -> Result<(), Failure> {
     let Target { name, writer } = &args.target;
     let query = args.id.map(|id| format!("?id={id}")).unwrap_or_default();
     let response: TenantResponse = Tenants::new(writer)?.read(&format!("/{name}{query}")).await?;

@@ -1,7 +1,7 @@
 //! `roadstead tenant undelete`. A deleted tenant's group never serves again, since its name may have
 //! been taken meanwhile. So a successor gets its data, and only then its certificates.
 
-use super::{Target, api::Tenants, from_group, report, settings::limits_of};
+use super::{Namesake, Target, api::Tenants, from_group, report, settings::limits_of};
 use crate::{admin::Method, block_on, failure::Failure, output::Output};
 use roadstead_base::tenants::{TenantInfo, TenantList};
 use roadstead_spec::{
@@ -9,30 +9,19 @@ use roadstead_spec::{
     tenant::{TenantId, TenantState},
 };
 
-const HELP: &str = "\
+pub(super) const HELP: &str = "\
 The tenant comes back with its keys, history, leases, users, limits and certificates, under a new \
 id. Its clients need no change. If the command is interrupted, run it again.
 
 Example:
   roadstead tenant undelete acme";
 
-/// Bring a deleted tenant back during its grace period
-#[derive(Debug, clap::Args)]
-#[command(after_help = HELP)]
-pub(crate) struct Args {
-    /// Tenant id, if the name was reused; see `tenant list --deleted` [default: the newest]
-    #[arg(long)]
-    id: Option<TenantId>,
-    #[command(flatten)]
-    target: Target,
-}
-
 /// Derived, so that a repeated command tells its own tenant from a namesake.
 const fn successor(id: TenantId) -> TenantId {
     TenantId::new(id.get().wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(1))
 }
 
-pub(super) fn run(args: &Args, output: Output) -> Result<(), Failure> {
+pub(super) fn run(args: &Namesake, output: Output) -> Result<(), Failure> {
     let (Target { name, writer }, refuse) =
         (&args.target, |why: String| Err(Failure::refused(why)));
     let mut list: TenantList =

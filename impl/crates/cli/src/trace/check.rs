@@ -1,6 +1,6 @@
 //! `roadstead trace check`.
 
-use crate::{failure::Failure, output::Output, progress::progress};
+use crate::{failure::Failure, output::Output, progress::progress, text::counted};
 use roadstead_checker::{
     Options,
     gaps::Gap,
@@ -54,15 +54,11 @@ fn text(verdict: &Verdict) -> String {
     let figures = &verdict.figures;
     format!(
         "replayed {} of {} on {} ({}, {} killed or still running)\nok: no violations{}",
-        count(figures.steps, "step"),
-        count(figures.groups as u64, "group"),
-        count(figures.nodes as u64, "node"),
-        count(figures.boots as u64, "process start"),
+        counted(figures.steps, "step"),
+        counted(figures.groups as u64, "group"),
+        counted(figures.nodes as u64, "node"),
+        counted(figures.boots as u64, "process start"),
         figures.killed,
         if verdict.notes.is_empty() { "" } else { ", but the check is partial (see the warnings)" },
     )
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
