@@ -1,10 +1,9 @@
 //! The routes about scheduled backups, and about the keys that are restored from them.
 
 use super::{
-    audit::Done,
-    catalog::Caller,
+    api::{Answer, group_id},
+    audit::{Caller, Done},
     error::ApiError,
-    routes::{Admin, Answer, group_id},
 };
 use axum::{
     Extension, Json,
@@ -14,7 +13,10 @@ use axum::{
 use roadstead_backup::archive::Status;
 use roadstead_base::{api_types::ErrorCode, response::Response};
 use roadstead_kv::{self as kv, KvError, NodeRequest, RequestLimits, tenant::Refusal};
-use roadstead_node::router::{Scope, Target};
+use roadstead_node::{
+    Handle,
+    router::{Scope, Target},
+};
 use roadstead_shard::Operation;
 use roadstead_spec::GroupId;
 use serde::Deserialize;
@@ -33,10 +35,10 @@ fn bad(why: impl Into<String>) -> ApiError {
 }
 
 pub(super) async fn status(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     query: Result<Query<StatusQuery>, QueryRejection>,
 ) -> Answer<Status> {
-    let (group, node) = (query.map_err(|it| bad(it.body_text()))?.group, admin.handle.internal());
+    let (group, node) = (query.map_err(|it| bad(it.body_text()))?.group, handle.internal());
     node.refresh_catalog().await;
     if node.shared_settings().backup.is_none_or(|it| it.to.is_empty()) {
         return Err(ApiError::new(ErrorCode::NotFound, "scheduled backups are off")
@@ -49,12 +51,12 @@ pub(super) async fn status(
 
 /// Writes keys of a tenant that stays open. The body is an encoded transaction, or grant of a lease.
 pub(super) async fn restore_keys(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     Extension(caller): Extension<Caller>,
     body: Body,
 ) -> Result<(Extension<Done>, Json<serde_json::Value>), ApiError> {
-    let (group, node) = (group_id(&id)?, admin.handle.internal());
+    let (group, node) = (group_id(&id)?, handle.internal());
     let request =
         to_bytes(body, RequestLimits::REQUEST_BYTES_MAX).await.map_err(|it| bad(it.to_string()))?;
     let is_tenant = node.with_catalog(|it| {

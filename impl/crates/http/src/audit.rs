@@ -1,7 +1,6 @@
 //! Logs administrative requests with their callers: every attempt in the node's log, and the changes
 //! and operators' backups that succeed in the catalog too.
 
-use crate::catalog::Caller;
 use roadstead_node::Handle;
 use roadstead_rt::time::Instant;
 use roadstead_spec::GroupId;
@@ -20,6 +19,24 @@ const BACKUPS_MAX: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 const NAME_BYTES_MAX: usize = 128;
 const TEXT_BYTES_MAX: usize = 1024;
+
+/// Who makes a request that takes an operator, for the audit log.
+#[derive(Clone, Debug)]
+pub struct Caller(String);
+
+impl From<String> for Caller {
+    fn from(name: String) -> Self {
+        Self(name)
+    }
+}
+
+impl std::ops::Deref for Caller {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
 
 /// A response extension: the request was a dry run.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,8 @@
 //! The routes that save a group or the catalog.
 
 use super::{
+    api::{Answer, group_id},
     error::ApiError,
-    routes::{Admin, Answer, group_id},
 };
 use axum::{
     Extension, Json,
@@ -19,7 +19,7 @@ use roadstead_base::{
 use roadstead_kv::{self as kv, Asker, AuthRequest, Request};
 use roadstead_net::tls::ClientName;
 use roadstead_node::{
-    GroupError, Saving,
+    GroupError, Handle, Saving,
     router::{Scope, Target},
 };
 use roadstead_shard::Operation;
@@ -47,18 +47,18 @@ fn consistency(RawQuery(query): RawQuery) -> Result<Consistency, ApiError> {
 
 /// Sends an operator the backup of a local replica.
 pub(super) async fn save(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
     let (consistency, group) = (consistency(query)?, group_id(&id)?);
-    admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
-    download(admin.handle.internal().save(group, consistency).await.map_err(error)?)
+    handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
+    download(handle.internal().save(group, consistency).await.map_err(error)?)
 }
 
 /// Sends the backup of a `kv` group to a client whom that group treats as root.
 pub(super) async fn export(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     client: Option<Extension<ClientName>>,
     headers: HeaderMap,
@@ -69,15 +69,13 @@ pub(super) async fn export(
     let certificate = client.map(|Extension(name)| Asker::Certificate(name.to_string()));
     // Only root may list users.
     let request = Request::Auth(AuthRequest::ListUsers);
-    let bytes =
-        match token.map(|it| admin.handle.internal().tokens().asker(None, it)).or(certificate) {
-            Some(asker) => request.encode_for(&asker),
-            None => request.encode(),
-        };
+    let bytes = match token.map(|it| handle.internal().tokens().asker(None, it)).or(certificate) {
+        Some(asker) => request.encode_for(&asker),
+        None => request.encode(),
+    };
     let mut target = Target::new(group, CHECK_TIMEOUT);
     target.scope = Scope::Proxy;
-    let outcome =
-        admin.handle.internal().send(target, Operation::Query { bytes, consistency }).await;
+    let outcome = handle.internal().send(target, Operation::Query { bytes, consistency }).await;
     let answer = match Response::from(outcome) {
         Response::Rejected(Rejection::NoSuchGroup) => {
             return Err(GroupError::NoSuchGroup(group).into());
@@ -94,7 +92,7 @@ pub(super) async fn export(
         Ok(Err(why)) => return Err(ApiError::new(ErrorCode::Forbidden, why.to_string())),
         _ => return Err(not_kv()),
     }
-    let saving = admin.handle.internal().save_anywhere(group, consistency).await.map_err(error)?;
+    let saving = handle.internal().save_anywhere(group, consistency).await.map_err(error)?;
     // Another service's response may happen to look like consent.
     if saving.export.header.service != roadstead_services::DEFAULT {
         return Err(not_kv());
@@ -114,8 +112,8 @@ fn download(saving: Saving) -> Result<impl IntoResponse, ApiError> {
 }
 
 /// `null` if the node has no copy of a catalog.
-pub(super) async fn catalog(State(admin): State<Admin>) -> Answer<Option<CatalogCopy>> {
-    Ok(Json(admin.handle.internal().catalog_copy().await))
+pub(super) async fn catalog(State(handle): State<Handle>) -> Answer<Option<CatalogCopy>> {
+    Ok(Json(handle.internal().catalog_copy().await))
 }
 
 pub(super) fn error(fault: Fault) -> ApiError {

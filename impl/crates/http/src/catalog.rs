@@ -1,10 +1,6 @@
 //! Admin API handlers for the catalog.
 
-use super::{
-    error::ApiError,
-    refusal::Refusal,
-    routes::{Admin, Answer},
-};
+use super::{api::Answer, audit::Caller, error::ApiError, refusal::Refusal};
 use axum::{
     Extension, Json,
     extract::{
@@ -29,24 +25,6 @@ use std::{ops::RangeInclusive, time::Duration};
 
 /// Covers the election of a new controller.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// Who makes a request that takes an operator, for the audit log.
-#[derive(Clone, Debug)]
-pub struct Caller(String);
-
-impl From<String> for Caller {
-    fn from(name: String) -> Self {
-        Self(name)
-    }
-}
-
-impl std::ops::Deref for Caller {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        &self.0
-    }
-}
 
 /// What the caller of an administrative request may do besides, for requests whose body matters.
 #[derive(Clone, Copy, Debug)]
@@ -76,15 +54,15 @@ fn range(ids: Result<Query<Ids>, QueryRejection>) -> Result<RangeInclusive<Group
 }
 
 pub(super) async fn list(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     ids: Result<Query<Ids>, QueryRejection>,
 ) -> Answer<Listing> {
     let (ids, mut listing) = (range(ids)?, Listing::default());
-    if !admin.handle.has_catalog() {
+    if !handle.has_catalog() {
         return Err(ApiError::new(ErrorCode::NotFound, "the cluster has no catalog")
             .with_hint("create the catalog with `roadstead cluster adopt --yes`"));
     }
-    admin.handle.internal().with_catalog(|catalog| {
+    handle.internal().with_catalog(|catalog| {
         let (intent, records) = (&catalog.intent, &mut listing.records);
         records.push(Record::Settings(intent.settings().clone()));
         records.extend(intent.nodes().iter().map(|(id, it)| Record::Node(*id, it.clone())));
@@ -100,14 +78,14 @@ pub(super) async fn list(
 }
 
 pub(super) async fn progress(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     ids: Result<Query<Ids>, QueryRejection>,
 ) -> Answer<Progress> {
-    Ok(Json(admin.handle.cluster_progress(range(ids)?, PROGRESS_TIMEOUT).await?))
+    Ok(Json(handle.cluster_progress(range(ids)?, PROGRESS_TIMEOUT).await?))
 }
 
 pub(super) async fn change(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Extension(caller): Extension<Caller>,
     (Extension(rights), certificate): (Extension<Rights>, Option<Extension<ClientName>>),
     request: Result<Json<Request>, JsonRejection>,
@@ -127,16 +105,16 @@ pub(super) async fn change(
         operators.push(name.to_string());
     }
     Ok(Json(match request {
-        Request::Adopt => admin.handle.adopt_cluster(&caller, false).await?,
-        request => admin.handle.change_cluster(&caller, request).await?,
+        Request::Adopt => handle.adopt_cluster(&caller, false).await?,
+        request => handle.change_cluster(&caller, request).await?,
     }))
 }
 
 pub(super) async fn rebuild(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Extension(caller): Extension<Caller>,
 ) -> Answer<Applied> {
-    Ok(Json(admin.handle.adopt_cluster(&caller, true).await?))
+    Ok(Json(handle.adopt_cluster(&caller, true).await?))
 }
 
 /// A caller may delete a group node by node. After the last replica it is no longer missing.

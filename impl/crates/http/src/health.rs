@@ -5,7 +5,7 @@
 //! They check this node, not the cluster: a live node must not be restarted because its peers are
 //! down. Only `/readyz/can_stop` is about the others.
 
-use crate::{cluster::rollout, routes::Admin};
+use crate::cluster::{Surveyor, rollout};
 use axum::{
     Router,
     extract::{Path, RawQuery, State},
@@ -73,15 +73,17 @@ const READY_OF_ETCD: &[Check] = &[
     ("non_learner", |_| None),
 ];
 
-pub(super) fn router(admin: Admin) -> Router {
+pub(super) fn router(surveyor: Surveyor) -> Router {
     let all = |checks: &'static [Check]| {
-        get(move |State(admin): State<Admin>, RawQuery(query), caller: Extensions| async move {
-            probe(&admin, checks, query, &caller).await
-        })
+        get(
+            move |State(surveyor): State<Surveyor>, RawQuery(query), caller: Extensions| async move {
+                probe(&surveyor, checks, query, &caller).await
+            },
+        )
     };
     let one = |known: &'static [&'static [Check]]| {
         get(
-            move |State(admin): State<Admin>,
+            move |State(surveyor): State<Surveyor>,
                   Path(name): Path<String>,
                   RawQuery(query),
                   caller: Extensions| async move {
@@ -93,7 +95,7 @@ pub(super) fn router(admin: Admin) -> Router {
                         format!("no such check; the available health checks are {names}\n"),
                     );
                 };
-                probe(&admin, &[check], query, &caller).await
+                probe(&surveyor, &[check], query, &caller).await
             },
         )
     };
@@ -102,11 +104,11 @@ pub(super) fn router(admin: Admin) -> Router {
         .route("/livez/{id}", one(&[LIVE, LIVE_OF_ETCD]))
         .route("/readyz", all(READY))
         .route("/readyz/{id}", one(&[READY, READY_OF_ETCD, ROLLOUT]))
-        .with_state(admin)
+        .with_state(surveyor)
 }
 
 async fn probe(
-    admin: &Admin,
+    surveyor: &Surveyor,
     checks: &[Check],
     query: Option<String>,
     caller: &Extensions,
@@ -125,20 +127,20 @@ async fn probe(
         return (StatusCode::BAD_REQUEST, error);
     };
     let is_liveness = checks.iter().all(|it| it.0 == "ping");
-    let Some(mut node) = look(admin, is_liveness, runs(CAUGHT_UP)).await else {
+    let Some(mut node) = look(surveyor, is_liveness, runs(CAUGHT_UP)).await else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned());
     };
     if runs(CAN_STOP) {
-        node.needed = rollout::can_stop(admin, Duration::from_secs(wait)).await;
+        node.needed = rollout::can_stop(surveyor, Duration::from_secs(wait)).await;
     }
     node.is_terse = caller.get::<Terse>().is_some();
     answer(checks, &node, &query)
 }
 
 /// A liveness probe must not wait for peers.
-async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
-    let (handle, status) = (&admin.handle, admin.handle.status().await?);
-    let behind = if checks_catch_up { rollout::caught_up(admin, &status).await } else { None };
+async fn look(surveyor: &Surveyor, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
+    let (handle, status) = (&surveyor.handle, surveyor.handle.status().await?);
+    let behind = if checks_catch_up { rollout::caught_up(surveyor, &status).await } else { None };
     let is_own = |it: &&Alarm| it.kind == Alarm::CORRUPT && it.node == status.node;
     let corrupt = status.all_alarms().find(is_own).map(|alarm| alarm.reason.clone());
     let conditions = handle.internal().conditions();

@@ -1,6 +1,9 @@
 //! Admits a node to the cluster. One that is known already needs no quorum of the catalog.
 
-use super::{audit::DryRun, catalog::Caller, error::ApiError, routes::Admin};
+use super::{
+    audit::{Caller, DryRun},
+    error::ApiError,
+};
 use axum::{
     Extension, Json,
     extract::{State, rejection::JsonRejection},
@@ -47,7 +50,7 @@ impl Template {
 }
 
 pub(super) async fn join(
-    State(Admin { handle, .. }): State<Admin>,
+    State(handle): State<Handle>,
     Extension(caller): Extension<Caller>,
     Extension(template): Extension<Arc<Template>>,
     request: Result<Json<JoinRequest>, JsonRejection>,

@@ -11,6 +11,7 @@
     )
 )]
 
+mod api;
 mod archive;
 pub mod audit;
 mod backup;

@@ -1,8 +1,8 @@
 //! Admin API handlers for membership changes, recovery from quorum loss, addresses and priorities.
 
 use super::{
+    api::{Answer, changed, group_id},
     error::ApiError,
-    routes::{Admin, Answer, changed, group_id},
 };
 use axum::{
     Json,
@@ -14,7 +14,7 @@ use roadstead_base::{
     },
     settings::HostPort,
 };
-use roadstead_node::NotApproved;
+use roadstead_node::{Handle, NotApproved};
 use roadstead_spec::{GroupId, Index, NodeId};
 
 fn bad(why: impl ToString) -> ApiError {
@@ -23,32 +23,32 @@ fn bad(why: impl ToString) -> ApiError {
 
 /// Answers when the goal is committed.
 pub(super) async fn change(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     change: Result<Json<MembersChange>, JsonRejection>,
 ) -> Answer<MembersChange> {
     let change = change.map_err(|rejection| bad(rejection.body_text()))?;
-    admin.handle.change_members(group_id(&id)?, Index(change.on), &change.goal()).await?;
+    handle.change_members(group_id(&id)?, Index(change.on), &change.goal()).await?;
     Ok(change)
 }
 
 pub(super) async fn approvals(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
 ) -> Answer<Approvals> {
     let id = group_id(&id)?;
-    admin.handle.approvals(id).await.map(Json).map_err(|why| not_approved(id, &why))
+    handle.approvals(id).await.map(Json).map_err(|why| not_approved(id, &why))
 }
 
 /// Answers when this node's approval is durable.
 pub(super) async fn approve(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     asked: Result<Json<Approval>, JsonRejection>,
 ) -> Answer<Approvals> {
     let (id, Json(asked)) =
         (group_id(&id)?, asked.map_err(|rejection| bad(rejection.body_text()))?);
-    admin.handle.approve_members(id, asked).await.map(Json).map_err(|why| not_approved(id, &why))
+    handle.approve_members(id, asked).await.map(Json).map_err(|why| not_approved(id, &why))
 }
 
 fn not_approved(group: GroupId, why: &NotApproved) -> ApiError {
@@ -62,25 +62,25 @@ fn not_approved(group: GroupId, why: &NotApproved) -> ApiError {
 }
 
 pub(super) async fn recover(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
-    Ok(Json(changed(id, admin.handle.recover(id).await?)))
+    Ok(Json(changed(id, handle.recover(id).await?)))
 }
 
 pub(super) async fn priority(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     asked: Result<Json<NodePriority>, JsonRejection>,
 ) -> Answer<NodePriority> {
     let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
     let group = asked.group.map(|id| group_id(&id.to_string())).transpose()?;
-    admin.handle.set_priority(group, asked.priority).await?;
+    handle.set_priority(group, asked.priority).await?;
     Ok(asked)
 }
 
 pub(super) async fn address(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     asked: Result<Json<NodeAddress>, JsonRejection>,
 ) -> Answer<NodeAddress> {
     let asked = asked.map_err(|rejection| bad(rejection.body_text()))?;
@@ -90,14 +90,14 @@ pub(super) async fn address(
     }
     if address.is_none()
         && let Some(group) =
-            admin.handle.groups().await.iter().find(|it| it.everybody().contains(&asked.node))
+            handle.groups().await.iter().find(|it| it.everybody().contains(&asked.node))
     {
         return Err(bad(format!(
             "node {} is a member of group {}; remove it from that group first",
             asked.node, group.id
         )));
     }
-    if !admin.handle.set_address(NodeId(asked.node), address).await {
+    if !handle.set_address(NodeId(asked.node), address).await {
         return Err(ApiError::new(
             ErrorCode::Busy,
             "failed to store the address: the node's address table is full, or the node is \

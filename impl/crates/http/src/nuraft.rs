@@ -1,15 +1,12 @@
 //! Admin API handlers of a node that follows a NuRaft cluster.
 
-use super::{
-    error::ApiError,
-    routes::{Admin, Answer},
-};
+use super::{api::Answer, error::ApiError};
 use axum::{
     Json,
     extract::{State, rejection::JsonRejection},
 };
 use roadstead_base::api_types::{ErrorCode, NuRaftStatus, TakeOver};
-use roadstead_node::nuraft::NuRaftError;
+use roadstead_node::{Handle, nuraft::NuRaftError};
 
 impl From<NuRaftError> for ApiError {
     fn from(error: NuRaftError) -> Self {
@@ -21,14 +18,14 @@ impl From<NuRaftError> for ApiError {
     }
 }
 
-pub(super) async fn status(State(admin): State<Admin>) -> Answer<NuRaftStatus> {
-    Ok(Json(admin.handle.nuraft_status().await?))
+pub(super) async fn status(State(handle): State<Handle>) -> Answer<NuRaftStatus> {
+    Ok(Json(handle.nuraft_status().await?))
 }
 
 pub(super) async fn take_over(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     asked: Result<Json<TakeOver>, JsonRejection>,
 ) -> Answer<NuRaftStatus> {
     let asked = asked.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
-    Ok(Json(admin.handle.take_over(asked.last_index).await?))
+    Ok(Json(handle.take_over(asked.last_index).await?))
 }

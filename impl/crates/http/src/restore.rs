@@ -1,10 +1,10 @@
 //! The routes that begin, continue or undo a restore.
 
 use super::{
+    api::group_id,
     audit::{Done, DryRun},
     backup::error,
     error::ApiError,
-    routes::{Admin, group_id},
 };
 use axum::{
     Extension, Json,
@@ -18,7 +18,7 @@ use roadstead_base::{
     restore::{Asked, Message, Order, OrderRequest, Reached, Status},
 };
 use roadstead_config::Protocol;
-use roadstead_node::{GroupError, Restoring};
+use roadstead_node::{GroupError, Handle, Restoring};
 
 /// The size of the largest piece, whatever `http_body_bytes` is.
 const STEP_BYTES_MAX: usize = 1 << 20;
@@ -30,12 +30,12 @@ fn parsed<T>(body: Body<T>) -> Result<T, ApiError> {
 }
 
 pub(super) async fn begin(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     body: Body<Asked>,
 ) -> Result<impl IntoResponse, ApiError> {
     let Asked { service, begin, check_only } = parsed(body)?;
-    let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
+    let group = Restoring { handle, group: group_id(&id)?, service };
     let progress = if check_only { group.check(&begin).await } else { group.begin(&begin).await };
     Ok((
         check_only.then_some(Extension(DryRun)),
@@ -46,7 +46,7 @@ pub(super) async fn begin(
 
 /// Carries the messages of a restore that has begun.
 pub(super) async fn step(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     body: axum::body::Body,
 ) -> Result<impl IntoResponse, ApiError> {
@@ -54,8 +54,8 @@ pub(super) async fn step(
         || ApiError::new(ErrorCode::BadRequest, "the request body is not a valid restore command");
     let bytes = to_bytes(body, STEP_BYTES_MAX).await.map_err(|_| malformed())?;
     let group = group_id(&id)?;
-    let service = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?.service;
-    let group = Restoring { handle: admin.handle, group, service };
+    let service = handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?.service;
+    let group = Restoring { handle, group, service };
     let status = match Message::decode(&bytes) {
         Some(Message::Status { id }) => group.status(id).await,
         Some(Message::Advance { id }) => group.advance(id).await,
@@ -68,12 +68,12 @@ pub(super) async fn step(
 /// Every member of a PBFT group is an operator of the others, so this route must not let one of them
 /// collect the consents that replace the group's data.
 pub(super) async fn order(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     body: Body<OrderRequest>,
 ) -> Result<(Extension<Done>, Json<Status>), ApiError> {
     let (request, group) = (parsed(body)?, group_id(&id)?);
-    let status = admin.handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
+    let status = handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
     if Protocol::parse(&status.consensus_protocol) != Some(Protocol::Raft)
         && !matches!(request.order, Order::Begin(_))
     {
@@ -83,16 +83,16 @@ pub(super) async fn order(
         return Err(ApiError::new(ErrorCode::Forbidden, why)
             .with_hint(&format!("use /v1/groups/{group}/restore/approvals")));
     }
-    approve(State(admin), Path(id), Ok(Json(request))).await
+    approve(State(handle), Path(id), Ok(Json(request))).await
 }
 
 pub(super) async fn approve(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     body: Body<OrderRequest>,
 ) -> Result<(Extension<Done>, Json<Status>), ApiError> {
     let OrderRequest { service, order } = parsed(body)?;
-    let group = Restoring { handle: admin.handle, group: group_id(&id)?, service };
+    let group = Restoring { handle, group: group_id(&id)?, service };
     let status = group.propose(&order).await.map_err(error)?;
     let done = match order {
         Order::Begin(_) => "load a backup",

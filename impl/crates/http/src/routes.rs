@@ -2,13 +2,21 @@
 //! [the access table](roadstead_net::access), which says who may call it.
 
 use super::{
-    archive, backup, catalog, cluster, console, error::ApiError, health, join, members, memory,
-    metrics, nuraft, operators, restore, tenants,
+    api::{Answer, changed},
+    archive,
+    audit::Caller,
+    backup, catalog,
+    cluster::{self, Surveyor},
+    console,
+    error::ApiError,
+    health, join, members, memory,
+    metrics::{self, EtcdMeter},
+    nuraft, operators, restore, tenants,
 };
 use crate::refusal::Refusal;
 use axum::{
     Extension, Json, Router,
-    extract::{DefaultBodyLimit, Path, Query, Request, State, rejection::JsonRejection},
+    extract::{DefaultBodyLimit, FromRef, Path, Query, Request, State, rejection::JsonRejection},
     middleware::{self, Next},
     response::{IntoResponse, Response},
     routing::{get, patch, post},
@@ -19,37 +27,53 @@ use roadstead_base::api_types::{
 };
 use roadstead_config::GroupDraft;
 use roadstead_node::{GroupOptions, Handle};
-use roadstead_spec::{GroupId, Incarnation, Index, NodeId, cluster::CATALOG, tenant::TENANT};
+use roadstead_spec::{Index, NodeId, cluster::CATALOG, tenant::TENANT};
 use serde::Deserialize;
 use std::{sync::Arc, time::Duration};
+
+pub use super::api::group_id;
 
 /// How long a request may take. Reads are answered at once and changes within some syncs; but a
 /// disk may stall for as long as it likes.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What the handlers share.
+/// The state of the router. Each handler extracts the part that it needs.
 #[derive(Clone)]
 pub struct Admin {
-    /// The way to the event loop.
-    pub handle: Handle,
+    surveyor: Surveyor,
     /// `None` in a build without etcd's API.
-    pub(super) etcd: Option<Arc<metrics::EtcdMeter>>,
-    pub(super) surveys: Arc<cluster::Surveys>,
+    etcd: Option<Arc<EtcdMeter>>,
 }
 
 impl Admin {
     /// For the node with this handle.
-    pub fn new(handle: Handle, etcd: Option<Arc<metrics::EtcdMeter>>) -> Self {
-        Self { handle, etcd, surveys: Arc::default() }
+    pub fn new(handle: Handle, etcd: Option<Arc<EtcdMeter>>) -> Self {
+        Self { surveyor: Surveyor::new(handle), etcd }
     }
 }
 
-pub(super) type Answer<T> = Result<Json<T>, ApiError>;
+impl FromRef<Admin> for Handle {
+    fn from_ref(admin: &Admin) -> Self {
+        admin.surveyor.handle.clone()
+    }
+}
+
+impl FromRef<Admin> for Surveyor {
+    fn from_ref(admin: &Admin) -> Self {
+        admin.surveyor.clone()
+    }
+}
+
+impl FromRef<Admin> for Option<Arc<EtcdMeter>> {
+    fn from_ref(admin: &Admin) -> Self {
+        admin.etcd.clone()
+    }
+}
 
 /// The routes of the admin API, of probes and of metrics.
 pub fn router(admin: Admin, body_bytes_max: usize) -> Router {
-    let health = health::router(admin.clone());
-    let quota = admin.handle.internal().quotas().admin.clone();
+    let health = health::router(admin.surveyor.clone());
+    let quota = admin.surveyor.handle.internal().quotas().admin.clone();
     Router::new()
         .route("/v1/status", get(status))
         .route("/v1/groups", get(groups).post(add_group))
@@ -126,12 +150,12 @@ async fn in_time(request: Request, next: Next) -> Response {
     }
 }
 
-async fn status(State(admin): State<Admin>) -> Answer<NodeStatus> {
-    admin.handle.status().await.map(Json).ok_or_else(ApiError::ending)
+async fn status(State(handle): State<Handle>) -> Answer<NodeStatus> {
+    handle.status().await.map(Json).ok_or_else(ApiError::ending)
 }
 
-async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
-    let groups = admin.handle.clear_alarms().await.map_err(|error| {
+async fn clear_alarms(State(handle): State<Handle>) -> Answer<AlarmsCleared> {
+    let groups = handle.clear_alarms().await.map_err(|error| {
         ApiError::new(ErrorCode::Unavailable, format!("failed to clear the alarm: {error}"))
             .with_hint(
                 "check that the node can move files from set-aside/ to set-aside/cleared/ in its \
@@ -141,14 +165,14 @@ async fn clear_alarms(State(admin): State<Admin>) -> Answer<AlarmsCleared> {
     Ok(Json(AlarmsCleared::new(groups.iter().map(|group| group.get()).collect())))
 }
 
-async fn groups(State(admin): State<Admin>) -> Answer<GroupList> {
-    let node = admin.handle.status().await.ok_or_else(ApiError::ending)?.node;
-    Ok(Json(GroupList { node, groups: admin.handle.groups().await }))
+async fn groups(State(handle): State<Handle>) -> Answer<GroupList> {
+    let node = handle.status().await.ok_or_else(ApiError::ending)?.node;
+    Ok(Json(GroupList { node, groups: handle.groups().await }))
 }
 
-async fn group(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<GroupStatus> {
+async fn group(State(handle): State<Handle>, Path(id): Path<String>) -> Answer<GroupStatus> {
     let id = group_id(&id)?;
-    let found = admin.handle.group(id).await;
+    let found = handle.group(id).await;
     found.map(Json).ok_or_else(|| {
         ApiError::new(ErrorCode::NoSuchGroup, format!("group {id} is not on this node"))
     })
@@ -163,7 +187,7 @@ struct Creation {
 }
 
 async fn add_group(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Extension(rights): Extension<catalog::Rights>,
     creation: Result<Query<Creation>, axum::extract::rejection::QueryRejection>,
     spec: Result<Json<GroupSpec>, JsonRejection>,
@@ -180,29 +204,25 @@ async fn add_group(
         rights.entrust.map_err(Refusal::Access)?;
     }
     let creation = creation.map_err(|it| ApiError::new(ErrorCode::BadRequest, it.body_text()))?;
-    admin.handle.internal().check_added_group(&options, creation.closed).await?;
+    handle.internal().check_added_group(&options, creation.closed).await?;
     let incarnation = if creation.closed {
-        admin.handle.internal().add_closed_group(options).await?
+        handle.internal().add_closed_group(options).await?
     } else {
-        admin.handle.add_group(options, None).await?
+        handle.add_group(options, None).await?
     };
     Ok(Json(changed(id, incarnation)))
 }
 
 async fn remove_group(
-    State(admin): State<Admin>,
-    Extension(caller): Extension<catalog::Caller>,
+    State(handle): State<Handle>,
+    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Answer<GroupChanged> {
     let id = group_id(&id)?;
-    admin.handle.internal().check_removed_group(id).await?;
-    let incarnation = admin.handle.remove_group(id).await?;
-    roadstead_rt::spawn(catalog::record_deletion(admin.handle, caller, id, incarnation));
+    handle.internal().check_removed_group(id).await?;
+    let incarnation = handle.remove_group(id).await?;
+    roadstead_rt::spawn(catalog::record_deletion(handle, caller, id, incarnation));
     Ok(Json(changed(id, incarnation)))
-}
-
-pub(super) fn changed(id: GroupId, incarnation: Incarnation) -> GroupChanged {
-    GroupChanged { id: id.get(), incarnation: format!("{:016x}", incarnation.0) }
 }
 
 /// Which part of a log.
@@ -214,7 +234,7 @@ struct Page {
 }
 
 async fn log(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     page: Result<Query<Page>, axum::extract::rejection::QueryRejection>,
 ) -> Answer<LogPage> {
@@ -225,36 +245,28 @@ async fn log(
     })?;
     let from = page.from.unwrap_or(1);
     let to = page.to.unwrap_or_else(|| from.saturating_add(LOG_ENTRIES_MAX - 1));
-    Ok(Json(admin.handle.log(id, Index(from), Index(to)).await?))
+    Ok(Json(handle.log(id, Index(from), Index(to)).await?))
 }
 
-async fn snapshot(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<SnapshotTaken> {
+async fn snapshot(State(handle): State<Handle>, Path(id): Path<String>) -> Answer<SnapshotTaken> {
     let id = group_id(&id)?;
-    let through = admin.handle.snapshot(id).await?;
+    let through = handle.snapshot(id).await?;
     Ok(Json(SnapshotTaken { id: id.get(), index: through.0 }))
 }
 
-async fn digest(State(admin): State<Admin>, Path(id): Path<String>) -> Answer<StateDigest> {
-    Ok(Json(admin.handle.digest(group_id(&id)?).await?))
+async fn digest(State(handle): State<Handle>, Path(id): Path<String>) -> Answer<StateDigest> {
+    Ok(Json(handle.digest(group_id(&id)?).await?))
 }
 
 /// Answers when the other node leads.
 async fn lead(
-    State(admin): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
     next: Result<Json<NextLeader>, JsonRejection>,
 ) -> Answer<Led> {
     let id = group_id(&id)?;
     let Json(NextLeader { to }) =
         next.map_err(|rejection| ApiError::new(ErrorCode::BadRequest, rejection.body_text()))?;
-    admin.handle.lead(id, NodeId(to)).await?;
+    handle.lead(id, NodeId(to)).await?;
     Ok(Json(Led { id: id.get(), leader: to }))
-}
-
-/// The group that a part of a path names.
-pub fn group_id(text: &str) -> Result<GroupId, ApiError> {
-    text.parse().ok().and_then(GroupId::new).ok_or_else(|| {
-        ApiError::new(ErrorCode::BadRequest, format!("{text:?} is not a valid group id"))
-            .with_hint("a group id is an integer from 0 to 2147483647")
-    })
 }

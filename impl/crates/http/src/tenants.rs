@@ -1,16 +1,16 @@
 //! Admin API handlers for tenants.
 
 use super::{
-    catalog::Caller,
-    cluster,
+    api::Answer,
+    audit::Caller,
+    cluster::{self, Surveyor},
     error::ApiError,
     hosts::Hosts,
-    routes::{Admin, Answer},
 };
 use axum::{
     Extension, Json,
     extract::{
-        FromRequestParts, Path, Query, State,
+        FromRef, FromRequestParts, Path, Query, State,
         rejection::{JsonRejection, QueryRejection},
     },
     http::request::Parts,
@@ -68,7 +68,7 @@ pub(super) struct ApprovalQuery {
 
 /// A request about the tenant in its path.
 pub(super) struct Call<Q = ChangeQuery> {
-    admin: Admin,
+    surveyor: Surveyor,
     hosts: Arc<Hosts>,
     name: TenantName,
     query: Q,
@@ -76,14 +76,22 @@ pub(super) struct Call<Q = ChangeQuery> {
 
 type Body = Result<Json<TenantSettings>, JsonRejection>;
 
-impl<Q: DeserializeOwned> FromRequestParts<Admin> for Call<Q> {
+impl<Q: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Call<Q>
+where
+    Surveyor: FromRef<S>,
+{
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, admin: &Admin) -> Result<Self, ApiError> {
-        let Path(name) = Path::<String>::from_request_parts(parts, admin).await.map_err(bad)?;
-        let Extension(hosts) = Extension::from_request_parts(parts, admin).await.map_err(bad)?;
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        let Path(name) = Path::<String>::from_request_parts(parts, state).await.map_err(bad)?;
+        let Extension(hosts) = Extension::from_request_parts(parts, state).await.map_err(bad)?;
         let Query(query) = Query::try_from_uri(&parts.uri).map_err(|it| bad(it.body_text()))?;
-        Ok(Self { admin: admin.clone(), hosts, name: name.parse().map_err(bad)?, query })
+        Ok(Self {
+            surveyor: Surveyor::from_ref(state),
+            hosts,
+            name: name.parse().map_err(bad)?,
+            query,
+        })
     }
 }
 
@@ -96,25 +104,25 @@ impl<Q: Sync> Call<Q> {
     ) -> Answer<TenantResponse> {
         let mut request = TenantRequest::new(self.name.clone(), change);
         request.id = id;
-        let mut response = self.admin.handle.change_tenant(caller, request).await?;
+        let mut response = self.surveyor.handle.change_tenant(caller, request).await?;
         response.domain = self.hosts.domain().map(|it| it.to_string());
         Ok(Json(response))
     }
 }
 
 pub(super) async fn list(
-    State(admin): State<Admin>,
+    State(surveyor): State<Surveyor>,
     Extension(hosts): Extension<Arc<Hosts>>,
     query: Result<Query<ListQuery>, QueryRejection>,
 ) -> Answer<TenantList> {
     let usage = query.map_err(|it| bad(it.body_text()))?.usage;
-    read(&admin, &hosts, usage, |it| it.tenants().map(|it| it.0).collect()).await.map(Json)
+    read(&surveyor, &hosts, usage, |it| it.tenants().map(|it| it.0).collect()).await.map(Json)
 }
 
 pub(super) async fn show(call: Call<ShowQuery>) -> Answer<TenantResponse> {
-    let Call { admin, hosts, name, query } = &call;
+    let Call { surveyor, hosts, name, query } = &call;
     let find = |it: &Intent| Vec::from_iter(it.find_tenant(name.as_str(), query.id).map(|it| it.0));
-    let mut list = read(admin, hosts, query.usage, find).await?;
+    let mut list = read(surveyor, hosts, query.usage, find).await?;
     let mut response = TenantResponse::default();
     (response.tenant, response.domain) = (list.tenants.pop(), list.domain);
     let stale = "the catalog (the group that stores the list of tenants) did not respond, and \
@@ -146,10 +154,10 @@ pub(super) async fn create(
         return Err(bad(error).with_hint("choose another name"));
     }
     let mut response = call.change(&caller, call.query.id, TenantChange::Create(settings)).await?;
-    let open = call.admin.handle.internal().open_groups().await;
+    let open = call.surveyor.handle.internal().open_groups().await;
     if !open.is_empty() {
         let ids = Vec::from_iter(open.iter().take(GROUPS_SHOWN).map(ToString::to_string));
-        let advice = match call.admin.handle.internal().cluster_access().mode {
+        let advice = match call.surveyor.handle.internal().cluster_access().mode {
             Mode::Closed => "make them private with `roadstead group set ID --private`",
             _ => "close them with `roadstead cluster close`, and do not make them public",
         };
@@ -193,9 +201,9 @@ pub(super) async fn delete(
 }
 
 pub(super) async fn approve_purge(call: Call<ApprovalQuery>) -> Answer<serde_json::Value> {
-    let Call { admin, name, query: ApprovalQuery { id, not_before }, .. } = call;
+    let Call { surveyor, name, query: ApprovalQuery { id, not_before }, .. } = call;
     let missing = format!("tenant {name}: this node has no PBFT replica of it with id {id}");
-    match admin.handle.internal().approve_purge(name, id, not_before).await {
+    match surveyor.handle.internal().approve_purge(name, id, not_before).await {
         Some(true) => Ok(Json(serde_json::json!({ "not_before": not_before }))),
         Some(false) => Err(ApiError::new(ErrorCode::NoSuchGroup, missing)),
         None => Err(ApiError::ending()),
@@ -204,12 +212,12 @@ pub(super) async fn approve_purge(call: Call<ApprovalQuery>) -> Answer<serde_jso
 
 /// The tenants of the groups that `select` returns.
 async fn read(
-    admin: &Admin,
+    surveyor: &Surveyor,
     hosts: &Hosts,
     usage: Option<bool>,
     select: impl FnOnce(&Intent) -> Vec<GroupId>,
 ) -> Result<TenantList, ApiError> {
-    let (handle, mut list) = (&admin.handle, TenantList::default());
+    let (handle, mut list) = (&surveyor.handle, TenantList::default());
     list.is_stale = handle.has_catalog() && !handle.internal().refresh_catalog().await;
     list.domain = hosts.domain().map(|it| it.to_string());
     handle.internal().with_catalog(|catalog| {
@@ -218,7 +226,7 @@ async fn read(
         list.tenants.extend(select(&catalog.intent).into_iter().filter_map(describe));
     });
     if usage != Some(false) && !list.tenants.is_empty() {
-        let mut rows = cluster::tenants(admin).await?;
+        let mut rows = cluster::tenants(surveyor).await?;
         for tenant in &mut list.tenants {
             if let Some(row) = rows.remove(&tenant.group) {
                 (tenant.usage, tenant.health) = (Some(row.usage), Some(row.health));

@@ -8,8 +8,8 @@ pub(super) mod rollout;
 mod tests;
 
 use super::{
+    api::{Answer, group_id},
     error::ApiError,
-    routes::{Admin, Answer, group_id},
 };
 use axum::{
     Json,
@@ -25,6 +25,7 @@ use roadstead_base::{
     health::Diagnostics,
     overview::{GroupDetail, NodeState, Overview, TenantRow},
 };
+use roadstead_node::Handle;
 use roadstead_rt::time::{Instant, timeout};
 use roadstead_spec::{GroupId, NodeId};
 use std::{
@@ -43,9 +44,22 @@ const SCRAPE_WAIT: Duration = Duration::from_millis(200);
 /// So long the last one is kept when nobody asks.
 const KEPT: Duration = Duration::from_secs(300);
 
+/// Surveys the cluster from this node. Its clones share their results.
+#[derive(Clone)]
+pub(super) struct Surveyor {
+    pub(super) handle: Handle,
+    surveys: Arc<Surveys>,
+}
+
+impl Surveyor {
+    pub(super) fn new(handle: Handle) -> Self {
+        Self { handle, surveys: Arc::default() }
+    }
+}
+
 /// What the handlers remember between surveys.
 #[derive(Default)]
-pub(super) struct Surveys {
+struct Surveys {
     /// Locked during a survey. It also has what nodes said before they stopped responding.
     nodes: Mutex<Vec<Heard>>,
     latest: watch::Sender<Option<Arc<Latest>>>,
@@ -66,8 +80,8 @@ impl Surveys {
 }
 
 /// Reuses a recent survey, unless that began before `not_before`.
-async fn refresh(admin: Admin, not_before: Option<Instant>) -> Result<Arc<Latest>, ApiError> {
-    let (handle, surveys) = (&admin.handle, &admin.surveys);
+async fn refresh(surveyor: Surveyor, not_before: Option<Instant>) -> Result<Arc<Latest>, ApiError> {
+    let (handle, surveys) = (&surveyor.handle, &surveyor.surveys);
     let mut earlier = surveys.nodes.lock().await;
     let is_recent = |it: &Arc<Latest>| it.ended.elapsed() < REUSED && Some(it.begun) > not_before;
     if let Some(latest) = surveys.latest().filter(is_recent) {
@@ -100,28 +114,30 @@ async fn refresh(admin: Admin, not_before: Option<Instant>) -> Result<Arc<Latest
     Ok(latest)
 }
 
-pub(super) async fn overview(State(admin): State<Admin>) -> Result<impl IntoResponse, ApiError> {
-    let latest = refresh(admin, None).await?;
+pub(super) async fn overview(
+    State(surveyor): State<Surveyor>,
+) -> Result<impl IntoResponse, ApiError> {
+    let latest = refresh(surveyor, None).await?;
     let encode = || serde_json::to_vec(&latest.overview).unwrap_or_default().into();
     let json = latest.json.get_or_init(encode).clone();
     Ok(([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")], json))
 }
 
 /// All tenants, from a survey that begins after this call. Concurrent callers share one.
-pub(super) async fn tenants(admin: &Admin) -> Result<BTreeMap<GroupId, TenantRow>, ApiError> {
-    let latest = refresh(admin.clone(), Some(Instant::now())).await?;
+pub(super) async fn tenants(surveyor: &Surveyor) -> Result<BTreeMap<GroupId, TenantRow>, ApiError> {
+    let latest = refresh(surveyor.clone(), Some(Instant::now())).await?;
     let rows = latest.overview.tenants.iter();
     Ok(rows.filter_map(|it| Some((GroupId::new(it.group)?, it.clone()))).collect())
 }
 
 /// A slow peer must not fail this node's scrape, so a late survey only serves the next one.
-pub(super) async fn for_scrape(admin: &Admin) -> Option<Arc<Latest>> {
+pub(super) async fn for_scrape(surveyor: &Surveyor) -> Option<Arc<Latest>> {
     let is_old =
         |it: Arc<Latest>| it.ended.elapsed() >= REUSED_PER_GROUP * it.overview.groups.len() as u32;
-    if admin.surveys.latest().is_none_or(is_old) && admin.surveys.nodes.try_lock().is_ok() {
-        let _ = timeout(SCRAPE_WAIT, roadstead_rt::spawn(refresh(admin.clone(), None))).await;
+    if surveyor.surveys.latest().is_none_or(is_old) && surveyor.surveys.nodes.try_lock().is_ok() {
+        let _ = timeout(SCRAPE_WAIT, roadstead_rt::spawn(refresh(surveyor.clone(), None))).await;
     }
-    admin.surveys.latest()
+    surveyor.surveys.latest()
 }
 
 async fn forget_when_unused(surveys: Weak<Surveys>) {
@@ -137,13 +153,13 @@ async fn forget_when_unused(surveys: Weak<Surveys>) {
     }
 }
 
-pub(super) async fn diagnostics(State(Admin { handle, .. }): State<Admin>) -> Answer<Diagnostics> {
+pub(super) async fn diagnostics(State(handle): State<Handle>) -> Answer<Diagnostics> {
     let found = handle.internal().diagnostics(None).await;
     found.map(Json).ok_or_else(ApiError::ending)
 }
 
 pub(super) async fn group(
-    State(Admin { handle, .. }): State<Admin>,
+    State(handle): State<Handle>,
     Path(id): Path<String>,
 ) -> Answer<GroupDetail> {
     let (id, reports) = (group_id(&id)?, std::sync::Mutex::new(Vec::new()));

@@ -2,8 +2,11 @@
 //!
 //! Probes need no login, so concurrent ones share a survey, and surveys are spaced out.
 
-use super::collect::{Responses, add_summaries};
-use crate::routes::Admin;
+use super::{
+    Surveyor,
+    collect::{Responses, add_summaries},
+};
+
 use futures_util::future::join_all;
 use roadstead_base::api_types::NodeStatus;
 use roadstead_node::Handle;
@@ -37,15 +40,15 @@ fn named(groups: &[GroupId], catalog: Option<GroupId>) -> Option<String> {
     })
 }
 
-pub(crate) async fn caught_up(admin: &Admin, status: &NodeStatus) -> Option<String> {
+pub(crate) async fn caught_up(surveyor: &Surveyor, status: &NodeStatus) -> Option<String> {
     // A task, so that probes with a short timeout still get a later result.
-    let check = roadstead_rt::spawn(check_caught_up(admin.clone(), status.clone()));
+    let check = roadstead_rt::spawn(check_caught_up(surveyor.clone(), status.clone()));
     check.await.unwrap_or_else(|_| Some(ENDING.to_owned()))
 }
 
-async fn check_caught_up(admin: Admin, status: NodeStatus) -> Option<String> {
-    let (handle, own) = (&admin.handle, NodeId(status.node));
-    let (catch_up, last) = &mut *admin.surveys.probes.catch_up.lock().await;
+async fn check_caught_up(surveyor: Surveyor, status: NodeStatus) -> Option<String> {
+    let (handle, own) = (&surveyor.handle, NodeId(status.node));
+    let (catch_up, last) = &mut *surveyor.surveys.probes.catch_up.lock().await;
     if let Some((_, why)) = last.as_ref().filter(|it| catch_up.is_done() || it.0.elapsed() < SETTLE)
     {
         return why.clone();
@@ -76,10 +79,10 @@ async fn check_caught_up(admin: Admin, status: NodeStatus) -> Option<String> {
 }
 
 /// Repeats the check until it passes, for up to `wait`.
-pub(crate) async fn can_stop(admin: &Admin, wait: Duration) -> Option<String> {
+pub(crate) async fn can_stop(surveyor: &Surveyor, wait: Duration) -> Option<String> {
     let begun = Instant::now();
     loop {
-        let why = check_can_stop(admin).await;
+        let why = check_can_stop(surveyor).await;
         if why.is_none() || begun.elapsed() >= wait {
             return why;
         }
@@ -87,7 +90,7 @@ pub(crate) async fn can_stop(admin: &Admin, wait: Duration) -> Option<String> {
     }
 }
 
-async fn check_can_stop(Admin { handle, surveys, .. }: &Admin) -> Option<String> {
+async fn check_can_stop(Surveyor { handle, surveys }: &Surveyor) -> Option<String> {
     let (asked, mut last) = (Instant::now(), surveys.probes.can_stop.lock().await);
     // An earlier survey may have seen a node that the caller has stopped since.
     if let Some((_, why)) = last.as_ref().filter(|it| it.0 > asked) {

@@ -15,7 +15,7 @@ mod transfers;
 
 pub use etcd_meter::{EtcdMeter, Method};
 
-use super::{error::ApiError, process::Process, routes::Admin};
+use super::{cluster::Surveyor, error::ApiError, process::Process};
 use axum::{
     extract::{RawQuery, State},
     http::{HeaderMap, header},
@@ -26,17 +26,19 @@ use format::Format;
 use prometheus_client::registry::Registry;
 use roadstead_base::api_types::ErrorCode;
 use roadstead_spec::GroupId;
+use std::sync::Arc;
 
 /// `GET /metrics`.
 pub(super) async fn exposition(
-    State(admin): State<Admin>,
+    State(surveyor): State<Surveyor>,
+    State(meter): State<Option<Arc<EtcdMeter>>>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiError> {
     let query = query.unwrap_or_default();
     let (tenant_room, room) = (room(&query, "tenants")?, room(&query, "groups")?);
-    let latest = super::cluster::for_scrape(&admin).await;
-    let Admin { handle, etcd: meter, .. } = admin;
+    let latest = super::cluster::for_scrape(&surveyor).await;
+    let handle = surveyor.handle;
     if let Some(meter) = &meter {
         meter.probe(&handle).await;
     }

@@ -16,7 +16,7 @@ mod group;
 mod socket;
 
 use self::group::Group;
-use super::{error::ApiError, routes::group_id};
+use super::{api::group_id, error::ApiError};
 use axum::Router;
 use futures_util::future::BoxFuture;
 use roadstead_base::{
