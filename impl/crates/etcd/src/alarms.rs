@@ -1,7 +1,11 @@
 //! Serves etcd's `Alarm` method. Alarms raised by an operator are replicated in the groups; this
 //! node's own alarms last as long as their cause. A tenant sees only the alarms in its group.
 
-use super::{Etcd, asked::Asked, shared::Answered};
+use super::{
+    asked::Asked,
+    groups::{Answered, Groups},
+    permission::{is_root, is_user},
+};
 use roadstead_base::api_types::Alarm as NodeAlarm;
 use roadstead_kv as kv;
 use roadstead_kv::{Alarm, AlarmRequest, Request};
@@ -9,16 +13,25 @@ use roadstead_proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmA
 use std::collections::BTreeSet;
 use tonic::{Code, Status};
 
-impl Etcd {
+/// The alarms that the clients of some groups see.
+pub(super) struct Alarms<'a> {
+    groups: &'a Groups,
+}
+
+impl<'a> Alarms<'a> {
+    pub(super) const fn of(groups: &'a Groups) -> Self {
+        Self { groups }
+    }
+
     /// The method `Alarm`.
-    pub(super) async fn serve_alarm(
+    pub(super) async fn serve(
         &self,
         asked: &Asked,
         request: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, Status> {
         match request.action() {
-            AlarmAction::Get => self.is_user(asked).await?,
-            AlarmAction::Activate | AlarmAction::Deactivate => self.is_root(asked).await?,
+            AlarmAction::Get => is_user(self.groups, asked).await?,
+            AlarmAction::Activate | AlarmAction::Deactivate => is_root(self.groups, asked).await?,
         }
         let named = match request.alarm() {
             AlarmType::None => None,
@@ -26,7 +39,7 @@ impl Etcd {
             AlarmType::Corrupt => Some(Alarm::Corrupt(request.member_id)),
         };
         let mut alarms = match (request.action(), named) {
-            (AlarmAction::Get, _) => self.alarms(asked).await,
+            (AlarmAction::Get, _) => self.all(asked).await,
             (_, None) => Vec::new(),
             (AlarmAction::Activate, Some(alarm)) => {
                 self.change(asked, AlarmRequest::Activate(alarm)).await?
@@ -36,11 +49,11 @@ impl Etcd {
             }
         };
         alarms.retain(|alarm| named.is_none() || alarm.alarm == request.alarm);
-        let group = self.0.group_of(asked)?;
-        let (revision, from) = match self.0.revision(asked, group, true).await {
+        let group = self.groups.group_of(asked)?;
+        let (revision, from) = match self.groups.revision(asked, group, true).await {
             // The group may have stopped for one of them.
             Err(status) if status.code() == Code::Unavailable && !alarms.is_empty() => {
-                (0, self.0.answerer(group, 0))
+                (0, self.groups.answerer(group, 0))
             }
             answered => answered?,
         };
@@ -48,7 +61,7 @@ impl Etcd {
     }
 
     /// The alarms that this node knows of. It answers without a quorum, too.
-    pub(super) async fn alarms(&self, asked: &Asked) -> Vec<pb::AlarmMember> {
+    pub(super) async fn all(&self, asked: &Asked) -> Vec<pb::AlarmMember> {
         let known = self.node_alarms().await.into_iter().filter_map(|it| match &*it.kind {
             NodeAlarm::CORRUPT => Some(Alarm::Corrupt(it.node.into())),
             NodeAlarm::NO_SPACE => Some(Alarm::NoSpace(it.node.into())),
@@ -59,14 +72,14 @@ impl Etcd {
 
     /// The names of those that make this node unhealthy. Another member's corruption does not: a
     /// load balancer would take all members out.
-    pub(super) async fn own_alarms(&self, asked: &Asked) -> Vec<String> {
+    pub(super) async fn own(&self, asked: &Asked) -> Vec<String> {
         let (mut names, mut of_etcd) = (Vec::new(), BTreeSet::new());
         let own = self.node_alarms().await.into_iter();
-        for alarm in own.filter(|it| u64::from(it.node) == self.0.member_id) {
+        for alarm in own.filter(|it| u64::from(it.node) == self.groups.member_id()) {
             match &*alarm.kind {
                 // It is about the past: the member serves again.
                 NodeAlarm::SET_ASIDE => {}
-                NodeAlarm::NO_SPACE => of_etcd.extend([Alarm::NoSpace(self.0.member_id)]),
+                NodeAlarm::NO_SPACE => of_etcd.extend([Alarm::NoSpace(self.groups.member_id())]),
                 kind => names.push(kind.to_uppercase()),
             }
         }
@@ -76,7 +89,7 @@ impl Etcd {
     }
 
     async fn node_alarms(&self) -> Vec<NodeAlarm> {
-        if self.0.is_tenant() { Vec::new() } else { self.0.handle.alarms().await }
+        if self.groups.is_tenant() { Vec::new() } else { self.groups.handle.alarms().await }
     }
 
     /// These, and those that an operator has raised.
@@ -86,8 +99,8 @@ impl Etcd {
         mut alarms: BTreeSet<Alarm>,
     ) -> Vec<pb::AlarmMember> {
         let list = Request::Alarm(AlarmRequest::List);
-        if let Ok(group) = self.0.group_of(asked) {
-            let answered = self.0.query(&asked.by_node(), group, &list, true).await;
+        if let Ok(group) = self.groups.group_of(asked) {
+            let answered = self.groups.query(&asked.by_node(), group, &list, true).await;
             alarms.extend(answered.and_then(listed).unwrap_or_default());
         }
         alarms.into_iter().map(described).collect()
@@ -98,8 +111,10 @@ impl Etcd {
         asked: &Asked,
         request: AlarmRequest,
     ) -> Result<Vec<pb::AlarmMember>, Status> {
-        let answered =
-            self.0.write(asked, self.0.group_of(asked)?, &Request::Alarm(request)).await?;
+        let answered = self
+            .groups
+            .write(asked, self.groups.group_of(asked)?, &Request::Alarm(request))
+            .await?;
         Ok(listed(answered)?.into_iter().map(described).collect())
     }
 }

@@ -1,8 +1,8 @@
 //! Parses a request's gRPC metadata: the target group, the timeout, whether a leader is required,
-//! and the caller's token. The user of a certificate comes from the connection's [`Share`] instead,
+//! and the caller's token. The user of a certificate comes from the [`Connection`] instead,
 //! because a client can write any metadata.
 
-use super::memory::Share;
+use super::connection::Connection;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use roadstead_kv::{Asker, Tokens, jwt::Jwt};
 use roadstead_node::router::{Scope, Target};
@@ -88,31 +88,31 @@ pub(super) struct Asked {
     /// On whose behalf; `None`: nobody says.
     pub(super) asker: Option<Arc<Asker>>,
     /// The accounts that the answer is charged to; `None`: a new one.
-    pub(super) share: Option<Share>,
+    pub(super) connection: Option<Connection>,
 }
 
 impl Asked {
     /// Reads the metadata of a client's request, which its connection answers for.
     pub(super) fn of<T>(request: &tonic::Request<T>, policy: &Policy) -> Result<Self, Status> {
-        let share = request.extensions().get().cloned();
-        Self::of_headers(request.metadata().as_ref(), share, policy, Instant::now())
+        let connection = request.extensions().get().cloned();
+        Self::of_headers(request.metadata().as_ref(), connection, policy, Instant::now())
     }
 
     /// The same for a request that tonic has not decoded. The deadline counts from `arrived`.
     pub(super) fn of_headers(
         headers: &HeaderMap,
-        share: Option<Share>,
+        connection: Option<Connection>,
         policy: &Policy,
         arrived: Instant,
     ) -> Result<Self, Status> {
-        let client = share.as_ref().and_then(|it| it.client.as_ref()).map(|it| &*it.0);
+        let client = connection.as_ref().and_then(|it| it.client.as_ref()).map(|it| &*it.0);
         let asked = Self::parse(headers, client, policy, arrived)?;
-        Ok(Self { share, ..asked })
+        Ok(Self { connection, ..asked })
     }
 
     /// The same, with each answer charged to a new account instead of the connection's.
     pub(super) fn unshared(self) -> Self {
-        Self { share: None, ..self }
+        Self { connection: None, ..self }
     }
 
     /// A deadline that is malformed counts as none, as gRPC demands no more; a group that is
@@ -150,7 +150,7 @@ impl Asked {
             deadline: timeout.and_then(|timeout| arrived.checked_add(timeout)),
             scope: Scope::Proxy,
             asker: asker.or_else(|| client().map(Asker::Certificate)).map(Arc::new),
-            share: None,
+            connection: None,
         })
     }
 
@@ -165,7 +165,7 @@ impl Asked {
             deadline: None,
             scope: Scope::Members,
             asker,
-            share: None,
+            connection: None,
         }
     }
 

@@ -1,27 +1,34 @@
 //! etcd's gRPC service `Cluster`. It lists and changes the members of the default group, or of the
 //! one that the metadata names.
 
+mod dialled;
+mod initial;
+mod seen;
+
+pub(super) use self::dialled::Dialled;
+use self::{initial::InitialCluster, seen::Seen};
 use super::{
-    Etcd, anywhere::SHORT_WAIT, asked::Asked, error, initial_cluster::has_address,
-    replicas::Standing, tenant::Dialled,
+    asked::Asked,
+    error,
+    flags::Directory,
+    groups::{Groups, SHORT_WAIT},
+    permission::{is_root, is_user},
 };
 use roadstead_base::{
-    api_types::{GroupStatus, MembersChange, NodeStatus, PeerState},
-    input,
+    api_types::{GroupStatus, MembersChange},
     settings::HostPort,
 };
 use roadstead_config::Protocol;
-use roadstead_kv::{NodeRequest, Published};
-use roadstead_node::{GroupError, Remembered};
+use roadstead_kv::NodeRequest;
+use roadstead_node::{GroupError, NodeOptions};
 use roadstead_proto::etcdserverpb::{self as pb, cluster_server};
 use roadstead_rt::time::{sleep, timeout};
 use roadstead_shard::NotChanged;
 use roadstead_spec::{GroupId, Index, NodeId, raft::Unchanged};
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tonic::{Request, Response, Status, async_trait};
 
 // Source: etcd's `rpctypes/error.go`.
-const NOT_FOUND: &str = "etcdserver: member not found";
 const BAD_URLS: &str = "etcdserver: given member URLs are invalid";
 const URLS_EXIST: &str = "etcdserver: Peer URLs already exists";
 const NOT_STARTED: &str = "etcdserver: re-configuration failed due to not enough started members";
@@ -39,14 +46,38 @@ const GO_TAKES_URLS: u32 = 38;
 
 type Answer<T> = Result<Response<T>, Status>;
 
+/// Lists and changes the members of groups.
+#[derive(Clone, Debug)]
+pub(super) struct Members {
+    groups: Arc<Groups>,
+    directory: Arc<Directory>,
+    addresses: Addresses,
+    initial_cluster: InitialCluster,
+    /// Of a tenant's client that has selected it by its server name.
+    dialled: Option<Dialled>,
+}
+
+/// How others reach this node.
+#[derive(Clone, Debug)]
+struct Addresses {
+    /// Its own address, if its configuration says so.
+    advertised: Option<String>,
+    has_tls: bool,
+    has_unix_peers: bool,
+}
+
+/// A request extension: the caller may do what the admin API's callers may.
+#[derive(Clone, Copy)]
+pub(super) struct IsAdmin;
+
 #[async_trait]
-impl cluster_server::Cluster for Etcd {
+impl cluster_server::Cluster for Members {
     async fn member_list(
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Answer<pb::MemberListResponse> {
-        let asked = Asked::of(&request, &self.0.policy)?;
-        self.is_user(&asked).await?;
+        let asked = Asked::of(&request, &self.groups.policy)?;
+        is_user(&self.groups, &asked).await?;
         if request.get_ref().linearizable {
             self.catch_up(&asked).await;
         }
@@ -61,7 +92,7 @@ impl cluster_server::Cluster for Etcd {
         request: Request<pb::MemberAddRequest>,
     ) -> Answer<pb::MemberAddResponse> {
         let (asked, seen) = self.look_to_change(&request).await?;
-        let address = address_of(&request.get_ref().peer_ur_ls, self.0.has_unix_peers)?;
+        let address = address_of(&request.get_ref().peer_ur_ls, self.addresses.has_unix_peers)?;
         let known = seen.node_at(&address);
         if known.is_some_and(|id| seen.ids().contains(&id))
             || seen.lists_any(&request.get_ref().peer_ur_ls, None)
@@ -119,7 +150,7 @@ impl cluster_server::Cluster for Etcd {
     ) -> Answer<pb::MemberUpdateResponse> {
         let (_, seen) = self.look_to_change(&request).await?;
         let id = seen.find(request.get_ref().id)?;
-        let address = address_of(&request.get_ref().peer_ur_ls, self.0.has_unix_peers)?;
+        let address = address_of(&request.get_ref().peer_ur_ls, self.addresses.has_unix_peers)?;
         if seen.node_at(&address).is_some_and(|other| other != id)
             || seen.lists_any(&request.get_ref().peer_ur_ls, Some(id))
         {
@@ -155,32 +186,61 @@ impl cluster_server::Cluster for Etcd {
     }
 }
 
-impl Etcd {
-    async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen, Status> {
-        let asked = &Asked::of(request, &self.0.policy)?;
-        self.0.named_group(asked)?;
-        let group = match self.0.group_of(asked) {
-            Ok(group) => Some(self.0.standing(group).await?),
+impl Members {
+    pub(super) fn new(groups: &Arc<Groups>, options: &NodeOptions) -> Self {
+        Self {
+            groups: Arc::clone(groups),
+            directory: Arc::new(Directory::new(groups, &options.etcd)),
+            addresses: Addresses {
+                advertised: options.advertised.as_ref().map(HostPort::to_string),
+                has_tls: options.tls.is_some(),
+                has_unix_peers: options.listeners.has_unix_peers,
+            },
+            initial_cluster: InitialCluster::new(options),
+            dialled: None,
+        }
+    }
+
+    /// A tenant learns the addresses of nodes, but not how the default group was founded.
+    pub(super) fn for_tenant(&self, groups: &Arc<Groups>, dialled: Option<Dialled>) -> Self {
+        Self {
+            groups: Arc::clone(groups),
+            directory: Arc::clone(&self.directory),
+            addresses: self.addresses.clone(),
+            initial_cluster: InitialCluster::default(),
+            dialled,
+        }
+    }
+
+    pub(super) fn directory(&self) -> Arc<Directory> {
+        Arc::clone(&self.directory)
+    }
+
+    async fn look<T: Sync>(&self, request: &Request<T>) -> Result<Seen<'_>, Status> {
+        let asked = &Asked::of(request, &self.groups.policy)?;
+        self.groups.named_group(asked)?;
+        let group = match self.groups.group_of(asked) {
+            Ok(group) => Some(self.groups.replicas().standing(group).await?),
             Err(_) => None,
         };
         let agent = request.metadata().get("user-agent").and_then(|agent| agent.to_str().ok());
-        let scheme = schemes(self.0.has_unix_peers)[usize::from(self.0.has_tls)];
+        let scheme = schemes(self.addresses.has_unix_peers)[usize::from(self.addresses.has_tls)];
         let takes_urls = !agent.is_some_and(is_old_go);
-        let from = group.as_ref().map(|it| self.0.answerer(it.id, it.term));
-        let header = from.unwrap_or_else(|| self.0.answerer_without_group()).header(0);
-        let node = self.0.handle.status().await.ok_or_else(error::stopped)?;
-        let remembered = self.0.handle.internal().remembered().await.ok_or_else(error::stopped)?;
-        let named = remembered.own_address.as_ref().or(self.0.advertised.as_ref());
+        let from = group.as_ref().map(|it| self.groups.answerer(it.id, it.term));
+        let header = from.unwrap_or_else(|| self.groups.answerer_without_group()).header(0);
+        let node = self.groups.handle.status().await.ok_or_else(error::stopped)?;
+        let remembered =
+            self.groups.handle.internal().remembered().await.ok_or_else(error::stopped)?;
+        let named = remembered.own_address.as_ref().or(self.addresses.advertised.as_ref());
         let own_address = named.unwrap_or(&node.listen).clone();
-        let (published, peer_urls) = match &self.0.tenancy {
-            Some(tenancy) => (tenancy.published().await?, BTreeMap::new()),
-            None => {
-                (self.all_published().await?, self.stored_peer_urls().await.unwrap_or_default())
-            }
+        let (published, peer_urls) = if self.groups.is_tenant() {
+            (self.directory.all().await.map_err(error::redact)?, BTreeMap::new())
+        } else {
+            (self.directory.all().await?, self.stored_peer_urls().await.unwrap_or_default())
         };
-        let etcd = self.clone();
         Ok(Seen {
-            etcd,
+            initial_cluster: &self.initial_cluster,
+            dialled: self.dialled.as_ref(),
             node,
             group,
             remembered,
@@ -195,7 +255,9 @@ impl Etcd {
 
     async fn stored_peer_urls(&self) -> Result<BTreeMap<u32, Vec<String>>, Status> {
         let asked = &Asked::by_this_node().within(SHORT_WAIT);
-        self.0.node_query(asked, self.0.default_group()?, &NodeRequest::PeerUrls, true).await
+        self.groups
+            .node_query(asked, self.groups.default_group()?, &NodeRequest::PeerUrls, true)
+            .await
     }
 
     /// Peers dial one address, but the member list returns all URLs that an operator has given.
@@ -211,14 +273,14 @@ impl Etcd {
         let mut urls = urls.to_vec();
         urls.sort_unstable();
         let set = NodeRequest::SetPeerUrls { node, urls };
-        self.0.node_write(&Asked::by_this_node(), self.0.default_group()?, &set).await
+        self.groups.node_write(&Asked::by_this_node(), self.groups.default_group()?, &set).await
     }
 
     /// Waits until a node votes in the group.
     async fn has_vote(&self, asked: &Asked, id: u32) {
         let is_pending = |it: GroupStatus| !it.members.contains(&id) || !it.is_settled();
-        if let Ok(group) = self.0.group_of(asked) {
-            while self.0.handle.group(group).await.is_some_and(is_pending) {
+        if let Ok(group) = self.groups.group_of(asked) {
+            while self.groups.handle.group(group).await.is_some_and(is_pending) {
                 sleep(LOOK_AGAIN).await;
             }
         }
@@ -227,21 +289,21 @@ impl Etcd {
     /// Lets this node learn of the changes that other members have acknowledged. Members must be
     /// listed without a quorum, too, so a failure changes nothing.
     async fn catch_up(&self, asked: &Asked) {
-        if let Ok(group) = self.0.group_of(asked) {
-            let _ = self.0.revision(&asked.within(SHORT_WAIT), group, false).await;
+        if let Ok(group) = self.groups.group_of(asked) {
+            let _ = self.groups.revision(&asked.within(SHORT_WAIT), group, false).await;
         }
     }
 
     /// Whether a node has had a data folder, does not run, and is in no group. Whoever is added at
     /// its address begins with an empty folder, which would be refused under its id.
-    async fn is_gone(&self, seen: &Seen, id: u32) -> bool {
+    async fn is_gone(&self, seen: &Seen<'_>, id: u32) -> bool {
         if !seen.remembered.taken.contains(&NodeId(id)) || seen.runs(id) {
             return false;
         }
-        let local = self.0.handle.groups().await;
+        let local = self.groups.handle.groups().await;
         // A local replica knows of a removal before the catalog does.
         let is_local = |group: GroupId| local.iter().any(|it| it.id == group.get());
-        let is_member_elsewhere = self.0.handle.internal().with_catalog(|catalog| {
+        let is_member_elsewhere = self.groups.handle.internal().with_catalog(|catalog| {
             let mut groups = catalog.intent.groups().iter();
             groups.any(|(group, it)| it.is_listed() && it.involves(NodeId(id)) && !is_local(*group))
         });
@@ -253,26 +315,29 @@ impl Etcd {
         let lists = |it: GroupStatus| {
             it.everybody().contains(&id) || it.configuration.is_some_and(|c| c.index > it.commit)
         };
-        if let Ok(group) = self.0.group_of(asked) {
-            while self.0.handle.group(group).await.is_some_and(lists) {
+        if let Ok(group) = self.groups.group_of(asked) {
+            while self.groups.handle.group(group).await.is_some_and(lists) {
                 sleep(LOOK_AGAIN).await;
             }
         }
     }
 
     /// A new node becomes a peer for all groups. So besides etcd's rule the admin API's holds.
-    async fn look_to_change<T: Sync>(&self, request: &Request<T>) -> Result<(Asked, Seen), Status> {
-        let asked = Asked::of(request, &self.0.policy)?;
-        if self.0.is_tenant() {
+    async fn look_to_change<T: Sync>(
+        &self,
+        request: &Request<T>,
+    ) -> Result<(Asked, Seen<'_>), Status> {
+        let asked = Asked::of(request, &self.groups.policy)?;
+        if self.groups.is_tenant() {
             return Err(error::not_for_tenants());
         }
-        if !asked.share.as_ref().is_some_and(|share| share.is_admin) {
+        if request.extensions().get::<IsAdmin>().is_none() {
             return Err(Status::permission_denied(
                 "roadstead: not authorized to change members; send the request from the node's \
                  own machine, or with a client certificate",
             ));
         }
-        self.is_root(&asked).await?;
+        is_root(&self.groups, &asked).await?;
         self.catch_up(&asked).await;
         Ok((asked, self.look(request).await?))
     }
@@ -280,9 +345,9 @@ impl Etcd {
     /// A call reaches one node, and has no room for a key. So for a PBFT group it changes nothing,
     /// and names who must approve.
     async fn needs_no_approvals(&self, asked: &Asked, change: &str) -> Result<(), Status> {
-        let group = self.0.group_of(asked)?;
+        let group = self.groups.group_of(asked)?;
         let is_pbft = |it: &GroupStatus| it.consensus_protocol == Protocol::Pbft.name();
-        if let Some(status) = self.0.handle.group(group).await.filter(is_pbft) {
+        if let Some(status) = self.groups.handle.group(group).await.filter(is_pbft) {
             let quorum = Protocol::Pbft.quorum(status.members.len());
             let members = status.configuration.unwrap_or_default().text;
             return Err(Status::failed_precondition(format!(
@@ -302,11 +367,12 @@ impl Etcd {
         asked: &Asked,
         edit: impl Fn(MembersChange) -> MembersChange,
     ) -> Result<(), Status> {
-        let group = self.0.group_of(asked)?;
-        let mut seen = self.0.status(group).await?.configuration.unwrap_or_default();
+        let group = self.groups.group_of(asked)?;
+        let mut seen =
+            self.groups.replicas().status(group).await?.configuration.unwrap_or_default();
         loop {
             let goal = edit(seen.unchanged()).goal();
-            let Err(why) = self.0.handle.change_members(group, Index(seen.index), &goal).await
+            let Err(why) = self.groups.handle.change_members(group, Index(seen.index), &goal).await
             else {
                 return Ok(());
             };
@@ -314,7 +380,7 @@ impl Etcd {
                 why,
                 GroupError::NotChanged { why: NotChanged::Core(Unchanged::Outdated(_)), .. }
             );
-            let now = self.0.handle.group(group).await.and_then(|it| it.configuration);
+            let now = self.groups.handle.group(group).await.and_then(|it| it.configuration);
             seen = now
                 .filter(|now| is_outdated && now.index > seen.index && now.goal() == seen.goal())
                 .ok_or_else(|| error::of_change(&why))?;
@@ -322,7 +388,7 @@ impl Etcd {
     }
 
     async fn set_address(&self, id: u32, address: Option<HostPort>) -> Result<(), Status> {
-        let is_set = self.0.handle.set_address(NodeId(id), address).await;
+        let is_set = self.groups.handle.set_address(NodeId(id), address).await;
         is_set.then_some(()).ok_or_else(error::too_many_requests)
     }
 }
@@ -346,131 +412,4 @@ fn is_old_go(agent: &str) -> bool {
     let version = agent.split_once("grpc-go/1.").map(|(_, rest)| rest);
     let minor = version.and_then(|it| it.split('.').next()?.parse::<u32>().ok());
     minor.is_some_and(|minor| minor < GO_TAKES_URLS)
-}
-
-/// The cluster as this node sees it.
-struct Seen {
-    etcd: Etcd,
-    node: NodeStatus,
-    /// Without a default group every node counts as a member.
-    group: Option<Standing>,
-    remembered: Remembered,
-    own_address: String,
-    scheme: &'static str,
-    /// Whether this client can dial an address that has a scheme.
-    takes_urls: bool,
-    /// Where nodes were started with etcd's flags, and clients have addresses of their own.
-    published: Option<BTreeMap<u32, Published>>,
-    /// Of members that were added or updated with several.
-    peer_urls: BTreeMap<u32, Vec<String>>,
-    header: Option<pb::ResponseHeader>,
-}
-
-impl Seen {
-    fn addresses(&self) -> BTreeMap<u32, &str> {
-        let peers = self.node.peers.iter().map(|peer| (peer.id, peer.addr.as_str()));
-        peers.chain([(self.node.node, self.own_address.as_str())]).collect()
-    }
-
-    fn node_at(&self, address: &HostPort) -> Option<u32> {
-        let address = address.to_string();
-        let own = (self.node.node, self.node.listen.as_str());
-        // Of two the newer one counts: a node that replaces another may have its address.
-        let all = self.addresses().into_iter().chain([own]);
-        all.filter(|(_, it)| *it == address).map(|(id, _)| id).max()
-    }
-
-    fn unused_id(&self) -> u32 {
-        let Remembered { highest, taken, .. } = &self.remembered;
-        let remembered = highest.iter().chain(taken).map(|id| id.0);
-        self.addresses().into_keys().chain(self.ids()).chain(remembered).max().unwrap_or(0) + 1
-    }
-
-    fn ids(&self) -> Vec<u32> {
-        self.group
-            .as_ref()
-            .map_or_else(|| self.addresses().into_keys().collect(), Standing::everybody)
-    }
-
-    fn find(&self, id: u64) -> Result<u32, Status> {
-        self.ids()
-            .into_iter()
-            .find(|it| u64::from(*it) == id)
-            .ok_or_else(|| Status::not_found(NOT_FOUND))
-    }
-
-    fn runs(&self, id: u32) -> bool {
-        id == self.node.node
-            || self.node.peers.iter().any(|it| it.id == id && it.state == PeerState::Connected)
-    }
-
-    fn has_started(&self, id: u32) -> bool {
-        self.runs(id) || self.group.as_ref().is_none_or(|it| it.voters.contains(&id))
-    }
-
-    /// Whether a member other than `except` has one of these peer URLs.
-    fn lists_any(&self, urls: &[String], except: Option<u32>) -> bool {
-        let others = self.ids().into_iter().filter(|id| Some(*id) != except);
-        others.flat_map(|id| self.member(id).peer_ur_ls).any(|url| urls.contains(&url))
-    }
-
-    /// The peer URLs of a member, if it has several. A list without its address is out of date.
-    fn several_urls(&self, id: u32, address: &str) -> Option<Vec<String>> {
-        let initial = || self.etcd.0.initial_cluster.peer_urls(address);
-        let urls = self.peer_urls.get(&id).cloned().unwrap_or_else(initial);
-        (urls.len() > 1 && urls.iter().any(|url| has_address(url, address))).then_some(urls)
-    }
-
-    /// A member's client URL under a tenant's server name.
-    fn url_under(&self, dialled: &Dialled, id: u32, url: Option<&String>) -> Option<String> {
-        let addresses = self.addresses();
-        // A node that listens on all addresses may have no URL, but only its port is needed.
-        let (scheme, address) = match url {
-            Some(url) => url.split_at(url.find("://")? + "://".len()),
-            None if self.published.is_some() || !self.has_started(id) => return None,
-            None => (self.scheme, *addresses.get(&id)?),
-        };
-        let published = self.published.iter().flatten().flat_map(|(_, it)| &it.client_urls);
-        let nodes = addresses.values().copied().chain(published.map(String::as_str));
-        Some(format!("{scheme}{}", dialled.address_of(address, nodes)?))
-    }
-
-    fn members(&self) -> Vec<pb::Member> {
-        self.ids().into_iter().map(|id| self.member(id)).collect()
-    }
-
-    /// Peers and clients share a port, so both lists name the same one. "All addresses of the
-    /// machine" is none that others could use.
-    fn member(&self, id: u32) -> pb::Member {
-        let is_any =
-            |it: &str| it.parse::<std::net::SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
-        let address = self.addresses().remove(&id).filter(|address| !is_any(address));
-        let urls = |scheme| address.iter().map(|address| format!("{scheme}{address}")).collect();
-        let Published { name, mut client_urls } = match &self.published {
-            Some(all) => all.get(&id).cloned().unwrap_or_else(|| {
-                let name = address.and_then(|it| self.etcd.0.initial_cluster.founder_name(id, it));
-                Published { name: name.cloned().unwrap_or_default(), client_urls: Vec::new() }
-            }),
-            None if self.has_started(id) => {
-                Published { name: format!("node-{id}"), client_urls: urls(self.scheme) }
-            }
-            None => Published::default(),
-        };
-        let several = address.and_then(|it| self.several_urls(id, it));
-        let mut peer_urls = several.unwrap_or_else(|| urls(self.scheme));
-        if let Some(dialled) = self.etcd.0.tenancy.as_ref().and_then(|it| it.dialled.as_ref()) {
-            client_urls = Vec::from_iter(self.url_under(dialled, id, client_urls.first()));
-            peer_urls.clone_from(&client_urls);
-        }
-        if !self.takes_urls {
-            client_urls.iter_mut().for_each(|url| *url = input::url(url).0.to_owned());
-        }
-        pb::Member {
-            id: id.into(),
-            name,
-            peer_ur_ls: peer_urls,
-            client_ur_ls: client_urls,
-            is_learner: self.group.as_ref().is_some_and(|group| group.learners.contains(&id)),
-        }
-    }
 }

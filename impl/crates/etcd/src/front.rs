@@ -2,22 +2,23 @@
 //! and rejections in etcd's error format.
 
 use super::{
-    Etcd,
     error::{self, Cause},
     gateway,
-    passwords::Requester,
+    parts::Etcd,
+    passwords::{Passwords, Requester},
 };
 use axum::response::{IntoResponse, Response};
 use roadstead_http::{error::ApiError, refusal::Refusal};
+use std::sync::Arc;
 use tonic::{Code, Status};
 
 /// Checks passwords. All who use it wait as one connection, so they leave room for etcd's clients.
-pub struct PasswordCheck(Etcd, Requester);
+pub struct PasswordCheck(Arc<Passwords>, Requester);
 
 impl PasswordCheck {
     /// `None` if too many wait. A hash that cannot be read fits no password.
     pub async fn is_right(&self, password: String, hash: String) -> Option<bool> {
-        match self.0.0.passwords.is_right(&self.1, password, hash).await {
+        match self.0.is_right(&self.1, password, hash).await {
             Err(status) if Cause::of(&status) == Some(Cause::Overloaded) => None,
             checked => Some(checked.unwrap_or(false)),
         }
@@ -27,7 +28,7 @@ impl PasswordCheck {
 impl Etcd {
     /// The way to the thread that hashes passwords.
     pub fn password_check(&self) -> PasswordCheck {
-        PasswordCheck(self.clone(), self.0.passwords.account())
+        PasswordCheck(Arc::clone(&self.quotas.passwords), self.quotas.passwords.account())
     }
 }
 

@@ -9,9 +9,10 @@ mod json;
 
 use self::converter::Converter;
 use super::{
-    Etcd, Services, error,
-    memory::{self, Share},
-    services::HEAD_BYTES,
+    error, memory,
+    parts::Etcd,
+    protobuf::{HEAD_BYTES, POOL},
+    services::{Services, Share},
 };
 use axum::{
     Extension, Router,
@@ -24,16 +25,12 @@ use axum::{
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use prost_reflect::{
-    DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
-    prost::Message,
+    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, prost::Message,
 };
 use roadstead_base::flow::{Account, Permit};
 use roadstead_kv::{KvError, RequestLimits};
 use serde_json::{Value, json};
-use std::{
-    convert::Infallible,
-    sync::{Arc, LazyLock},
-};
+use std::{convert::Infallible, sync::Arc};
 use tokio::sync::mpsc;
 use tonic::{Code, Status, codegen::tokio_stream::wrappers::ReceiverStream};
 
@@ -111,25 +108,20 @@ const PATHS: &[(&str, &str)] = &[
     ("auth/role/revoke", "Auth/RoleRevokePermission"),
 ];
 
-pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    // The bytes are a part of this program, and a test decodes them.
-    DescriptorPool::decode(roadstead_proto::DESCRIPTORS).unwrap_or_default()
-});
-
 /// The paths below `/v3/`.
 pub(super) fn router(etcd: &Etcd) -> Router {
-    let (services, converter, limits) = (Services::new(etcd), Converter::new(), etcd.0.limits);
+    let (services, converter, limits) = (Services::new(etcd), Converter::new(), etcd.groups.limits);
     let call = move |Extension(mut share): Extension<Share>,
                      Path(path): Path<String>,
                      headers: HeaderMap,
                      body: Body| {
-        let (services, converter) = (services.clone(), converter.of(&share));
+        let (services, converter) = (services.clone(), converter.of(&share.connection));
         async move {
             let Some(method) = method(&path) else {
                 return json_error(&Status::not_found("Not Found"));
             };
-            share.select_accounts(method.name());
-            let body = match receive(body, &share.calls, limits).await {
+            share.connection.select_accounts(method.name());
+            let body = match receive(body, &share.connection.calls, limits).await {
                 Ok(Some(body)) => body,
                 Ok(None) => {
                     let why = Status::invalid_argument(error::REQUEST_TOO_LARGE);
@@ -137,7 +129,7 @@ pub(super) fn router(etcd: &Etcd) -> Router {
                 }
                 Err(status) => return json_error(&status),
             };
-            let share = Share { answer_bytes_max: ANSWER_BYTES_MAX, ..share };
+            share.connection.answer_bytes_max = ANSWER_BYTES_MAX;
             let answer =
                 call((services, share), (converter, limits), &method, &headers, body).await;
             answer.unwrap_or_else(|status| json_error(&status))
@@ -184,7 +176,7 @@ async fn call(
             request = request.header(name, value);
         }
     }
-    let (of, text, account) = (method.clone(), body.clone(), share.calls.clone());
+    let (of, text, account) = (method.clone(), body.clone(), share.connection.calls.clone());
     let parse = move || {
         let _tree = admit_values(&text, &account, limits)?;
         messages(&of, &text)
@@ -193,7 +185,7 @@ async fn call(
     // Only unary calls charge their messages.
     let text = method.is_client_streaming().then_some(body);
     let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let account = share.calls.clone();
+    let account = share.connection.calls.clone();
     let Ok(response) = services.call(share, request).await;
     let (head, body) = response.into_parts();
     if let Some(status) = Status::from_header_map(&head.headers).filter(|s| s.code() != Code::Ok) {

@@ -8,7 +8,7 @@
 mod file;
 
 use self::file::{NotesFile, Saved, SavedGroup};
-use super::{Etcd, asked::Asked};
+use super::{asked::Asked, groups::Groups, settings::Settings};
 use bytes::Bytes;
 use roadstead_kv::{
     ChangesRequest, ChangesResponse, CompactRequest, KvError, NodeRequest, Request,
@@ -131,8 +131,8 @@ impl Noted {
 }
 
 /// Compacts what is older than each group's [`Retention`], for as long as the node serves.
-pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
-    let shared = Arc::downgrade(&etcd.0);
+pub(super) fn keep(groups: &Arc<Groups>, settings: Settings, data: &Data) {
+    let shared = Arc::downgrade(groups);
     let (mut file, saved) = NotesFile::open(data);
     let load = |(id, saved)| Some((GroupId::new(id)?, Noted::load(saved, Instant::now())));
     let mut noted: BTreeMap<_, _> = saved.into_iter().filter_map(load).collect();
@@ -140,26 +140,26 @@ pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
         let mut next = Instant::now();
         loop {
             sleep(next.saturating_duration_since(Instant::now())).await;
-            let Some(etcd) = shared.upgrade().map(Etcd) else { return };
-            let (cluster, begun) = (etcd.retention(flag), Instant::now());
+            let Some(groups) = shared.upgrade() else { return };
+            let (cluster, begun) = (settings.retention(&groups.handle), Instant::now());
             let shared_retention = Retention::of(None, cluster);
             next = begun + shared_retention.map_or(OFF_INTERVAL, |it| it.round);
-            let Some(tenants) = etcd.compacted_tenants(cluster).await else { continue };
+            let Some(tenants) = compacted_tenants(&groups, cluster).await else { continue };
             if cluster.is_none() && tenants.is_empty() {
                 continue;
             }
-            let default = etcd.0.default_group.zip(cluster);
+            let default = groups.policy.default_group.zip(cluster);
             let mut kept = BTreeMap::from_iter(default);
             for (group, replica, retention) in tenants {
                 next = next.min(begun + retention.round);
                 kept.insert(group, retention.kept);
                 let noted = noted.entry(group).or_default();
                 if noted.takes_round(begun, retention.round) {
-                    etcd.forget_in_tenant(group, &replica, noted, retention.kept).await;
+                    forget_in_tenant(&groups, group, &replica, noted, retention.kept).await;
                 }
             }
             if let Some((group, kept)) = default {
-                etcd.forget(group, noted.entry(group).or_default(), kept).await;
+                forget(&groups, group, noted.entry(group).or_default(), kept).await;
             }
             noted.retain(|group, _| kept.contains_key(group));
             let save = |(id, it): (&GroupId, &Noted)| (id.get(), it.save(Instant::now(), kept[id]));
@@ -168,92 +168,90 @@ pub(super) fn keep(etcd: &Etcd, flag: Option<Duration>, data: &Data) {
     });
 }
 
-impl Etcd {
-    /// One round for a group. What fails is repeated in the next one.
-    async fn forget(&self, group: GroupId, noted: &mut Noted, kept: Duration) {
-        let asked = &Asked::by_this_node();
-        let Ok((revision, _)) = self.0.revision(asked, group, true).await else { return };
-        let Ok(status) = self.0.status(group).await else { return };
-        if noted.generation != status.generation {
-            // The revision may still be one of the group before.
-            *noted = Noted { generation: status.generation, ..Noted::default() };
-            return;
-        }
-        let Some(old) = noted.note(revision, Instant::now(), kept) else { return };
-        if self.leads(&status) {
-            self.compact_to(group, noted, old).await;
-        }
+/// One round for a group. What fails is repeated in the next one.
+async fn forget(groups: &Groups, group: GroupId, noted: &mut Noted, kept: Duration) {
+    let asked = &Asked::by_this_node();
+    let Ok((revision, _)) = groups.revision(asked, group, true).await else { return };
+    let Ok(status) = groups.replicas().status(group).await else { return };
+    if noted.generation != status.generation {
+        // The revision may still be one of the group before.
+        *noted = Noted { generation: status.generation, ..Noted::default() };
+        return;
     }
-
-    /// The local replicas of the tenants that serve and have a retention. The data of the others
-    /// stays as it is.
-    async fn compacted_tenants(
-        &self,
-        cluster: Option<Duration>,
-    ) -> Option<Vec<(GroupId, Summary, Retention)>> {
-        if !self.0.handle.internal().has_tenants() {
-            return Some(Vec::new());
-        }
-        let retentions = self.0.handle.internal().with_catalog(|catalog| {
-            let retentions = catalog.intent.groups().iter().filter_map(|(id, group)| {
-                let tenant = group.tenant.as_ref()?;
-                let retention = Retention::of(tenant.history_ms, cluster)?;
-                (tenant.policy.state == TenantState::Serving).then_some((*id, retention))
-            });
-            retentions.collect::<BTreeMap<GroupId, Retention>>()
-        })?;
-        if retentions.is_empty() {
-            return Some(Vec::new());
-        }
-        let replicas = self.0.handle.internal().summaries(None).await.ok()?;
-        let with_retention = |replica: Summary| {
-            let group = GroupId::new(replica.id)?;
-            Some((group, replica, *retentions.get(&group)?))
-        };
-        Some(replicas.into_iter().filter_map(with_retention).collect())
+    let Some(old) = noted.note(revision, Instant::now(), kept) else { return };
+    if groups.leads(&status) {
+        compact_to(groups, group, noted, old).await;
     }
+}
 
-    /// One round for a tenant.
-    async fn forget_in_tenant(
-        &self,
-        group: GroupId,
-        replica: &Summary,
-        noted: &mut Noted,
-        kept: Duration,
-    ) {
-        if noted.generation != replica.generation {
-            // An empty store is at revision 1, and need not wake up to compact that.
-            *noted = Noted { generation: replica.generation, compacted: 1, ..Noted::default() };
-        }
-        if noted.seen.is_none_or(|(applied, _)| applied != replica.applied) {
-            noted.seen = self.tenant_revision(group).await.map(|it| (replica.applied, it));
-        }
-        if let Some((_, revision)) = noted.seen
-            && let Some(old) = noted.note(revision, Instant::now(), kept)
-            && replica.leader.map(u64::from) == Some(self.0.member_id)
-        {
-            self.compact_to(group, noted, old).await;
-        }
+/// The local replicas of the tenants that serve and have a retention. The data of the others
+/// stays as it is.
+async fn compacted_tenants(
+    groups: &Groups,
+    cluster: Option<Duration>,
+) -> Option<Vec<(GroupId, Summary, Retention)>> {
+    if !groups.handle.internal().has_tenants() {
+        return Some(Vec::new());
     }
-
-    /// A tenant answers ranges only to its clients, so this reads the changes of no keys.
-    async fn tenant_revision(&self, group: GroupId) -> Option<i64> {
-        let key = Bytes::from_static(&[1]);
-        let none = ChangesRequest { key: key.clone(), range_end: key, from: 1, prev_kv: false };
-        let (asked, request) = (&Asked::by_this_node(), &NodeRequest::Changes(none));
-        let (_, changes): (u64, ChangesResponse) =
-            self.0.node_query(asked, group, request, true).await.ok()?;
-        Some(changes.revision)
+    let retentions = groups.handle.internal().with_catalog(|catalog| {
+        let retentions = catalog.intent.groups().iter().filter_map(|(id, group)| {
+            let tenant = group.tenant.as_ref()?;
+            let retention = Retention::of(tenant.history_ms, cluster)?;
+            (tenant.policy.state == TenantState::Serving).then_some((*id, retention))
+        });
+        retentions.collect::<BTreeMap<GroupId, Retention>>()
+    })?;
+    if retentions.is_empty() {
+        return Some(Vec::new());
     }
+    let replicas = groups.handle.internal().summaries(None).await.ok()?;
+    let with_retention = |replica: Summary| {
+        let group = GroupId::new(replica.id)?;
+        Some((group, replica, *retentions.get(&group)?))
+    };
+    Some(replicas.into_iter().filter_map(with_retention).collect())
+}
 
-    async fn compact_to(&self, group: GroupId, noted: &mut Noted, old: i64) {
-        let asked = &Asked::by_this_node();
-        let request = Request::Compact(CompactRequest { revision: old });
-        let Ok(answered) = self.0.write(asked, group, &request).await else { return };
-        // Refused when somebody has compacted it as far, or further.
-        if matches!(answered.refusal(), None | Some(KvError::Compacted)) {
-            noted.compacted_to(old);
-        }
+/// One round for a tenant.
+async fn forget_in_tenant(
+    groups: &Groups,
+    group: GroupId,
+    replica: &Summary,
+    noted: &mut Noted,
+    kept: Duration,
+) {
+    if noted.generation != replica.generation {
+        // An empty store is at revision 1, and need not wake up to compact that.
+        *noted = Noted { generation: replica.generation, compacted: 1, ..Noted::default() };
+    }
+    if noted.seen.is_none_or(|(applied, _)| applied != replica.applied) {
+        noted.seen = tenant_revision(groups, group).await.map(|it| (replica.applied, it));
+    }
+    if let Some((_, revision)) = noted.seen
+        && let Some(old) = noted.note(revision, Instant::now(), kept)
+        && replica.leader.map(u64::from) == Some(groups.member_id())
+    {
+        compact_to(groups, group, noted, old).await;
+    }
+}
+
+/// A tenant answers ranges only to its clients, so this reads the changes of no keys.
+async fn tenant_revision(groups: &Groups, group: GroupId) -> Option<i64> {
+    let key = Bytes::from_static(&[1]);
+    let none = ChangesRequest { key: key.clone(), range_end: key, from: 1, prev_kv: false };
+    let (asked, request) = (&Asked::by_this_node(), &NodeRequest::Changes(none));
+    let (_, changes): (u64, ChangesResponse) =
+        groups.node_query(asked, group, request, true).await.ok()?;
+    Some(changes.revision)
+}
+
+async fn compact_to(groups: &Groups, group: GroupId, noted: &mut Noted, old: i64) {
+    let asked = &Asked::by_this_node();
+    let request = Request::Compact(CompactRequest { revision: old });
+    let Ok(answered) = groups.write(asked, group, &request).await else { return };
+    // Refused when somebody has compacted it as far, or further.
+    if matches!(answered.refusal(), None | Some(KvError::Compacted)) {
+        noted.compacted_to(old);
     }
 }
 

@@ -1,9 +1,16 @@
-//! etcd's gRPC service `KV`. Range, Put, DeleteRange and Txn arrive at [`Etcd::keys`], and the other
-//! methods through the generated service.
+//! etcd's gRPC service `KV`. Range, Put, DeleteRange and Txn arrive at [`Keys::serve`], and the
+//! other methods through the generated service.
 
 mod pages;
+mod work;
 
-use super::{Etcd, answer, asked::Asked, limits::Work, shared::Answered};
+use self::work::Work;
+use super::{
+    answer,
+    asked::Asked,
+    groups::{Answered, Groups},
+    permission::may,
+};
 use prost_reflect::prost::Message;
 use roadstead_base::flow::Permit;
 use roadstead_kv as kv;
@@ -14,6 +21,12 @@ use std::sync::Arc;
 use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
+
+/// Reads and writes keys.
+#[derive(Clone, Debug)]
+pub(super) struct Keys {
+    groups: Arc<Groups>,
+}
 
 /// The response to a Range, Put, DeleteRange or Txn.
 pub(super) struct KeyResponse {
@@ -55,13 +68,15 @@ impl KeyResponse {
 }
 
 #[async_trait]
-impl kv_server::Kv for Etcd {
+impl kv_server::Kv for Keys {
     async fn range_stream(
         &self,
         request: tonic::Request<pb::RangeRequest>,
     ) -> Answer<BoxStream<pb::RangeStreamResponse>> {
-        let asked = Asked::of(&request, &self.0.policy)?;
-        pages::stream(self.clone(), asked, request.into_inner()).await.map(Response::new)
+        let asked = Asked::of(&request, &self.groups.policy)?;
+        pages::stream(Arc::clone(&self.groups), asked, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     /// With `physical` the answer waits until the superseded data is gone, or the client is.
@@ -69,17 +84,17 @@ impl kv_server::Kv for Etcd {
         &self,
         request: tonic::Request<pb::CompactionRequest>,
     ) -> Answer<pb::CompactionResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let pb::CompactionRequest { revision, physical } = request.into_inner();
-        let group = self.0.group_of(asked)?;
+        let group = self.groups.group_of(asked)?;
         let compact = Request::Compact(CompactRequest { revision });
-        self.may(asked, group, &compact).await?;
-        let answered = self.0.write(asked, group, &compact).await?;
+        may(&self.groups, asked, group, &compact).await?;
+        let answered = self.groups.write(asked, group, &compact).await?;
         let kv::Response::Compact(compacted) = answered.response()? else {
             return Err(answered.foreign());
         };
         if physical {
-            self.sweep(asked, group).await?;
+            sweep(&self.groups, asked, group).await?;
         }
         Ok(Response::new(pb::CompactionResponse {
             header: answered.from.header(compacted.revision),
@@ -87,32 +102,36 @@ impl kv_server::Kv for Etcd {
     }
 }
 
-impl Etcd {
+impl Keys {
+    pub(super) fn new(groups: &Arc<Groups>) -> Self {
+        Self { groups: Arc::clone(groups) }
+    }
+
     /// Serves a Range, Put, DeleteRange or Txn, and returns the permit for a large response too. A
     /// transaction that only reads leaves no entry in the log.
-    pub(super) async fn keys(
+    pub(super) async fn serve(
         &self,
         asked: &Asked,
         request: &Request,
         serializable: bool,
     ) -> Result<(KeyResponse, Option<Arc<Permit>>), Status> {
-        let group = self.0.admitted_group(asked)?;
-        let work = Work::begin(&self.0, asked, group, request).await?;
+        let group = self.groups.admitted_group(asked)?;
+        let work = Work::begin(&self.groups, asked, group, request).await?;
         let answered = if request.is_read_only() {
-            self.0.query(asked, group, request, serializable).await
+            self.groups.query(asked, group, request, serializable).await
         } else {
-            self.0.write(asked, group, request).await
+            self.groups.write(asked, group, request).await
         };
         let (answered, response) = work.finish(answered, KeyResponse::of).await?;
         response.header(request).ok_or_else(|| answered.foreign())?;
         Ok((response, answered.held))
     }
+}
 
-    /// Returns when the data that compactions have superseded is gone.
-    pub(super) async fn sweep(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
-        while pending(&self.0.write(asked, group, &Request::Sweep).await?)? {}
-        Ok(())
-    }
+/// Returns when the data that compactions have superseded is gone.
+pub(super) async fn sweep(groups: &Groups, asked: &Asked, group: GroupId) -> Result<(), Status> {
+    while pending(&groups.write(asked, group, &Request::Sweep).await?)? {}
+    Ok(())
 }
 
 fn pending(answered: &Answered) -> Result<bool, Status> {

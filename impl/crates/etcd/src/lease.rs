@@ -1,12 +1,11 @@
 //! etcd's gRPC service `Lease`.
 
 use super::{
-    Etcd,
-    anywhere::QUORUM_WAIT,
     asked::Asked,
     error,
+    groups::{Answered, Groups, QUORUM_WAIT, encode, query},
     monitor::{Monitor, outlast_election},
-    shared::{Answered, encode, query},
+    permission::may,
 };
 use roadstead_base::env::random;
 use roadstead_kv as kv;
@@ -15,7 +14,7 @@ use roadstead_node::router::Retry;
 use roadstead_proto::etcdserverpb::{self as pb, lease_server};
 use roadstead_rt::time::sleep;
 use roadstead_spec::GroupId;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 use tonic::{
     Response, Status, Streaming, async_trait,
@@ -34,13 +33,19 @@ const RENEWALS_MAX: usize = 512;
 /// How often a renewal that waits looks whether its group has another leader.
 const LEADER_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Grants, renews and revokes leases.
+#[derive(Clone, Debug)]
+pub(super) struct Leases {
+    groups: Arc<Groups>,
+}
+
 #[async_trait]
-impl lease_server::Lease for Etcd {
+impl lease_server::Lease for Leases {
     async fn lease_grant(
         &self,
         request: tonic::Request<pb::LeaseGrantRequest>,
     ) -> Answer<pb::LeaseGrantResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let pb::LeaseGrantRequest { ttl, id } = request.into_inner();
         self.grant(asked, id, ttl).await.map(Response::new)
     }
@@ -49,9 +54,10 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseRevokeRequest>,
     ) -> Answer<pb::LeaseRevokeResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let revoke = LeaseRequest::Revoke { id: request.into_inner().id };
-        let (answered, lease) = self.change_leases(asked, self.0.group_of(asked)?, revoke).await?;
+        let (answered, lease) =
+            self.change_leases(asked, self.groups.group_of(asked)?, revoke).await?;
         let header = answered.from.header(lease.revision);
         Ok(Response::new(pb::LeaseRevokeResponse { header }))
     }
@@ -61,16 +67,16 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Answer<BoxStream<pb::LeaseKeepAliveResponse>> {
-        let asked = Asked::of(&request, &self.0.policy)?;
-        let group = self.0.admitted_group(&asked)?;
-        let monitor = Monitor::of_forwarded(&self.0, &asked, group);
+        let asked = Asked::of(&request, &self.groups.policy)?;
+        let group = self.groups.admitted_group(&asked)?;
+        let monitor = Monitor::of_forwarded(&self.groups, &asked, group);
         let (out, responses) = mpsc::channel(32);
-        let (etcd, mut requests) = (self.clone(), request.into_inner());
+        let (leases, mut requests) = (self.clone(), request.into_inner());
         roadstead_rt::spawn(async move {
             let renewals = async {
                 while let Some(ids) = arrived(&mut requests).await {
                     for response in
-                        outlast_election(&asked, || etcd.renew(&asked, group, &ids)).await?
+                        outlast_election(&asked, || leases.renew(&asked, group, &ids)).await?
                     {
                         if out.send(Ok(response)).await.is_err() {
                             return Ok(());
@@ -79,7 +85,7 @@ impl lease_server::Lease for Etcd {
                 }
                 Ok(())
             };
-            if let Err(status) = monitor.guard(&etcd.0, group, renewals).await {
+            if let Err(status) = monitor.guard(&leases.groups, group, renewals).await {
                 let _ = out.send(Err(status)).await;
             }
         });
@@ -90,9 +96,9 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseTimeToLiveRequest>,
     ) -> Answer<pb::LeaseTimeToLiveResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
-        let (group, get) = (self.0.group_of(asked)?, LeaseRequest::Get { id, keys });
+        let (group, get) = (self.groups.group_of(asked)?, LeaseRequest::Get { id, keys });
         let (answered, lease) = self.read_leases(asked, group, get).await?;
         let ttl = match lease.ttl {
             0 => -1,
@@ -111,8 +117,8 @@ impl lease_server::Lease for Etcd {
         &self,
         request: tonic::Request<pb::LeaseLeasesRequest>,
     ) -> Answer<pb::LeaseLeasesResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_of(asked)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
+        let group = self.groups.group_of(asked)?;
         let (answered, lease) = self.read_leases(asked, group, LeaseRequest::List).await?;
         let header = answered.from.header(lease.revision);
         let leases = lease.ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
@@ -120,7 +126,11 @@ impl lease_server::Lease for Etcd {
     }
 }
 
-impl Etcd {
+impl Leases {
+    pub(super) fn new(groups: &Arc<Groups>) -> Self {
+        Self { groups: Arc::clone(groups) }
+    }
+
     /// Grants a lease; an id of 0 leaves the choice to us.
     pub(super) async fn grant(
         &self,
@@ -128,7 +138,7 @@ impl Etcd {
         id: i64,
         ttl: i64,
     ) -> Result<pb::LeaseGrantResponse, Status> {
-        let group = self.0.group_of(asked)?;
+        let group = self.groups.group_of(asked)?;
         let id = if id == 0 { random_id()? } else { id };
         let grant = LeaseRequest::Grant { id, ttl };
         let (answered, lease) = self.change_leases(asked, group, grant).await?;
@@ -143,7 +153,7 @@ impl Etcd {
         ids: &[i64],
     ) -> Result<Vec<pb::LeaseKeepAliveResponse>, Status> {
         let renew = LeaseRequest::Renew { ids: ids.to_vec() };
-        self.may(asked, group, &Request::Lease(renew.clone())).await?;
+        may(&self.groups, asked, group, &Request::Lease(renew.clone())).await?;
         let (answered, renewed) = self.renew_in(asked, group, &renew).await?;
         let header = answered.from.header(renewed.revision);
         let response = |(&id, ttl)| pb::LeaseKeepAliveResponse { header, id, ttl };
@@ -155,7 +165,7 @@ impl Etcd {
     async fn renew_in(&self, asked: &Asked, group: GroupId, renew: &LeaseRequest) -> Leased {
         let mut retry = Retry::within(asked.left());
         let leader =
-            || self.0.handle.internal().condition(group).and_then(|condition| condition.leader);
+            || self.groups.replicas().condition(group).and_then(|condition| condition.leader);
         loop {
             let (before, asked) = (leader(), &Asked { timeout: retry.left(), ..asked.clone() });
             let new_leader = async {
@@ -179,20 +189,21 @@ impl Etcd {
     /// grace period, so it is only the fallback.
     async fn remaining_at_leader(&self, asked: &Asked, group: GroupId, id: i64) -> Option<i64> {
         let get = Request::Lease(LeaseRequest::Get { id, keys: false });
-        let get = self.0.enveloped(query(encode(&asked.by_node(), &get), false)).ok()?;
+        let get = self.groups.enveloped(query(encode(&asked.by_node(), &get), false)).ok()?;
         // The fallback must reach the client before its deadline.
         let timeout = QUORUM_WAIT.min(asked.left() / 2);
-        let outcome = self.0.handle.internal().query_remote_leader(group, get, timeout).await?;
-        let (_, lease) = self.0.answered(asked, group, outcome).and_then(leased).ok()?;
+        let outcome =
+            self.groups.handle.internal().query_remote_leader(group, get, timeout).await?;
+        let (_, lease) = self.groups.answered(asked, group, outcome).and_then(leased).ok()?;
         Some(lease.remaining)
     }
 
     async fn change_leases(&self, asked: &Asked, group: GroupId, request: LeaseRequest) -> Leased {
-        leased(self.0.write_anywhere(asked, group, &Request::Lease(request)).await?)
+        leased(self.groups.write_anywhere(asked, group, &Request::Lease(request)).await?)
     }
 
     async fn read_leases(&self, asked: &Asked, group: GroupId, request: LeaseRequest) -> Leased {
-        leased(self.0.query_anywhere(asked, group, &Request::Lease(request), false).await?)
+        leased(self.groups.query_anywhere(asked, group, &Request::Lease(request), false).await?)
     }
 }
 

@@ -1,36 +1,58 @@
 //! etcd's gRPC service `Maintenance`, which etcdctl's `endpoint`, `alarm`, `defrag` and
 //! `snapshot save` call.
 
-use super::{ETCD_VERSION, Etcd, asked::Asked, error, replicas::Standing, shared::query};
+mod snapshot;
+
+use self::snapshot::Snapshots;
+use super::{
+    alarms::Alarms,
+    asked::Asked,
+    error,
+    groups::{Groups, query},
+    kv::sweep,
+    methods::ETCD_VERSION,
+    permission::{is_root, is_user},
+    replicas::Standing,
+    settings::Settings,
+};
 use roadstead_kv as kv;
 use roadstead_kv::{HashKvRequest, NodeRequest, Request};
 use roadstead_proto::etcdserverpb::{self as pb, maintenance_server};
 use roadstead_spec::NodeId;
+use std::sync::Arc;
 use tonic::{Response, Status, async_trait, codegen::BoxStream};
 
 type Answer<T> = Result<Response<T>, Status>;
 
+/// Reports on this member, and does an operator's work on it.
+#[derive(Clone, Debug)]
+pub(super) struct Maintenance {
+    groups: Arc<Groups>,
+    settings: Settings,
+    snapshots: Snapshots,
+}
+
 #[async_trait]
-impl maintenance_server::Maintenance for Etcd {
+impl maintenance_server::Maintenance for Maintenance {
     /// How this member stands in the default group, or in the one that the metadata names.
     async fn status(
         &self,
         request: tonic::Request<pb::StatusRequest>,
     ) -> Answer<pb::StatusResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_of(asked)?;
-        let status = self.0.standing(group).await?;
-        self.is_user(asked).await?;
-        let (revision, _) = self.0.revision(asked, group, true).await?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
+        let group = self.groups.group_of(asked)?;
+        let status = self.groups.replicas().standing(group).await?;
+        is_user(&self.groups, asked).await?;
+        let (revision, _) = self.groups.revision(asked, group, true).await?;
         let Sizes { bytes, in_use, quota } = self.sizes(asked).await?;
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
         let (node, has_replica) =
-            (self.0.member_id as u32, self.0.handle.group(group).await.is_some());
+            (self.groups.member_id() as u32, self.groups.handle.group(group).await.is_some());
         let is_member = has_replica || status.everybody().contains(&node);
         // A member that still waits for its replica must not report the progress of a peer.
         let own = |index| if is_member && !has_replica { 0 } else { index };
         Ok(Response::new(pb::StatusResponse {
-            header: self.0.answerer(group, status.term).header(revision),
+            header: self.groups.answerer(group, status.term).header(revision),
             version: ETCD_VERSION.to_owned(),
             db_size: signed(bytes),
             db_size_in_use: signed(in_use),
@@ -48,8 +70,8 @@ impl maintenance_server::Maintenance for Etcd {
     }
 
     async fn alarm(&self, request: tonic::Request<pb::AlarmRequest>) -> Answer<pb::AlarmResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        self.serve_alarm(asked, request.into_inner()).await.map(Response::new)
+        let asked = &Asked::of(&request, &self.groups.policy)?;
+        Alarms::of(&self.groups).serve(asked, request.into_inner()).await.map(Response::new)
     }
 
     /// Gives back the disk space of deleted data, of all groups: they share their databases.
@@ -58,18 +80,18 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::DefragmentRequest>,
     ) -> Answer<pb::DefragmentResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        if Some(self.0.group_of(asked)?) != self.0.default_group {
+        let asked = &Asked::of(&request, &self.groups.policy)?;
+        if Some(self.groups.group_of(asked)?) != self.groups.policy.default_group {
             return Err(Status::invalid_argument(
                 "roadstead: defragmenting affects all groups of the node, so only clients of the \
                  default group may ask for it; remove roadstead-group from the request metadata",
             ));
         }
-        self.is_root(asked).await?;
-        if let Some(tenancy) = &self.0.tenancy {
-            self.sweep(asked, tenancy.group).await?;
+        is_root(&self.groups, asked).await?;
+        if let Some(tenancy) = &self.groups.tenancy {
+            sweep(&self.groups, asked, tenancy.group).await?;
         } else {
-            let reclaimed = self.0.handle.reclaim().await;
+            let reclaimed = self.groups.handle.reclaim().await;
             reclaimed.map_err(|why| Status::unavailable(format!("roadstead: {why}")))?;
         }
         Ok(Response::new(pb::DefragmentResponse { header: None }))
@@ -80,15 +102,15 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::MoveLeaderRequest>,
     ) -> Answer<pb::MoveLeaderResponse> {
-        if self.0.is_tenant() {
+        if self.groups.is_tenant() {
             return Err(error::not_for_tenants());
         }
-        let asked = &Asked::of(&request, &self.0.policy)?.unshared();
-        self.is_root(asked).await?;
-        let group = self.0.group_of(asked)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?.unshared();
+        is_root(&self.groups, asked).await?;
+        let group = self.groups.group_of(asked)?;
         // No member has an id that is too large for a node's.
         let to = NodeId(request.into_inner().target_id.try_into().unwrap_or(u32::MAX));
-        let moved = self.0.handle.lead(group, to).await;
+        let moved = self.groups.handle.lead(group, to).await;
         moved.map_err(|why| error::of_transfer(group, &why))?;
         Ok(Response::new(pb::MoveLeaderResponse { header: None }))
     }
@@ -106,8 +128,8 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::SnapshotRequest>,
     ) -> Answer<BoxStream<pb::SnapshotResponse>> {
-        let asked = Asked::of(&request, &self.0.policy)?;
-        self.stream_snapshot(&asked).await.map(Response::new)
+        let asked = Asked::of(&request, &self.groups.policy)?;
+        self.snapshots.stream(&asked).await.map(Response::new)
     }
 
     /// Of this member as it is, so that members can be compared at a revision that all of them
@@ -116,14 +138,15 @@ impl maintenance_server::Maintenance for Etcd {
         &self,
         request: tonic::Request<pb::HashKvRequest>,
     ) -> Answer<pb::HashKvResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_of(asked)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
+        let group = self.groups.group_of(asked)?;
         let request = Request::HashKv(HashKvRequest { revision: request.into_inner().revision });
         // A tenant does not choose the node behind its server name.
-        let answered = if self.0.is_tenant() && self.0.member(group).is_none() {
-            self.0.query(asked, group, &request, false).await?
+        let answered = if self.groups.is_tenant() && self.groups.replicas().member(group).is_none()
+        {
+            self.groups.query(asked, group, &request, false).await?
         } else {
-            self.0.query_here(asked, group, &request).await?
+            self.groups.query_here(asked, group, &request).await?
         };
         match answered.response()? {
             kv::Response::HashKv(hashed) => Ok(Response::new(pb::HashKvResponse {
@@ -144,41 +167,54 @@ struct Sizes {
     quota: Option<u64>,
 }
 
-impl Etcd {
+impl Maintenance {
+    pub(super) fn new(groups: &Arc<Groups>, settings: Settings) -> Self {
+        Self { groups: Arc::clone(groups), settings, snapshots: Snapshots::new(groups) }
+    }
+
+    /// A tenant's quota is in its policy, so the node's settings do not count.
+    pub(super) fn for_tenant(&self, groups: &Arc<Groups>) -> Self {
+        Self {
+            groups: Arc::clone(groups),
+            settings: Settings::Cluster,
+            snapshots: self.snapshots.for_tenant(groups),
+        }
+    }
+
     /// Those of the node's data directory, or what a tenant is charged. Tools divide by them.
     async fn sizes(&self, asked: &Asked) -> Result<Sizes, Status> {
-        if let Some(tenancy) = &self.0.tenancy {
+        if let Some(tenancy) = &self.groups.tenancy {
             let (asked, size) = (&asked.by_node(), query(NodeRequest::Size.encode(), true));
-            let bytes = self.0.ask(asked, tenancy.group, size).await?.decode::<u64>()?.max(1);
+            let bytes = self.groups.ask(asked, tenancy.group, size).await?.decode::<u64>()?.max(1);
             let quota = tenancy.with_policy(|it| it.limits.quota_bytes).flatten();
             return Ok(Sizes { bytes, in_use: bytes, quota });
         }
         let bytes = self
-            .0
+            .groups
             .handle
             .data_bytes()
             .await
             .ok_or_else(|| Status::unavailable("the node's disk queue is full; try again"))?;
         // Compression can make the directory smaller than its data, and tools subtract the two.
         let in_use = self.stored_bytes().await.map_or(bytes, |stored| stored.max(1).min(bytes));
-        Ok(Sizes { bytes, in_use, quota: self.quota_bytes() })
+        Ok(Sizes { bytes, in_use, quota: self.settings.quota_bytes(&self.groups.handle) })
     }
 
     /// The size of the keys, values and history of all groups on this node.
     async fn stored_bytes(&self) -> Option<u64> {
-        let summaries = self.0.handle.internal().summaries(None).await.ok()?;
+        let summaries = self.groups.handle.internal().summaries(None).await.ok()?;
         Some(summaries.iter().filter_map(|it| it.size).map(|size| size.bytes).sum())
     }
 
     /// What keeps the member from serving, in etcd's words.
     async fn errors(&self, asked: &Asked, status: &Standing) -> Vec<String> {
         let no_leader = status.leader.is_none().then(|| error::NO_LEADER.to_owned());
-        let alarms = self
-            .alarms(asked)
+        let alarms = Alarms::of(&self.groups)
+            .all(asked)
             .await
             .into_iter()
             .map(|it| format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name()));
-        let trouble = self.0.applies(status.id).err();
+        let trouble = self.groups.replicas().applies(status.id).err();
         no_leader
             .into_iter()
             .chain(trouble.map(|it| it.message().to_owned()))

@@ -9,77 +9,25 @@ use hyper::body::{Body as HttpBody, Frame};
 use std::sync::{Arc, Mutex, PoisonError};
 use tonic::{Status, body::Body, codegen::StdError};
 
-use super::{
-    error,
-    limits::Limiter,
-    passwords::Requester,
-    services::{HEAD_BYTES, WAITING},
-    tenant::Tenant,
-};
+use super::{error, passwords::Requester, protobuf::HEAD_BYTES};
 use bytes::Bytes;
 use roadstead_base::flow::{Account, Exceeded, Permit};
-use roadstead_net::tls::ClientName;
 
 /// What a call takes beside its headers and messages: tonic's two buffers, its tasks, its stream.
 const CALL_BYTES: usize = 32 << 10;
 /// What a header takes beside its name and value. Source: RFC 9113 §6.5.2.
 const HEADER_BYTES: usize = 32;
 /// Answers up to this size are not counted: a call takes about as much in any case.
-const SMALL_ANSWER_BYTES: usize = 4 << 10;
+pub(super) const SMALL_ANSWER_BYTES: usize = 4 << 10;
 
 /// A connection's accounts with the node's quotas.
 #[derive(Clone, Debug)]
-pub struct Accounts {
+pub(super) struct Accounts {
     pub(super) calls: Account,
     /// For calls that wait for others. However many they are, they leave room for those.
     pub(super) waiting: Account,
     pub(super) watches: Account,
     pub(super) passwords: Requester,
-}
-
-/// What each request carries of its connection. Cheap to clone.
-#[derive(Clone, Debug)]
-pub struct Share {
-    pub(super) accounts: Arc<Accounts>,
-    /// The user that the connection's certificate names.
-    pub(super) client: Option<ClientName>,
-    /// The largest answer that this request can deliver.
-    pub(super) answer_bytes_max: usize,
-    /// Whether this request may do what the admin API's may.
-    pub is_admin: bool,
-    pub(super) audit: Option<Arc<roadstead_http::audit::Auditor>>,
-    /// The connection's tenant, and its part of that tenant's limits. It has both or neither.
-    pub(super) tenant: Option<Tenant>,
-    pub(super) limiter: Option<Arc<Limiter>>,
-}
-
-impl std::ops::Deref for Share {
-    type Target = Accounts;
-
-    fn deref(&self) -> &Accounts {
-        &self.accounts
-    }
-}
-
-impl Share {
-    /// The account that an open call is charged to.
-    pub(super) fn account_of(&self, method: &str) -> &Account {
-        if WAITING.contains(&method) { &self.waiting } else { &self.calls }
-    }
-
-    /// The largest answer that is worth building now; `None` if the service's own limit decides.
-    pub(super) fn answer_limit(&self) -> Option<usize> {
-        let available = self.calls.available().max(SMALL_ANSWER_BYTES);
-        Some(self.answer_bytes_max.min(available)).filter(|it| *it < roadstead_kv::ANSWER_BYTES_MAX)
-    }
-
-    /// The permit for a request that waits.
-    ///
-    /// # Errors
-    /// When the connection has used up its share.
-    pub fn wait<B>(&self, request: &Request<B>) -> Result<Permit, Exceeded> {
-        self.waiting.acquire(call_bytes(request))
-    }
 }
 
 /// The memory of a call without its messages.

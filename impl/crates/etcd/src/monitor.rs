@@ -4,7 +4,8 @@
 use super::{
     asked::Asked,
     error::{self, Cause},
-    shared::Shared,
+    groups::Groups,
+    replicas::Replicas,
 };
 use roadstead_node::router::Retry;
 use roadstead_rt::time::Instant;
@@ -51,8 +52,9 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(shared: &Shared, asked: &Asked) -> Self {
-        let member_of = shared.group_of(asked).ok().filter(|it| shared.member(*it).is_some());
+    pub(super) fn new(groups: &Groups, asked: &Asked) -> Self {
+        let member_of =
+            groups.group_of(asked).ok().filter(|it| groups.replicas().member(*it).is_some());
         Self {
             deadline: asked.deadline,
             require_leader: asked.require_leader,
@@ -64,18 +66,18 @@ impl Monitor {
 
     /// For a stream whose requests the leader serves. Trouble ends it, so that its client moves on,
     /// but not trouble that was there before: then the client may know no other member.
-    pub(super) fn of_forwarded(shared: &Shared, asked: &Asked, group: GroupId) -> Self {
-        let condition = shared.member(group);
+    pub(super) fn of_forwarded(groups: &Groups, asked: &Asked, group: GroupId) -> Self {
+        let condition = groups.replicas().member(group);
         let bears_trouble =
             condition.is_some_and(|it| it.forwards && it.trouble.is_some_and(Trouble::is_lag));
-        Self { bears_trouble, ..Self::new(shared, asked) }
+        Self { bears_trouble, ..Self::new(groups, asked) }
     }
 
     /// One look at the groups that the stream depends on. One that is not here tells nothing,
     /// unless the peers reject this node.
     pub(super) fn look(
         &mut self,
-        shared: &Shared,
+        replicas: Replicas<'_>,
         groups: impl IntoIterator<Item = GroupId>,
     ) -> Result<(), Status> {
         if self.deadline.is_some_and(|deadline| deadline <= Instant::now()) {
@@ -83,18 +85,18 @@ impl Monitor {
         }
         let mut are_led = true;
         for group in groups {
-            shared.check_rejection(group)?;
+            replicas.check_rejection(group)?;
             let counts = |it: &Condition| {
                 it.trouble != Some(Trouble::Removed) || self.member_of == Some(group)
             };
-            let Some(condition) = shared.handle.internal().condition(group).filter(counts) else {
+            let Some(condition) = replicas.condition(group).filter(counts) else {
                 continue;
             };
             self.bears_trouble &= condition.trouble.is_some_and(Trouble::is_lag);
             // A restore closes all members, so the client would gain nothing by moving on.
             let ends_stream = |it: &Trouble| !self.bears_trouble && *it != Trouble::Restoring;
             if let Some(trouble) = condition.trouble.filter(ends_stream) {
-                return Err(shared.trouble(group, trouble));
+                return Err(replicas.trouble(group, trouble));
             }
             are_led &= condition.leader.is_some();
         }
@@ -105,67 +107,23 @@ impl Monitor {
     /// Does the work of a stream, unless that must end first.
     pub(super) async fn guard<T>(
         mut self,
-        shared: &Shared,
+        groups: &Groups,
         group: GroupId,
         work: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
         let mut work = std::pin::pin!(async {
             tokio::select! {
                 biased;
-                why = shared.denied() => Err(why),
+                why = groups.denied() => Err(why),
                 done = work => done,
             }
         });
         loop {
             match roadstead_rt::time::timeout(INTERVAL, &mut work).await {
                 Ok(done) => return done,
-                Err(_) => self.look(shared, [group])?,
+                Err(_) => self.look(groups.replicas(), [group])?,
             }
         }
-    }
-}
-
-impl Shared {
-    /// The error for a client of a member that has trouble.
-    pub(super) fn trouble(&self, group: GroupId, trouble: Trouble) -> Status {
-        self.redact(error::of_trouble(group, trouble))
-    }
-
-    /// Refuses a client's request at once that would only wait here.
-    pub(super) fn admit(&self, asked: &Asked, group: GroupId) -> Result<(), Status> {
-        let Some(condition) = self.member(group) else { return Ok(()) };
-        if asked.require_leader {
-            self.check_rejection(group)?;
-        }
-        match condition.trouble {
-            Some(trouble) if trouble.is_lag() && !condition.forwards => {
-                Err(self.trouble(group, trouble))
-            }
-            None if asked.require_leader && condition.leader.is_none() => Err(error::no_leader()),
-            _ => Ok(()),
-        }
-    }
-
-    /// A node that has missed its removal will never find a leader. It must not say "no leader",
-    /// after which etcd's clients give up a watch instead of resuming it elsewhere.
-    fn check_rejection(&self, group: GroupId) -> Result<(), Status> {
-        if self.handle.internal().is_rejected(Some(group)) {
-            Err(error::rejected_by_peers())
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Refuses a new stream that this member would end at its next look because it lags.
-    pub(super) fn reject_if_lagging(&self, group: GroupId) -> Result<(), Status> {
-        let lag = self.member(group).and_then(|it| it.trouble).filter(|it| it.is_lag());
-        lag.map_or(Ok(()), |lag| Err(self.trouble(group, lag)))
-    }
-
-    /// Refuses what only this member's own state can answer, if that is not up to date.
-    pub(super) fn applies(&self, group: GroupId) -> Result<(), Status> {
-        let trouble = self.member(group).and_then(|condition| condition.trouble);
-        trouble.map_or(Ok(()), |trouble| Err(self.trouble(group, trouble)))
     }
 }
 

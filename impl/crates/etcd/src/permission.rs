@@ -1,72 +1,73 @@
 //! Permission checks outside the state machine, for requests that it does not execute.
 
-use super::{Etcd, anywhere::SHORT_WAIT, asked::Asked, error, shared::Answered};
+use super::{
+    asked::Asked,
+    error,
+    groups::{Answered, Groups, SHORT_WAIT},
+};
 use roadstead_kv::{AuthRequest, KvError, LeaseRequest, Request};
 use roadstead_spec::GroupId;
 use tonic::Status;
 
-impl Etcd {
-    /// Whether the asker may administer its group.
-    pub(super) async fn is_root(&self, asked: &Asked) -> Result<(), Status> {
-        let group = self.0.group_of(asked)?;
-        self.may_on_node(asked, group, &Request::Auth(AuthRequest::Status)).await
-    }
+/// Whether the asker may administer its group.
+pub(super) async fn is_root(groups: &Groups, asked: &Asked) -> Result<(), Status> {
+    let group = groups.group_of(asked)?;
+    may_on_node(groups, asked, group, &Request::Auth(AuthRequest::Status)).await
+}
 
-    /// Requires a user if authentication is enabled. Source: etcd's `requireAuthInfo`.
-    pub(super) async fn is_user(&self, asked: &Asked) -> Result<(), Status> {
-        // Without a group, authentication cannot be enabled.
-        let Some(group) = self.0.named_group(asked)?.or(self.0.default_group) else {
-            return Ok(());
-        };
-        // Other services have no users, and their alarms must show while they are stopped.
-        if asked.group.is_some()
-            && self
-                .0
-                .handle
-                .group(group)
-                .await
-                .is_some_and(|it| it.service != roadstead_services::DEFAULT)
-        {
-            return Ok(());
-        }
-        // Every user may ask for this lease, and there is none such.
-        let request = Request::Lease(LeaseRequest::Get { id: 0, keys: false });
-        self.may_on_node(asked, group, &request).await
+/// Requires a user if authentication is enabled. Source: etcd's `requireAuthInfo`.
+pub(super) async fn is_user(groups: &Groups, asked: &Asked) -> Result<(), Status> {
+    // Without a group, authentication cannot be enabled.
+    let Some(group) = groups.named_group(asked)?.or(groups.policy.default_group) else {
+        return Ok(());
+    };
+    // Other services have no users, and their alarms must show while they are stopped.
+    if asked.group.is_some()
+        && groups
+            .handle
+            .group(group)
+            .await
+            .is_some_and(|it| it.service != roadstead_services::DEFAULT)
+    {
+        return Ok(());
     }
+    // Every user may ask for this lease, and there is none such.
+    let request = Request::Lease(LeaseRequest::Get { id: 0, keys: false });
+    may_on_node(groups, asked, group, &request).await
+}
 
-    /// Checks against the newest users. Operators must be able to look at a cluster without a
-    /// quorum and to repair it, so then the last users that this node has count.
-    async fn may_on_node(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        request: &Request,
-    ) -> Result<(), Status> {
-        let at_once = &asked.within(SHORT_WAIT);
-        let unanswered = match self.0.query_anywhere(at_once, group, request, false).await {
-            Ok(answered) => return verdict(&answered),
-            Err(status) if error::is_denial(&status) => return Err(status),
-            Err(status) => status,
-        };
-        let at_once = &asked.within(asked.timeout);
-        verdict(&self.0.query(at_once, group, request, true).await.or(Err(unanswered))?)
-    }
+/// Checks against the newest users. Operators must be able to look at a cluster without a
+/// quorum and to repair it, so then the last users that this node has count.
+async fn may_on_node(
+    groups: &Groups,
+    asked: &Asked,
+    group: GroupId,
+    request: &Request,
+) -> Result<(), Status> {
+    let at_once = &asked.within(SHORT_WAIT);
+    let unanswered = match groups.query_anywhere(at_once, group, request, false).await {
+        Ok(answered) => return verdict(&answered),
+        Err(status) if error::is_denial(&status) => return Err(status),
+        Err(status) => status,
+    };
+    let at_once = &asked.within(asked.timeout);
+    verdict(&groups.query(at_once, group, request, true).await.or(Err(unanswered))?)
+}
 
-    /// Whether a group would permit a request, by today's rules. Its state machine applies those to
-    /// commands only when all members know them.
-    pub(super) async fn may(
-        &self,
-        asked: &Asked,
-        group: GroupId,
-        request: &Request,
-    ) -> Result<(), Status> {
-        // What one member permits needs no quorum. It may be behind, so it refuses nothing alone.
-        let known = self.0.query_anywhere(asked, group, request, true).await;
-        if known.is_ok_and(|answered| verdict(&answered).is_ok()) {
-            return Ok(());
-        }
-        verdict(&self.0.query_anywhere(asked, group, request, false).await?)
+/// Whether a group would permit a request, by today's rules. Its state machine applies those to
+/// commands only when all members know them.
+pub(super) async fn may(
+    groups: &Groups,
+    asked: &Asked,
+    group: GroupId,
+    request: &Request,
+) -> Result<(), Status> {
+    // What one member permits needs no quorum. It may be behind, so it refuses nothing alone.
+    let known = groups.query_anywhere(asked, group, request, true).await;
+    if known.is_ok_and(|answered| verdict(&answered).is_ok()) {
+        return Ok(());
     }
+    verdict(&groups.query_anywhere(asked, group, request, false).await?)
 }
 
 /// Of a request that was sent as a query. The state machine checks permission before it refuses a

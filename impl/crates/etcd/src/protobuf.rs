@@ -1,8 +1,19 @@
-//! Walks the fields of an encoded message without decoding them, which takes no memory.
+//! Encoded messages: their framing, their descriptors, and a walk over their fields that decodes
+//! nothing, and so takes no memory.
 
-use prost_reflect::prost::encoding::{
-    DecodeContext, WireType, decode_key, decode_varint, skip_field,
+use prost_reflect::{
+    DescriptorPool,
+    prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field},
 };
+use std::sync::LazyLock;
+
+/// Length of a message's head: whether it is compressed, and its length.
+pub(super) const HEAD_BYTES: usize = 5;
+
+pub(super) static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    // The bytes are a part of this program, and a test decodes them.
+    DescriptorPool::decode(roadstead_proto::DESCRIPTORS).unwrap_or_default()
+});
 
 /// One occurrence of a field.
 pub(super) struct Field<'a> {

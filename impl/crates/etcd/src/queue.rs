@@ -2,14 +2,17 @@
 //! uses etcd's key layout, so callers of these services and client-side implementations share one
 //! queue. Source: etcd's `client/v3/concurrency`.
 
+mod election;
+mod lock;
+
 use super::{
-    Etcd,
     asked::Asked,
     error,
-    lease::DEFAULT_TTL,
+    groups::{Answered, Groups},
+    kv::Keys,
+    lease::{DEFAULT_TTL, Leases},
     monitor::{Monitor, outlast_election},
-    shared::Answered,
-    watch,
+    watch::{Wanted, Watches},
 };
 use bytes::Bytes;
 use roadstead_kv as kv;
@@ -19,15 +22,36 @@ use roadstead_kv::{
 };
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
+use std::sync::Arc;
 use tonic::Status;
 
 /// The header of an answer.
-pub(super) type Header = Option<pb::ResponseHeader>;
+type Header = Option<pb::ResponseHeader>;
+
+/// Serves locks and elections.
+#[derive(Clone, Debug)]
+pub(super) struct Queues {
+    groups: Arc<Groups>,
+    keys: Keys,
+    leases: Leases,
+    watches: Watches,
+}
+
+impl Queues {
+    pub(super) fn new(groups: &Arc<Groups>, watches: &Watches) -> Self {
+        Self {
+            groups: Arc::clone(groups),
+            keys: Keys::new(groups),
+            leases: Leases::new(groups),
+            watches: watches.clone(),
+        }
+    }
+}
 
 /// A queue in its group.
 #[derive(Clone, Debug)]
-pub(super) struct Queue {
-    etcd: Etcd,
+struct Queue {
+    queues: Queues,
     asked: Asked,
     group: GroupId,
     prefix: Bytes,
@@ -35,46 +59,46 @@ pub(super) struct Queue {
 
 /// A key in a queue. Dropped before its turn has come, it leaves the queue: whoever waited is gone.
 #[derive(Debug)]
-pub(super) struct Waiter {
+struct Waiter {
     queue: Queue,
-    pub(super) key: Bytes,
+    key: Bytes,
     /// The revision that created it.
-    pub(super) created: i64,
-    pub(super) lease: i64,
+    created: i64,
+    lease: i64,
     /// Of the write that joined the queue.
-    pub(super) joined: Header,
+    joined: Header,
     /// The value that an earlier call with the same lease has left.
-    pub(super) found: Option<Bytes>,
+    found: Option<Bytes>,
     is_kept: bool,
 }
 
 impl Queue {
     /// The queue of a name.
-    pub(super) fn new(etcd: &Etcd, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
+    fn new(queues: &Queues, asked: &Asked, name: &[u8]) -> Result<Self, Status> {
         let prefix: Bytes = [name, b"/"].concat().into();
-        let group = etcd.0.admitted_group(asked)?;
-        Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix })
+        let group = queues.groups.admitted_group(asked)?;
+        Ok(Self { queues: queues.clone(), asked: asked.clone(), group, prefix })
     }
 
     /// The queue of a waiter, whose key says the rest.
-    pub(super) fn of_waiter(etcd: &Etcd, asked: &Asked) -> Result<Self, Status> {
-        let group = etcd.0.admitted_group(asked)?;
-        Ok(Self { etcd: etcd.clone(), asked: asked.clone(), group, prefix: Bytes::new() })
+    fn of_waiter(queues: &Queues, asked: &Asked) -> Result<Self, Status> {
+        let group = queues.groups.admitted_group(asked)?;
+        Ok(Self { queues: queues.clone(), asked: asked.clone(), group, prefix: Bytes::new() })
     }
 
     /// Joins at the end, or finds the waiter that this lease has. Lease 0 stands for a new one.
-    pub(super) async fn join(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
+    async fn join(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
         // In a task of its own: if the client goes meanwhile, there is a waiter to be dropped.
         let mut queue = self.clone();
         // A write that is abandoned at the deadline could leave a key that nobody deletes.
-        (queue.asked.timeout, queue.asked.deadline) = (self.etcd.0.policy.timeout, None);
+        (queue.asked.timeout, queue.asked.deadline) = (self.queues.groups.policy.timeout, None);
         let joined = roadstead_rt::spawn(async move { queue.put_key(lease, value).await });
         joined.await.map_err(|_| error::stopped())?
     }
 
     async fn put_key(&self, lease: i64, value: Bytes) -> Result<Waiter, Status> {
         let lease = match lease {
-            0 => self.etcd.grant(&self.asked, 0, DEFAULT_TTL).await?.id,
+            0 => self.queues.leases.grant(&self.asked, 0, DEFAULT_TTL).await?.id,
             lease => lease,
         };
         let key: Bytes = [&self.prefix[..], format!("{lease:x}").as_bytes()].concat().into();
@@ -101,7 +125,7 @@ impl Queue {
     }
 
     /// The key at the front.
-    pub(super) async fn front(&self) -> Result<(Header, i64, Option<KeyValue>), Status> {
+    async fn front(&self) -> Result<(Header, i64, Option<KeyValue>), Status> {
         self.find(SortOrder::Ascend, 0).await
     }
 
@@ -119,7 +143,7 @@ impl Queue {
             ..RangeRequest::prefix(self.prefix.clone())
         };
         let request = Request::Range(range);
-        let query = || self.etcd.0.query(&self.asked, self.group, &request, false);
+        let query = || self.queues.groups.query(&self.asked, self.group, &request, false);
         let answered = outlast_election(&self.asked, query).await?;
         let kv::Response::Range(range) = answered.response()? else {
             return Err(answered.foreign());
@@ -129,22 +153,22 @@ impl Queue {
     }
 
     /// Waits until something changes in the queue behind a revision, or the users do.
-    pub(super) async fn changed(&self, revision: i64) -> Result<(), Status> {
+    async fn changed(&self, revision: i64) -> Result<(), Status> {
         let (key, range_end) = (self.prefix.clone(), prefix_end(&self.prefix));
-        watch::changed(&self.etcd, self.group, watch::Wanted { key, range_end }, revision).await
+        self.queues.watches.changed(self.group, Wanted { key, range_end }, revision).await
     }
 
     /// Waits for something in the queue, for as long as this member serves.
-    pub(super) async fn guard<T>(
-        &self,
-        work: impl Future<Output = Result<T, Status>>,
-    ) -> Result<T, Status> {
-        Monitor::new(&self.etcd.0, &self.asked).guard(&self.etcd.0, self.group, work).await
+    async fn guard<T>(&self, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        Monitor::new(&self.queues.groups, &self.asked)
+            .guard(&self.queues.groups, self.group, work)
+            .await
     }
 
     /// Carries a transaction out.
-    pub(super) async fn txn(&self, txn: TxnRequest) -> Result<(Header, kv::TxnResponse), Status> {
-        let answered = self.etcd.0.write(&self.asked, self.group, &Request::Txn(txn)).await?;
+    async fn txn(&self, txn: TxnRequest) -> Result<(Header, kv::TxnResponse), Status> {
+        let answered =
+            self.queues.groups.write(&self.asked, self.group, &Request::Txn(txn)).await?;
         let answer: kv::Answer = kv::decode(&answered.bytes).map_err(|_| answered.foreign())?;
         // etcd gives these services' errors no code of their own.
         match answer.map_err(|error| Status::unknown(error.to_string()))? {
@@ -157,7 +181,7 @@ impl Queue {
 impl Waiter {
     /// Waits until this waiter is at the front. Others that are before it are waited for one by
     /// one, the last of them first, so that one that leaves wakes one.
-    pub(super) async fn reach_front(mut self) -> Result<(Header, Self), Status> {
+    async fn reach_front(mut self) -> Result<(Header, Self), Status> {
         loop {
             let (header, revision, before) =
                 self.queue.find(SortOrder::Descend, self.created - 1).await?;
@@ -166,9 +190,9 @@ impl Waiter {
                 self.is_kept = true;
                 return Ok((header, self));
             };
-            let (etcd, group) = (&self.queue.etcd, self.queue.group);
-            let wanted = watch::Wanted { key: before.key, range_end: Bytes::new() };
-            self.queue.guard(watch::changed(etcd, group, wanted, revision)).await?;
+            let (watches, group) = (&self.queue.queues.watches, self.queue.group);
+            let wanted = Wanted { key: before.key, range_end: Bytes::new() };
+            self.queue.guard(watches.changed(group, wanted, revision)).await?;
         }
     }
 }
@@ -198,13 +222,14 @@ impl Drop for Waiter {
         // lease.
         let mut queue = self.queue.clone();
         queue.asked.deadline = None;
-        (queue.asked.timeout, queue.asked.require_leader) = (queue.etcd.0.policy.timeout, false);
+        (queue.asked.timeout, queue.asked.require_leader) =
+            (queue.queues.groups.policy.timeout, false);
         roadstead_rt::spawn(async move { queue.txn(txn).await.map(drop) });
     }
 }
 
 /// Deletes a key unless it was created anew.
-pub(super) fn leave(key: Bytes, revision: i64) -> TxnRequest {
+fn leave(key: Bytes, revision: i64) -> TxnRequest {
     TxnRequest {
         compare: vec![created(&key, revision)],
         success: vec![RequestOp::DeleteRange(DeleteRangeRequest::key(key))],
@@ -213,7 +238,7 @@ pub(super) fn leave(key: Bytes, revision: i64) -> TxnRequest {
 }
 
 /// Holds if a key was created by this revision; 0: if there is none.
-pub(super) fn created(key: &Bytes, revision: i64) -> Compare {
+fn created(key: &Bytes, revision: i64) -> Compare {
     Compare {
         key: key.clone(),
         range_end: Bytes::new(),

@@ -1,6 +1,6 @@
 //! Raises the default group's `NOSPACE` alarm once it exceeds its storage quota.
 
-use super::{Etcd, asked::Asked};
+use super::{alarms::Alarms, asked::Asked, groups::Groups, settings::Settings};
 use roadstead_kv::{Alarm, AlarmRequest, NodeRequest, Request};
 use roadstead_rt::time::sleep;
 use roadstead_spec::GroupId;
@@ -11,46 +11,49 @@ use tonic::Status;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts the task. It ends with the node.
-pub(super) fn start(etcd: &Etcd) {
-    let Ok(group) = etcd.0.default_group() else { return };
-    let shared = Arc::downgrade(&etcd.0);
+pub(super) fn start(groups: &Arc<Groups>, settings: Settings) {
+    let Ok(group) = groups.default_group() else { return };
+    let shared = Arc::downgrade(groups);
     roadstead_rt::spawn(async move {
         // So that an idle group is not queried.
         let mut checked = None;
-        while let Some(etcd) = shared.upgrade().map(Etcd) {
-            if let Some(quota) = etcd.quota_bytes()
-                && let Ok(status) = etcd.0.status(group).await
-                && etcd.leads(&status)
+        while let Some(groups) = shared.upgrade() {
+            if let Some(quota) = settings.quota_bytes(&groups.handle)
+                && let Ok(status) = groups.replicas().status(group).await
+                && groups.leads(&status)
                 && checked != Some((status.applied, quota))
-                && etcd.check_quota(group, quota).await.is_ok()
+                && check_quota(&groups, settings, group, quota).await.is_ok()
             {
                 checked = Some((status.applied, quota));
             }
-            drop(etcd);
+            drop(groups);
             sleep(INTERVAL).await;
         }
     });
 }
 
-impl Etcd {
-    /// As in etcd, the alarm stays until an operator ends it.
-    async fn check_quota(&self, group: GroupId, quota: u64) -> Result<(), Status> {
-        let asked = &Asked::by_this_node();
-        let bytes: u64 = self.0.node_query(asked, group, &NodeRequest::Size, true).await?;
-        if bytes <= quota || !self.alarms(asked).await.is_empty() {
-            return Ok(());
-        }
-        let setting = match self.0.published {
-            Some(_) => "--quota-backend-bytes",
-            None => "the quota of `roadstead cluster set --quota`",
-        };
-        tracing::error!(
-            bytes,
-            quota,
-            "alarm NOSPACE: keys and history exceed {setting}; compact the history (delete keys \
-             first if needed), then run `etcdctl alarm disarm`"
-        );
-        let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(self.0.member_id)));
-        self.0.write(asked, group, &alarm).await.map(drop)
+/// As in etcd, the alarm stays until an operator ends it.
+async fn check_quota(
+    groups: &Groups,
+    settings: Settings,
+    group: GroupId,
+    quota: u64,
+) -> Result<(), Status> {
+    let asked = &Asked::by_this_node();
+    let bytes: u64 = groups.node_query(asked, group, &NodeRequest::Size, true).await?;
+    if bytes <= quota || !Alarms::of(groups).all(asked).await.is_empty() {
+        return Ok(());
     }
+    let setting = match settings {
+        Settings::Flags { .. } => "--quota-backend-bytes",
+        Settings::Cluster => "the quota of `roadstead cluster set --quota`",
+    };
+    tracing::error!(
+        bytes,
+        quota,
+        "alarm NOSPACE: keys and history exceed {setting}; compact the history (delete keys \
+         first if needed), then run `etcdctl alarm disarm`"
+    );
+    let alarm = Request::Alarm(AlarmRequest::Activate(Alarm::NoSpace(groups.member_id())));
+    groups.write(asked, group, &alarm).await.map(drop)
 }

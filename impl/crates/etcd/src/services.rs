@@ -4,25 +4,31 @@ mod audit;
 mod counted;
 mod keys;
 mod messages;
+mod share;
 mod tenant;
 mod txn;
 
+pub use self::share::Share;
 use self::{counted::Counted, messages::Messages};
 use super::{
-    ETCD_CLUSTER_VERSION, ETCD_VERSION, Etcd, SERVED,
     asked::{Asked, client_timeout},
+    cluster::{IsAdmin, Members},
     error,
-    memory::{self, Call, Share},
-    watch,
+    health::Health,
+    kv::Keys,
+    lease::Leases,
+    maintenance::Maintenance,
+    memory::{self, Call},
+    methods::{STREAMING, served},
+    parts::Etcd,
+    queue::Queues,
+    users::Users,
 };
 use axum::http::{Request, Response, header};
 use bytes::Bytes;
 use futures_util::future::{self, BoxFuture, Either};
 use http_body_util::BodyExt;
-use roadstead_http::{
-    audit::Auditor,
-    metrics::{EtcdMeter, Method},
-};
+use roadstead_http::audit::Auditor;
 use roadstead_net::tls::ClientName;
 use roadstead_proto::{
     etcdserverpb::{
@@ -44,29 +50,6 @@ use tonic::{
 /// Bytes of one message of a client's stream: keys, and little else.
 const STREAMED_BYTES_MAX: usize = 64 << 10;
 
-/// Length of a message's head: whether it is compressed, and its length.
-pub(super) const HEAD_BYTES: usize = 5;
-
-/// Methods whose calls last until somebody else acts.
-pub(super) const WAITING: [&str; 5] = ["Watch", "LeaseKeepAlive", "Lock", "Campaign", "Observe"];
-/// Methods that answer with a stream of large messages, and do not count these themselves.
-const STREAMING: [&str; 3] = ["RangeStream", "Observe", "Snapshot"];
-
-/// Counts the calls of all methods that are served, in their order.
-pub(super) fn meter(quota_bytes: Option<u64>) -> EtcdMeter {
-    let methods = SERVED.iter().flat_map(|(service, methods)| {
-        methods.iter().map(|method| {
-            let kind = match *method {
-                "Watch" | "LeaseKeepAlive" => "bidi_stream",
-                method if STREAMING.contains(&method) => "server_stream",
-                _ => "unary",
-            };
-            Method::new([service, method, kind], kind == "unary" && !WAITING.contains(method))
-        })
-    });
-    EtcdMeter::new([ETCD_VERSION, ETCD_CLUSTER_VERSION], quota_bytes, methods.collect())
-}
-
 /// A response, and the memory that it takes until it has left.
 type Admitted = (Response<Body>, Call);
 
@@ -78,41 +61,45 @@ pub struct Services(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    kv: KvServer<Etcd>,
-    maintenance: MaintenanceServer<Etcd>,
-    cluster: ClusterServer<Etcd>,
-    health: HealthServer<Etcd>,
+    kv: KvServer<Keys>,
+    maintenance: MaintenanceServer<Maintenance>,
+    cluster: ClusterServer<Members>,
+    health: HealthServer<Health>,
     etcd: Etcd,
-    lease: LeaseServer<Etcd>,
-    auth: AuthServer<Etcd>,
-    lock: LockServer<Etcd>,
-    election: ElectionServer<Etcd>,
+    lease: LeaseServer<Leases>,
+    auth: AuthServer<Users>,
+    lock: LockServer<Queues>,
+    election: ElectionServer<Queues>,
 }
 
 impl Services {
     /// All services of gRPC that a node serves.
     pub fn new(etcd: &Etcd) -> Self {
-        let bytes_max = etcd.0.message_bytes_max();
+        let (groups, bytes_max) = (&etcd.groups, etcd.groups.message_bytes_max());
+        let (users, queues) =
+            (Users::new(groups, &etcd.quotas.passwords), Queues::new(groups, &etcd.watches));
         Self(Arc::new(Inner {
-            kv: KvServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
-            maintenance: MaintenanceServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
-            cluster: ClusterServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
-            health: HealthServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            kv: KvServer::new(etcd.keys.clone()).max_decoding_message_size(bytes_max),
+            maintenance: MaintenanceServer::new(etcd.maintenance.clone())
+                .max_decoding_message_size(bytes_max),
+            cluster: ClusterServer::new(etcd.members.clone()).max_decoding_message_size(bytes_max),
+            health: HealthServer::new(Health::new(groups)).max_decoding_message_size(bytes_max),
             etcd: etcd.clone(),
-            lease: LeaseServer::new(etcd.clone()).max_decoding_message_size(STREAMED_BYTES_MAX),
-            auth: AuthServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
-            lock: LockServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
-            election: ElectionServer::new(etcd.clone()).max_decoding_message_size(bytes_max),
+            lease: LeaseServer::new(Leases::new(groups))
+                .max_decoding_message_size(STREAMED_BYTES_MAX),
+            auth: AuthServer::new(users).max_decoding_message_size(bytes_max),
+            lock: LockServer::new(queues.clone()).max_decoding_message_size(bytes_max),
+            election: ElectionServer::new(queues).max_decoding_message_size(bytes_max),
         }))
     }
 
-    pub(super) fn etcd(&self) -> &Etcd {
+    fn etcd(&self) -> &Etcd {
         &self.0.etcd
     }
 
     /// For a new connection, whose certificate names `client`.
     pub fn share(&self, audit: Arc<Auditor>, client: Option<ClientName>) -> Share {
-        Share { audit: Some(audit), client, ..self.0.etcd.0.share() }
+        Share { connection: self.etcd().quotas.open(client), is_admin: false, audit, tenant: None }
     }
 
     /// Whether a request is gRPC's.
@@ -137,7 +124,8 @@ impl Services {
         if let Some(method) = keys::Method::of(names) {
             return self.call_keys((number, method), share, request);
         }
-        let (services, accepted) = (self.clone(), self.0.etcd.0.handle.internal().begin_call());
+        let (services, accepted) =
+            (self.clone(), self.etcd().groups.handle.internal().begin_call());
         Box::pin(async move {
             let _accepted = accepted;
             Ok(services.call_service((number, names), share, request).await)
@@ -150,7 +138,7 @@ impl Services {
         share: Share,
         request: Request<Body>,
     ) -> Response<Body> {
-        let mut counted = Counted::begin(&self.0.etcd.0.meter, number, Instant::now());
+        let mut counted = Counted::begin(&self.etcd().meter, number, Instant::now());
         // Calls of the KV service wait only in the router, so they need no timer of their own.
         let limit = client_timeout(request.headers()).filter(|_| names.0 != "etcdserverpb.KV");
         let mut call = std::pin::pin!(match share.tenant {
@@ -179,36 +167,41 @@ impl Services {
         (service, method): (&str, &str),
         mut request: Request<Body>,
     ) -> Result<Admitted, Status> {
-        let call = Call::open(share.account_of(method), &request)?;
-        let answers = share.calls.clone();
+        let (etcd, connection) = (self.etcd(), &share.connection);
+        let call = Call::open(connection.account_of(method), &request)?;
+        let answers = connection.calls.clone();
         // Messages of a stream are small, and come for as long as it lives.
         let is_stream = matches!(service, "etcdserverpb.Watch" | "etcdserverpb.Lease");
         let bytes_max =
-            if is_stream { STREAMED_BYTES_MAX } else { self.0.etcd.0.message_bytes_max() };
+            if is_stream { STREAMED_BYTES_MAX } else { etcd.groups.message_bytes_max() };
         let body = std::mem::take(request.body_mut());
         *request.body_mut() =
-            Messages::new(request.headers_mut(), body, &share.calls, bytes_max)?.into_body();
-        if let Some(limiter) = share.charged() {
-            let throttled = Self::throttled(limiter, (method, &share.calls), request, bytes_max);
+            Messages::new(request.headers_mut(), body, &connection.calls, bytes_max)?.into_body();
+        if let Some(limiter) = connection.charged() {
+            let throttled =
+                tenant::throttled(limiter, (method, &connection.calls), request, bytes_max);
             request = Box::pin(throttled).await?;
         }
-        let (shared, now) = (&self.0.etcd.0, Instant::now());
-        if shared.is_starting(now) {
+        let now = Instant::now();
+        if etcd.startup.is_starting(now) {
             // The service reports invalid metadata.
-            let asked = Asked::of_headers(request.headers(), None, &shared.policy, now);
+            let asked = Asked::of_headers(request.headers(), None, &etcd.groups.policy, now);
             if let Ok(asked) = asked {
-                Box::pin(shared.wait_for_first_leaders(&asked)).await;
+                Box::pin(etcd.startup.wait_for_first_leaders(&etcd.groups, &asked)).await;
             }
         }
-        request.extensions_mut().insert(share);
+        request.extensions_mut().insert(connection.clone());
+        if share.is_admin {
+            request.extensions_mut().insert(IsAdmin);
+        }
         let mut response = match service {
-            "etcdserverpb.Watch" => watch::serve(self.0.etcd.clone(), request, bytes_max),
+            "etcdserverpb.Watch" => etcd.watches.serve(connection, request, bytes_max),
             "etcdserverpb.Lease" => {
                 let Ok(response) = self.0.lease.clone().call(request).await;
                 response
             }
             _ => {
-                let meter = Arc::clone(&self.0.etcd.0.meter);
+                let meter = Arc::clone(&etcd.meter);
                 let count = move |frame: hyper::body::Frame<Bytes>| {
                     meter.received(frame.data_ref().map_or(0, Bytes::len));
                     frame
@@ -216,7 +209,8 @@ impl Services {
                 let request = request
                     .map(|body| memory::counted(body.map_frame(count), call.clone(), bytes_max));
                 if audit::is_audited(service, method) {
-                    Box::pin(self.call_audited((service, method), request.map(Body::new))).await?
+                    Box::pin(self.call_audited(&share, (service, method), request.map(Body::new)))
+                        .await?
                 } else {
                     self.call_counted(service, request).await?
                 }
@@ -251,18 +245,4 @@ impl Services {
         let Ok(response) = response;
         Ok(response)
     }
-}
-
-/// Service and method of a path `/SERVICE/METHOD`, if both are served, with their position among
-/// all.
-fn served(path: &str) -> Option<(usize, (&'static str, &'static str))> {
-    let (path, mut before) = (path.strip_prefix('/')?, 0);
-    for (service, methods) in &SERVED {
-        if let Some(method) = path.strip_prefix(service).and_then(|it| it.strip_prefix('/')) {
-            let at = methods.iter().position(|it| *it == method)?;
-            return Some((before + at, (service, methods[at])));
-        }
-        before += methods.len();
-    }
-    None
 }

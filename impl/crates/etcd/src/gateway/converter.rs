@@ -1,7 +1,7 @@
 //! Converts large messages to and from JSON on a dedicated thread, one at a time. A connection may
 //! share its thread with consensus, whose heartbeats must not wait that long.
 
-use crate::{Share, limits::Limiter, offload};
+use crate::{connection::Connection, limits::Limiter, offload};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -24,8 +24,8 @@ impl Converter {
     }
 
     /// The converter for a connection. Each tenant has its own queue.
-    pub(super) fn of(&self, share: &Share) -> Self {
-        share.charged().cloned().map_or_else(|| self.clone(), Self::Tenant)
+    pub(super) fn of(&self, connection: &Connection) -> Self {
+        connection.charged().cloned().map_or_else(|| self.clone(), Self::Tenant)
     }
 
     /// Runs the conversion of a message of `bytes`.

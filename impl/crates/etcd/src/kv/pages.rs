@@ -1,12 +1,12 @@
 //! `RangeStream`: reads a range page by page at one revision, each page when the client has taken
 //! the one before. Source: etcd's `rangeStream` and `checkRangeStreamRequest`.
 
+use super::work::Work;
 use crate::{
-    Etcd, answer,
+    answer,
     asked::Asked,
     error::{self, Cause},
-    limits::Work,
-    shared::Answered,
+    groups::{Answered, Groups},
     translate,
 };
 use futures_util::stream;
@@ -15,7 +15,7 @@ use roadstead_base::env::batch_size;
 use roadstead_kv::{self as kv, KvError, RangeRequest, Request, SortOrder, SortTarget};
 use roadstead_proto::{etcdserverpb as pb, mvccpb::KeyValue};
 use roadstead_spec::GroupId;
-use std::vec;
+use std::{sync::Arc, vec};
 use tonic::{Code, Status, codegen::BoxStream};
 
 /// Keys of the first page, while nothing is known of their size.
@@ -32,14 +32,14 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// The answer to a request.
 pub(super) async fn stream(
-    etcd: Etcd,
+    groups: Arc<Groups>,
     asked: Asked,
     request: pb::RangeRequest,
 ) -> Result<BoxStream<pb::RangeStreamResponse>, Status> {
-    let (group, serializable) = (etcd.0.admitted_group(&asked)?, request.serializable);
+    let (group, serializable) = (groups.admitted_group(&asked)?, request.serializable);
     let rest = streamable(translate::range(request)?)?;
     let pages = Pages {
-        etcd,
+        groups,
         asked,
         group,
         serializable,
@@ -85,7 +85,7 @@ fn streamable(request: RangeRequest) -> Result<RangeRequest, Status> {
 }
 
 struct Pages {
-    etcd: Etcd,
+    groups: Arc<Groups>,
     asked: Asked,
     group: GroupId,
     serializable: bool,
@@ -122,7 +122,7 @@ impl Pages {
 
     /// Reads the first page of `rest`, and notes what is left behind it.
     async fn read(&mut self, rest: RangeRequest) -> Result<(), Status> {
-        self.etcd.0.admit(&self.asked, self.group)?;
+        self.groups.replicas().admit(&self.asked, self.group)?;
         let (answered, page) = loop {
             match self.ask(&rest).await {
                 // Values may be far larger than those before them.
@@ -172,11 +172,11 @@ impl Pages {
         let limit = if rest.limit > 0 { keys.min(rest.limit) } else { keys };
         let request = Request::Range(RangeRequest { limit, ..rest.clone() });
         let mut asked = self.asked.clone();
-        if let Some(share) = asked.share.as_mut().filter(|_| self.can_shrink(rest)) {
-            share.answer_bytes_max = GROWTH * PAGE_BYTES;
+        if let Some(connection) = asked.connection.as_mut().filter(|_| self.can_shrink(rest)) {
+            connection.answer_bytes_max = GROWTH * PAGE_BYTES;
         }
-        let work = Work::begin(&self.etcd.0, &asked, self.group, &request).await?;
-        let answered = self.etcd.0.query(&asked, self.group, &request, self.serializable).await;
+        let work = Work::begin(&self.groups, &asked, self.group, &request).await?;
+        let answered = self.groups.query(&asked, self.group, &request, self.serializable).await;
         work.finish(answered, |it, response| match response {
             kv::Response::Range(range) => Some(answer::range(it.from, range, &it.bytes)),
             _ => None,

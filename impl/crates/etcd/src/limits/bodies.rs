@@ -1,7 +1,7 @@
 //! Applies the rate limit to the bodies of a tenant's calls.
 
 use super::{INLINE_BYTES_MAX, Limiter, cost};
-use crate::{asked::client_timeout, error, services::HEAD_BYTES};
+use crate::{error, protobuf::HEAD_BYTES};
 use axum::http::{HeaderValue, Request};
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -22,8 +22,9 @@ impl Limiter {
         method: &str,
         request: Request<Body>,
         bytes_max: usize,
+        timeout: Option<Duration>,
     ) -> Result<Request<Body>, Status> {
-        let (begun, timeout) = (Instant::now(), client_timeout(request.headers()));
+        let begun = Instant::now();
         let (mut head, body) = request.into_parts();
         let read = read(body, bytes_max).await;
         let bytes = read.as_ref().map_or(0, Vec::len);

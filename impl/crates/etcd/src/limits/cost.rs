@@ -40,26 +40,26 @@ pub(super) fn hashes_password(method: &str) -> bool {
 }
 
 /// Work that may cover all keys: half a second of the rate.
-pub(super) fn of_unknown_work(rate: Option<u64>) -> u64 {
+pub(crate) fn of_unknown_work(rate: Option<u64>) -> u64 {
     rate.map_or(1, |rate| rate.div_ceil(2).min(UNKNOWN_MAX))
 }
 
-pub(super) const fn of_response(bytes: usize) -> u64 {
+pub(crate) const fn of_response(bytes: usize) -> u64 {
     (bytes / RESPONSE_BYTES) as u64
 }
 
-pub(super) const fn of_keys(keys: u64) -> u64 {
+pub(crate) const fn of_keys(keys: u64) -> u64 {
     keys / READ_KEYS
 }
 
 /// The most that one transaction may cost. However low the rate, it may touch as many keys as a
 /// write.
-pub(super) fn transaction_max(rate: u64) -> u64 {
+pub(crate) fn transaction_max(rate: u64) -> u64 {
     rate.saturating_mul(TRANSACTION_SECONDS).max(of_keys(COMMAND_KEYS_MAX))
 }
 
 /// Whether a request can do much more work than it and its response show.
-pub(super) fn hides_work(request: &Request) -> bool {
+pub(crate) fn hides_work(request: &Request) -> bool {
     match request {
         Request::Range(range) => range.keys_only || Reach::of_range(range) == Reach::Range,
         Request::Put(put) => put.ignore_value,
@@ -82,7 +82,7 @@ fn hides_values(txn: &TxnRequest) -> bool {
 
 /// How many keys a request reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reach {
+pub(crate) enum Reach {
     /// Only those that it names.
     Keys,
     /// Those that it returns or deletes. The rest of a range is counted without being read.
@@ -92,7 +92,7 @@ pub(super) enum Reach {
 }
 
 impl Reach {
-    pub(super) fn of(request: &Request) -> Self {
+    pub(crate) fn of(request: &Request) -> Self {
         match request {
             Request::Range(range) => Self::of_range(range),
             Request::DeleteRange(delete) => Self::until(&delete.range_end),
@@ -102,7 +102,7 @@ impl Reach {
     }
 
     /// The cost of the keys behind a response.
-    pub(super) fn cost<B>(self, response: &Response<B>) -> u64 {
+    pub(crate) fn cost<B>(self, response: &Response<B>) -> u64 {
         let reads = match response {
             Response::Range(range) => self.range_reads(range),
             Response::DeleteRange(it) => READS_PER_WRITE * it.deleted.unsigned_abs(),

@@ -7,16 +7,15 @@
 //! the tenant's allowance, until it has shown the credentials that the tenant requires.
 
 mod bodies;
-mod cost;
+pub(super) mod cost;
 mod watches;
-mod work;
 
-pub(super) use self::{watches::WatchLimits, work::Work};
+pub(super) use self::watches::WatchLimits;
 
-use crate::{Share, error, memory::Accounts, offload, shared::Shared};
-use roadstead_node::tenants::{Allowance, Limit, Memory, Slot, Throttle};
+use crate::{error, memory::Accounts, offload, passwords::Requester};
+use roadstead_node::tenants::{Allowance, Limit, Slot, Throttle};
 use roadstead_rt::time::timeout;
-use roadstead_spec::tenant::{Fingerprint, Policy};
+use roadstead_spec::tenant::Fingerprint;
 use std::{
     sync::{
         Arc, Mutex, PoisonError,
@@ -40,7 +39,7 @@ const INLINE_BYTES_MAX: usize = 128 << 10;
 /// One connection's part of its tenant's allowance.
 #[derive(Debug)]
 pub(super) struct Limiter {
-    allowance: Arc<Allowance>,
+    pub(super) allowance: Arc<Allowance>,
     certificate: Option<Fingerprint>,
     is_guest: AtomicBool,
     is_surplus: AtomicBool,
@@ -54,27 +53,22 @@ pub(super) struct Limiter {
     conversions: Arc<Semaphore>,
 }
 
-impl Shared {
-    /// Puts a connection under a tenant's limits.
-    pub(super) fn tenant_share(
-        &self,
-        share: &Share,
-        policy: &Policy,
+impl Limiter {
+    pub(super) fn new(
+        allowance: Arc<Allowance>,
         certificate: Option<Fingerprint>,
-    ) -> Share {
-        let allowance =
-            self.handle.internal().allowance_of(policy, || Memory::new(&self.calls, &self.watches));
-        let passwords = self.passwords.of_guest(&allowance.guest_logins);
-        let of_guest = Arc::new(Accounts { passwords, ..Accounts::clone(&share.accounts) });
+        passwords: Requester,
+        conversions: Arc<Semaphore>,
+    ) -> Self {
         let accounts = Accounts {
             calls: allowance.memory.calls.subaccount(),
             waiting: allowance.memory.calls.subaccount(),
             watches: allowance.memory.watches.subaccount(),
-            passwords: self.passwords.of_tenant(&allowance.logins),
+            passwords,
         };
         let renewals = allowance.memory.renewals.subaccount();
         let renewals = Accounts { calls: renewals.clone(), waiting: renewals, ..accounts.clone() };
-        let limiter = Limiter {
+        Self {
             certificate,
             is_guest: AtomicBool::new(certificate.is_none()),
             is_surplus: AtomicBool::new(false),
@@ -82,55 +76,36 @@ impl Shared {
             uncharged: Throttle::default(),
             accounts: Arc::new(accounts),
             renewals: Arc::new(renewals),
-            conversions: Arc::clone(&self.handle.internal().tenants().conversions),
+            conversions,
             allowance,
-        };
-        Share { limiter: Some(Arc::new(limiter)), accounts: of_guest, ..share.clone() }
+        }
     }
-}
 
-impl Share {
-    /// Whether the connection is above its tenant's limit, and should be closed gracefully.
-    pub fn is_surplus(&self) -> bool {
-        self.limiter.as_ref().is_some_and(|it| it.is_surplus.load(Relaxed))
+    /// The accounts of a call that is charged to the tenant.
+    pub(super) fn accounts_of(&self, method: &str) -> &Arc<Accounts> {
+        if method == RENEWAL { &self.renewals } else { &self.accounts }
+    }
+
+    /// Whether the connection is above its tenant's limit.
+    pub(super) fn is_surplus(&self) -> bool {
+        self.is_surplus.load(Relaxed)
     }
 
     /// Notes that the connection has shown valid credentials of its tenant.
     pub(super) fn prove(&self) {
-        if let Some(limiter) = &self.limiter {
-            limiter.is_guest.store(false, Relaxed);
-        }
+        self.is_guest.store(false, Relaxed);
     }
 
     /// Charges a guest's login once it has succeeded. Otherwise a client could evade the rate by
     /// logging in on new connections.
     pub(super) async fn prove_login(&self, time_left: Duration) -> Result<(), Status> {
-        let Some(limiter) = self.limiter.as_ref().filter(|it| it.is_guest()) else { return Ok(()) };
+        if !self.is_guest() {
+            return Ok(());
+        }
         self.prove();
-        limiter.wait(Some(time_left), limiter.allowance.admit(cost::PASSWORD)).await
+        self.wait(Some(time_left), self.allowance.admit(cost::PASSWORD)).await
     }
 
-    /// Slows down a flood of health probes. They are not charged, since a busy tenant is healthy.
-    pub(super) async fn pace_probe(&self) {
-        if let Some(limiter) = &self.limiter {
-            limiter.pace().await;
-        }
-    }
-
-    /// The limiter, if the connection is charged to a tenant.
-    pub(super) fn charged(&self) -> Option<&Arc<Limiter>> {
-        self.limiter.as_ref().filter(|it| !it.is_guest())
-    }
-
-    /// Selects the accounts for one call.
-    pub(super) fn select_accounts(&mut self, method: &str) {
-        if let Some(it) = self.charged() {
-            self.accounts = Arc::clone(if method == RENEWAL { &it.renewals } else { &it.accounts });
-        }
-    }
-}
-
-impl Limiter {
     /// Admits a call to the connection, before its request is read. `check` decides whether the
     /// tenant accepts the caller.
     pub(super) async fn enter<T>(
@@ -176,11 +151,11 @@ impl Limiter {
         offload::run("messages", &queues, work).await
     }
 
-    async fn pace(&self) {
+    pub(super) async fn pace(&self) {
         let _ = timeout(WAIT_MAX, self.uncharged.acquire(|| Some(GUEST_RATE), 1)).await;
     }
 
-    fn is_guest(&self) -> bool {
+    pub(super) fn is_guest(&self) -> bool {
         self.is_guest.load(Relaxed)
     }
 
@@ -204,7 +179,7 @@ impl Limiter {
 
     /// Waits for the rate limit. The rejection precedes the client's deadline, because a timeout
     /// would leave the outcome of a write unknown.
-    async fn wait<T>(
+    pub(super) async fn wait<T>(
         &self,
         time_left: Option<Duration>,
         admission: impl Future<Output = T>,

@@ -4,7 +4,7 @@
 //! larger responses. The rate never cancels a watch, because clients would not create it again.
 
 use super::Limiter;
-use crate::asked::Asked;
+
 use roadstead_node::tenants::{Allowance, Limit, Slot};
 use std::sync::Arc;
 use tonic::Status;
@@ -24,8 +24,8 @@ const REPLAY_DEPOSIT: u64 = 256;
 pub(crate) struct WatchLimits(Option<Arc<Limiter>>);
 
 impl WatchLimits {
-    pub(crate) fn of(asked: &Asked) -> Self {
-        Self(asked.share.as_ref().and_then(|it| it.limiter.clone()))
+    pub(crate) const fn new(limiter: Option<Arc<Limiter>>) -> Self {
+        Self(limiter)
     }
 
     /// Waits until the rate admits a message of the client.

@@ -1,7 +1,11 @@
 //! Describes the administrative calls of etcd's API for the [audit log](roadstead_http::audit).
 
-use super::HEAD_BYTES;
-use crate::{Etcd, Share, asked::Asked, gateway::POOL};
+use super::Share;
+use crate::{
+    asked::Asked,
+    groups::Groups,
+    protobuf::{HEAD_BYTES, POOL},
+};
 use axum::http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use prost_reflect::DynamicMessage;
@@ -50,24 +54,25 @@ pub(super) fn is_audited(service: &str, method: &str) -> bool {
 impl super::Services {
     pub(super) async fn call_audited(
         self,
+        share: &Share,
         (service, method): (&str, &str),
         request: Request<Body>,
     ) -> Result<Response<Body>, Status> {
         let (head, body) = request.into_parts();
         let body = Limited::new(body, HEAD_BYTES + crate::error::MESSAGE_BYTES_MAX).collect().await;
         let body = body.map_err(Status::from_error)?.to_bytes();
-        let (etcd, fields) = (self.0.etcd.clone(), fields(service, method, &body));
+        let (groups, fields) = (&self.etcd().groups, fields(service, method, &body));
         let mut entry = None;
-        if let Some(share) = head.extensions.get::<Share>()
-            // A tenant's users are its own affair.
-            && (share.tenant.is_none() || method == EXPORT)
+        // A tenant's users are its own affair.
+        if (share.tenant.is_none() || method == EXPORT)
             && (method != "Alarm" || fields.as_ref().is_none_or(|it| it.contains_key("action")))
         {
-            let asked = Asked::of_headers(&head.headers, None, &etcd.0.policy, Instant::now())?;
-            let name = etcd.caller(&asked, share.client.as_ref()).await;
+            let asked = Asked::of_headers(&head.headers, None, &groups.policy, Instant::now())?;
+            let name = caller(groups, &asked, share.connection.client.as_ref()).await;
             let group = asked.group.map(|it| format!(" in group {it}")).unwrap_or_default();
             let change = format!("{method}{group} {}", fields.map_or(Value::Null, Value::Object));
-            entry = share.audit.as_ref().map(|auditor| match etcd.0.group_of(&asked) {
+            let auditor = &share.audit;
+            entry = Some(match groups.group_of(&asked) {
                 Ok(group) if method == EXPORT => {
                     auditor.begin(&name, format!("export {}: {method}", auditor.group(group)))
                 }
@@ -103,20 +108,19 @@ fn fields(service: &str, method: &str, body: &[u8]) -> Option<Map<String, Value>
     Some(fields)
 }
 
-impl Etcd {
-    /// A token names the caller only if the users confirm it.
-    async fn caller(&self, asked: &Asked, certificate: Option<&ClientName>) -> String {
-        let with_token = asked.asker.as_deref().filter(|it| !matches!(it, Asker::Certificate(_)));
-        if let Some(user) = with_token.and_then(Asker::claimed_user)
-            && let Ok(group) = self.0.group_of(asked)
-        {
-            let request =
-                roadstead_kv::Request::Auth(roadstead_kv::AuthRequest::GetUser(user.clone()));
-            let asked = Asked { timeout: asked.timeout.min(USERS_WAIT), ..asked.clone() };
-            let answered = self.0.query_anywhere(&asked, group, &request, true).await;
-            let is_verified = answered.is_ok_and(|it| matches!(it.response(), Ok(roadstead_kv::Response::Auth(users)) if users.enabled));
-            return format!("{}user {user}", if is_verified { "" } else { "unverified " });
-        }
-        certificate.map_or_else(|| "anonymous".to_owned(), |it| format!("certificate {it}"))
+/// A token names the caller only if the users confirm it.
+async fn caller(groups: &Groups, asked: &Asked, certificate: Option<&ClientName>) -> String {
+    let with_token = asked.asker.as_deref().filter(|it| !matches!(it, Asker::Certificate(_)));
+    if let Some(user) = with_token.and_then(Asker::claimed_user)
+        && let Ok(group) = groups.group_of(asked)
+    {
+        let request = roadstead_kv::Request::Auth(roadstead_kv::AuthRequest::GetUser(user.clone()));
+        let asked = Asked { timeout: asked.timeout.min(USERS_WAIT), ..asked.clone() };
+        let answered = groups.query_anywhere(&asked, group, &request, true).await;
+        let is_verified = answered.is_ok_and(
+            |it| matches!(it.response(), Ok(roadstead_kv::Response::Auth(users)) if users.enabled),
+        );
+        return format!("{}user {user}", if is_verified { "" } else { "unverified " });
     }
+    certificate.map_or_else(|| "anonymous".to_owned(), |it| format!("certificate {it}"))
 }

@@ -4,13 +4,16 @@
 //! service would buffer them a second time, and box each stage of the call. Here a call is one
 //! future, with the checks of [`Services::admitted`], and tonic encodes its response.
 
-use super::{HEAD_BYTES, Responding, Services, counted::Counted, messages::Messages, tenant, txn};
+use super::{Responding, Services, Share, counted::Counted, messages::Messages, tenant, txn};
 use crate::{
-    Etcd, Share,
     asked::{Asked, client_timeout},
+    connection::Connection,
     error,
     kv::KeyResponse,
-    memory, translate,
+    memory,
+    parts::Etcd,
+    protobuf::HEAD_BYTES,
+    translate,
 };
 use axum::http::{HeaderMap, Request, Response, Version, header::CONTENT_TYPE, request::Parts};
 use bytes::Bytes;
@@ -96,10 +99,10 @@ impl Services {
         mut share: Share,
         request: Request<Body>,
     ) -> Responding {
-        let (mut etcd, arrived) = (self.etcd().clone(), Instant::now());
-        let mut counted = Counted::begin(&etcd.0.meter, number, arrived);
+        let (mut services, arrived) = (self.clone(), Instant::now());
+        let mut counted = Counted::begin(&self.etcd().meter, number, arrived);
         let (accepted, call_bytes) =
-            (etcd.0.handle.internal().begin_call(), memory::call_bytes(&request));
+            (self.etcd().groups.handle.internal().begin_call(), memory::call_bytes(&request));
         let (Parts { headers, version, .. }, body) = request.into_parts();
         let mut head =
             Head { method, headers, call_bytes, is_grpc: version == Version::HTTP_2, arrived };
@@ -108,12 +111,12 @@ impl Services {
             if share.tenant.is_some() {
                 let enter = tenant::enter(&mut share, method.name(), &head.headers, call_bytes);
                 match Box::pin(enter).await {
-                    Ok(services) => etcd = services.etcd().clone(),
+                    Ok(of_tenant) => services = of_tenant,
                     Err(status) => return Ok(counted.fail(status)),
                 }
             }
-            let limiter = share.limiter.clone();
-            Ok(match serve(&etcd, share, &mut head, body).await {
+            let limiter = share.connection.limiter.clone();
+            Ok(match serve(services.etcd(), share.connection, &mut head, body).await {
                 Ok((body, kept)) => {
                     let look = move |frame: &_| counted.frame(frame);
                     let mut response = Response::new(memory::keeping_and_showing(body, kept, look));
@@ -132,21 +135,21 @@ impl Services {
 /// Returns the body of the response, and the permits that it must keep until it has left.
 async fn serve(
     etcd: &Etcd,
-    share: Share,
+    connection: Connection,
     head: &mut Head,
     body: Body,
 ) -> Result<(Body, (Arc<Permit>, Option<Arc<Permit>>)), Status> {
-    let (shared, limiter) = (&etcd.0, share.charged().cloned());
-    let call = share.calls.acquire(head.call_bytes).map_err(error::exceeded)?;
-    let bytes_max = shared.message_bytes_max();
-    let has_room = shared.calls.used() < BORROWING_BYTES_MAX;
-    let read = Messages::new(&mut head.headers, body, &share.calls, bytes_max)?
+    let (groups, limiter) = (&etcd.groups, connection.charged().cloned());
+    let call = connection.calls.acquire(head.call_bytes).map_err(error::exceeded)?;
+    let bytes_max = groups.message_bytes_max();
+    let has_room = etcd.quotas.calls.used() < BORROWING_BYTES_MAX;
+    let read = Messages::new(&mut head.headers, body, &connection.calls, bytes_max)?
         .borrowing(head.is_grpc && has_room)
         .only()
         .await;
     let read = read.and_then(|(message, mut held)| {
         if head.method == Method::Txn {
-            txn::admit(&message, &mut held, shared.limits.txn_ops())?;
+            txn::admit(&message, &mut held, groups.limits.txn_ops())?;
         }
         Ok((message, held))
     });
@@ -158,13 +161,13 @@ async fn serve(
         }
         None => read?,
     };
-    shared.meter.received(HEAD_BYTES + message.len());
+    etcd.meter.received(HEAD_BYTES + message.len());
     let (request, serializable) = head.method.decode(message)?;
-    let asked = Asked::of_headers(&head.headers, Some(share), &shared.policy, head.arrived)?;
-    if shared.is_starting(head.arrived) {
-        Box::pin(shared.wait_for_first_leaders(&asked)).await;
+    let asked = Asked::of_headers(&head.headers, Some(connection), &groups.policy, head.arrived)?;
+    if etcd.startup.is_starting(head.arrived) {
+        Box::pin(etcd.startup.wait_for_first_leaders(groups, &asked)).await;
     }
-    let (response, answer) = etcd.keys(&asked, &request, serializable).await?;
+    let (response, answer) = etcd.keys.serve(&asked, &request, serializable).await?;
     let mut body = encode(response);
     if let (Some(limiter), Some(answer)) = (&limiter, &answer) {
         body = Box::pin(limiter.encoded(body, answer.bytes(), head.is_grpc)).await?;

@@ -5,8 +5,7 @@
 //! message may grow a thousandfold, so it is inflated in steps, and between two steps the thread
 //! does its other work.
 
-use super::HEAD_BYTES;
-use crate::{error, memory::allocated};
+use crate::{error, memory::allocated, protobuf::HEAD_BYTES};
 use axum::http::{HeaderMap, HeaderName};
 use bytes::{Buf, Bytes};
 use flate2::bufread::MultiGzDecoder;

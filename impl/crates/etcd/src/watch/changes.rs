@@ -2,11 +2,11 @@
 
 use super::{
     super::{
-        Etcd, answer,
+        answer,
         answer::Answerer,
         asked::{Asked, left},
         error::Cause,
-        shared::{Answered, query},
+        groups::{Answered, Groups, query},
     },
     message::Events,
 };
@@ -44,14 +44,14 @@ impl Changes {
 }
 
 pub(super) async fn read(
-    etcd: &Etcd,
+    groups: &Groups,
     asked: &Asked,
     group: GroupId,
     request: NodeRequest,
     serializable: bool,
 ) -> Result<Answered, Status> {
     let query = query(request.encode(), serializable);
-    retry(asked, || etcd.0.ask(asked, group, query.clone())).await
+    retry(asked, || groups.ask(asked, group, query.clone())).await
 }
 
 fn is_busy(status: &Status) -> bool {

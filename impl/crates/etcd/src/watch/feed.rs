@@ -2,11 +2,15 @@
 
 use super::{
     super::{
-        Etcd, answer::Answerer, asked::Asked, error::Cause, monitor::outlast_election,
-        shared::Answered,
+        answer::Answerer,
+        asked::Asked,
+        error::Cause,
+        groups::{Answered, Groups},
+        monitor::outlast_election,
     },
     changes::{Changes, read},
     cursors::{CursorId, Cursors, Waker, Wanted},
+    feeds::{Feeder, Feeds},
     message::Events,
     remote,
     scan::Scans,
@@ -223,7 +227,7 @@ impl Feed {
     /// Reads changes for a watch that is behind the window.
     pub(super) async fn changes(
         &self,
-        etcd: &Etcd,
+        groups: &Groups,
         wanted: &Wanted,
         (from, prev_kv): (i64, bool),
     ) -> Result<Changes, Status> {
@@ -233,7 +237,7 @@ impl Feed {
             let state = self.lock();
             (state.window.through, state.ahead.is_none())
         };
-        let fetch = || self.fetch(etcd, request.clone(), serializable);
+        let fetch = || self.fetch(groups, request.clone(), serializable);
         let changes = match outlast_election(&self.asked, fetch).await {
             Err(why) if prev_kv && is_too_large(&why) => {
                 return Err(Status::resource_exhausted(
@@ -246,19 +250,19 @@ impl Feed {
         // A new replica has answered, so the feed is about to end. Its answer would move the watch
         // back to events that the client has seen.
         if changes.revision < through {
-            return Err(etcd.0.redact(remote::has_moved_here(self.group)));
+            return Err(groups.replicas().redact(remote::has_moved_here(self.group)));
         }
         Ok(changes)
     }
 
     async fn fetch(
         &self,
-        etcd: &Etcd,
+        groups: &Groups,
         request: ChangesRequest,
         serializable: bool,
     ) -> Result<Changes, Status> {
         let (prev_kv, request) = (request.prev_kv, NodeRequest::Changes(request));
-        let answered = read(etcd, &self.asked, self.group, request, serializable).await?;
+        let answered = read(groups, &self.asked, self.group, request, serializable).await?;
         if serializable {
             Changes::decode(&answered, prev_kv)
         } else {
@@ -278,10 +282,11 @@ impl Feed {
     }
 
     /// Reads what is new, or some of it. Returns the group's newest revision.
-    pub(super) async fn read_on(&self, etcd: &Etcd, serializable: bool) -> Result<i64, Status> {
+    pub(super) async fn read_on(&self, feeder: &Feeder, serializable: bool) -> Result<i64, Status> {
+        let Feeder { groups, feeds } = feeder;
         let (from, prev_kv) = self.next();
         let fetch =
-            |prev_kv| self.fetch(etcd, ChangesRequest::following(from, prev_kv), serializable);
+            |prev_kv| self.fetch(groups, ChangesRequest::following(from, prev_kv), serializable);
         let changes = match fetch(prev_kv).await {
             // Each watch that wants previous values then reads those of its own keys.
             Err(why) if prev_kv && is_too_large(&why) => Box::pin(fetch(false)).await?,
@@ -293,14 +298,14 @@ impl Feed {
         }
         // A replica that is still behind the window has older users than the events in it.
         if !serializable || self.is_local() || self.now().1 < newest {
-            self.advance(etcd, changes);
+            self.advance(feeds, changes);
         }
         Ok(newest)
     }
 
     /// Moves the window over changes that begin at its end.
-    pub(super) fn advance(&self, etcd: &Etcd, changes: Changes) {
-        let (newest, share) = (changes.revision, etcd.0.feeds.share());
+    pub(super) fn advance(&self, feeds: &Feeds, changes: Changes) {
+        let (newest, share) = (changes.revision, feeds.share());
         let state = &mut *self.lock();
         state.from = changes.from;
         if std::mem::replace(&mut state.users, changes.users) != changes.users {

@@ -1,7 +1,7 @@
 //! Starts one feed for each group that is watched on this node, and divides memory among them.
 
 use super::{
-    super::{Etcd, asked::Asked, error},
+    super::{asked::Asked, error, groups::Groups},
     changes::{read, retry},
     cursors::Wanted,
     feed::Feed,
@@ -27,10 +27,16 @@ const FEED_BYTES_MIN: usize = 64 << 10;
 
 /// The feeds of the groups that are watched on this node.
 #[derive(Debug)]
-pub(in super::super) struct Feeds {
+pub(super) struct Feeds {
     all: Mutex<BTreeMap<GroupId, Weak<Feed>>>,
     /// Memory of the scans of all of them.
     scanned: AtomicQuota,
+}
+
+/// What the task of a feed works with. It reads on behalf of no client.
+pub(super) struct Feeder {
+    pub(super) groups: Arc<Groups>,
+    pub(super) feeds: Arc<Feeds>,
 }
 
 impl Default for Feeds {
@@ -42,21 +48,23 @@ impl Default for Feeds {
 impl Feeds {
     /// The feed of a group; it is there as long as somebody holds it.
     pub(super) async fn of(
-        &self,
-        etcd: &Etcd,
+        self: &Arc<Self>,
+        groups: &Arc<Groups>,
         asked: &Asked,
         group: GroupId,
     ) -> Result<Arc<Feed>, Status> {
         if let Some(feed) = self.known(group) {
             return Ok(feed);
         }
-        let moved = etcd.0.handle.follow(group).await.ok_or_else(error::stopped)?;
-        let anywhere = etcd.0.member(group).is_none();
+        let moved = groups.handle.follow(group).await.ok_or_else(error::stopped)?;
+        let anywhere = groups.replicas().member(group).is_none();
         let scope = if anywhere { Scope::Proxy } else { Scope::Members };
         let asked = &Asked { scope, ..asked.clone() };
-        let now = retry(asked, || etcd.0.revision(asked, group, true)).await?;
+        let now = retry(asked, || groups.revision(asked, group, true)).await?;
         let users: UsersVersion =
-            read(etcd, &asked.by_node(), group, NodeRequest::UsersVersion, true).await?.decode()?;
+            read(groups, &asked.by_node(), group, NodeRequest::UsersVersion, true)
+                .await?
+                .decode()?;
         let mut feeds = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         feeds.retain(|_, feed| feed.strong_count() > 0);
         if let Some(feed) = running(&feeds, group) {
@@ -64,10 +72,11 @@ impl Feeds {
         }
         let feed = Arc::new(Feed::new(group, scope, now, users.stamp()));
         feeds.insert(group, Arc::downgrade(&feed));
+        let feeder = Feeder { groups: groups.without_caller(), feeds: Arc::clone(self) };
         if anywhere {
-            roadstead_rt::spawn(remote::run(etcd.without_caller(), Arc::downgrade(&feed)));
+            roadstead_rt::spawn(remote::run(feeder, Arc::downgrade(&feed)));
         } else {
-            roadstead_rt::spawn(local::run(etcd.without_caller(), Arc::downgrade(&feed), moved));
+            roadstead_rt::spawn(local::run(feeder, Arc::downgrade(&feed), moved));
         }
         Ok(feed)
     }

@@ -1,8 +1,9 @@
 //! Keeps a feed up to date from this node's replica.
 
 use super::{
-    super::{Etcd, asked::Asked, error, shared::query},
+    super::{asked::Asked, error, groups::query},
     feed::Feed,
+    feeds::Feeder,
     remote,
 };
 use roadstead_kv::NodeRequest;
@@ -17,23 +18,23 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads on whenever the group has applied something, until nobody watches it any more.
 pub(super) async fn run(
-    etcd: Etcd,
+    feeder: Feeder,
     feed: Weak<Feed>,
     mut moved: tokio::sync::watch::Receiver<roadstead_spec::Index>,
 ) {
-    let asked = &Asked::by_this_node();
+    let (groups, asked) = (&feeder.groups, &Asked::by_this_node());
     let (mut stopped, mut lineage) = (moved.clone(), None);
     let follow = async {
         let mut checks = Interval::new(Instant::now(), remote::CHECK_INTERVAL);
         loop {
             let Some(held) = feed.upgrade() else { return };
             // The subscription ends before another replica opens, so it is checked afterwards.
-            if let Some(condition) = etcd.0.handle.internal().condition(held.group)
+            if let Some(condition) = groups.replicas().condition(held.group)
                 && moved.has_changed().is_ok()
             {
                 lineage = Some(condition.lineage);
             }
-            match held.read_on(&etcd, true).await {
+            match held.read_on(&feeder, true).await {
                 Ok(newest) if held.now().1 < newest => continue,
                 Ok(_) => {}
                 Err(refused) => return held.end(refused),
@@ -44,7 +45,7 @@ pub(super) async fn run(
                 changed = moved.changed() => if changed.is_err() {
                     return std::future::pending().await;
                 },
-                () = remote::while_cut_off(&etcd, &feed, &mut checks) => return,
+                () = remote::while_cut_off(&feeder, &feed, &mut checks) => return,
             }
         }
     };
@@ -57,10 +58,10 @@ pub(super) async fn run(
     feed.begin_ending();
     roadstead_rt::time::sleep(PAUSE).await;
     let probe = query(NodeRequest::UsersVersion.encode(), true);
-    let refused = etcd.0.ask(asked, feed.group, probe).await.err();
-    let condition = etcd.0.handle.internal().condition(feed.group);
-    let stop = Stop { lineage, refused, condition, is_tenant: etcd.0.is_tenant() };
-    feed.end(etcd.0.redact(stop.status(feed.group)));
+    let refused = groups.ask(asked, feed.group, probe).await.err();
+    let condition = groups.replicas().condition(feed.group);
+    let stop = Stop { lineage, refused, condition, is_tenant: groups.is_tenant() };
+    feed.end(groups.replicas().redact(stop.status(feed.group)));
 }
 
 /// What is known about a replica shortly after it has ended a feed's subscription.

@@ -1,10 +1,7 @@
 //! Keeps a feed up to date from another node's replica: if this node has none, or while its own is
 //! cut off from the leader. The peer streams its changes.
 
-use super::{
-    super::{Etcd, error},
-    feed::Feed,
-};
+use super::{super::error, feed::Feed, feeds::Feeder};
 use roadstead_rt::time::{Interval, sleep};
 use roadstead_shard::Trouble;
 use roadstead_spec::GroupId;
@@ -18,11 +15,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Feeds a group without a local replica, until nobody watches it any more.
-pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
+pub(super) async fn run(feeder: Feeder, feed: Weak<Feed>) {
     let Some(group) = feed.upgrade().map(|it| it.group) else { return };
     let moved = async {
-        while etcd.0.member(group).is_none() {
-            if etcd.0.handle.internal().has_left() {
+        while feeder.groups.replicas().member(group).is_none() {
+            if feeder.groups.handle.internal().has_left() {
                 return error::of_trouble(group, Trouble::Removed);
             }
             sleep(CHECK_INTERVAL).await;
@@ -32,10 +29,10 @@ pub(super) async fn run(etcd: Etcd, feed: Weak<Feed>) {
     let ended = tokio::select! {
         biased;
         why = moved => Err(why),
-        ended = follow(&etcd, &feed) => ended,
+        ended = follow(&feeder, &feed) => ended,
     };
     if let (Err(why), Some(feed)) = (ended, feed.upgrade()) {
-        feed.end(etcd.0.redact(why));
+        feed.end(feeder.groups.replicas().redact(why));
     }
 }
 
@@ -47,14 +44,14 @@ pub(super) fn has_moved_here(group: GroupId) -> Status {
 }
 
 /// Feeds a group whenever its local replica is cut off. Returns once nobody watches it.
-pub(super) async fn while_cut_off(etcd: &Etcd, feed: &Weak<Feed>, checks: &mut Interval) {
+pub(super) async fn while_cut_off(feeder: &Feeder, feed: &Weak<Feed>, checks: &mut Interval) {
     while let Some(group) = feed.upgrade().map(|it| it.group) {
         checks.tick().await;
-        if !etcd.0.handle.internal().is_cut_off(group) {
+        if !feeder.groups.handle.internal().is_cut_off(group) {
             continue;
         }
         let reconnected = async {
-            while etcd.0.handle.internal().is_cut_off(group) {
+            while feeder.groups.handle.internal().is_cut_off(group) {
                 checks.tick().await;
             }
         };
@@ -62,29 +59,31 @@ pub(super) async fn while_cut_off(etcd: &Etcd, feed: &Weak<Feed>, checks: &mut I
         tokio::select! {
             biased;
             () = reconnected => {}
-            _ = Box::pin(follow(etcd, feed)) => {}
+            _ = Box::pin(follow(feeder, feed)) => {}
         }
     }
 }
 
-async fn follow(etcd: &Etcd, feed: &Weak<Feed>) -> Result<(), Status> {
+async fn follow(feeder: &Feeder, feed: &Weak<Feed>) -> Result<(), Status> {
     let mut pause = PAUSE_MIN;
     while let Some(held) = feed.upgrade() {
         // A linearizable read finds a current replica, and shows whether revisions have gone back.
         let (group, before) = (held.group, held.now().1);
-        match held.read_on(etcd, false).await? {
+        match held.read_on(feeder, false).await? {
             newest if newest < before => return Err(error::another_history(group)),
             newest if held.now().1 < newest => continue,
             _ => pause = (pause * 2).min(PAUSE_MAX),
         }
         let (from, prev_kv) = held.next();
         drop(held);
-        if let Some(mut stream) = etcd.0.handle.internal().stream_changes(group, from, prev_kv) {
+        if let Some(mut stream) =
+            feeder.groups.handle.internal().stream_changes(group, from, prev_kv)
+        {
             while let Some(page) = stream.next().await
                 && let Some(feed) = feed.upgrade()
-                && let Ok(answered) = etcd.0.answered(&feed.asked, group, page)
+                && let Ok(answered) = feeder.groups.answered(&feed.asked, group, page)
             {
-                feed.advance(etcd, feed.received(&answered, prev_kv)?);
+                feed.advance(&feeder.feeds, feed.received(&answered, prev_kv)?);
                 pause = PAUSE_MIN;
                 if feed.next().1 != prev_kv {
                     break;

@@ -2,7 +2,9 @@
 //!
 //! Watches of other keys have nothing to share: the store finds their changes by its index.
 
-use super::{super::Etcd, changes::Changes, cursors::Wanted, feed::Feed, message::Events};
+use super::{
+    super::groups::Groups, changes::Changes, cursors::Wanted, feed::Feed, message::Events,
+};
 use roadstead_base::flow::{Account, Permit};
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},
@@ -77,12 +79,12 @@ impl Scan {
     /// them.
     pub(super) async fn read(
         self: &Arc<Self>,
-        etcd: &Etcd,
+        groups: &Groups,
         feed: &Feed,
         from: i64,
     ) -> Result<Changes, Status> {
         let (wanted, prev_kv) = &self.subject;
-        let read_store = || feed.changes(etcd, wanted, (from, *prev_kv));
+        let read_store = || feed.changes(groups, wanted, (from, *prev_kv));
         let mut pages = self.pages.lock().await;
         let Some((through, events)) = pages.find(from) else {
             let read = read_store().await?;
@@ -94,7 +96,7 @@ impl Scan {
         drop(pages);
         // The store says who the users are now, and whether the page was compacted meanwhile. What
         // was there before its first change is of the revision before.
-        let now = feed.changes(etcd, &Wanted::none(), (from - 1, false)).await?;
+        let now = feed.changes(groups, &Wanted::none(), (from - 1, false)).await?;
         if now.compact_revision > 0 {
             read_store().await
         } else {

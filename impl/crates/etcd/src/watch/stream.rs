@@ -5,13 +5,13 @@ mod progress;
 
 use super::{
     super::{
-        Etcd,
         answer::Answerer,
         asked::Asked,
         error,
         limits::WatchLimits,
         monitor::{self, Monitor, outlast_election},
     },
+    Watches,
     changes::retry,
     cursors::{CursorId, Waker, Wanted},
     feed::{Feed, Step},
@@ -40,7 +40,7 @@ const NO_WATCH: i64 = -1;
 
 /// A client's stream.
 pub(super) struct Stream {
-    etcd: Etcd,
+    service: Watches,
     asked: Asked,
     out: Outgoing,
     waker: Arc<Waker>,
@@ -100,11 +100,11 @@ impl Drop for Watch {
 }
 
 impl Stream {
-    pub(super) fn new(etcd: Etcd, asked: Asked, out: Outgoing, permit: Permit) -> Self {
+    pub(super) fn new(service: Watches, asked: Asked, out: Outgoing, permit: Permit) -> Self {
         Self {
-            monitor: Monitor::new(&etcd.0, &asked),
-            limits: WatchLimits::of(&asked),
-            etcd,
+            monitor: Monitor::new(&service.groups, &asked),
+            limits: WatchLimits::new(asked.connection.as_ref().and_then(|it| it.limiter.clone())),
+            service,
             asked,
             out,
             waker: Arc::default(),
@@ -121,10 +121,10 @@ impl Stream {
 
     /// Runs until the client goes, or loses its tenant.
     pub(super) async fn run(mut self, requests: Streaming<pb::WatchRequest>) -> Result<(), Over> {
-        let etcd = self.etcd.clone();
+        let groups = Arc::clone(&self.service.groups);
         let why = tokio::select! {
             biased;
-            why = etcd.0.denied() => why,
+            why = groups.denied() => why,
             served = self.serve(requests) => return served,
         };
         // The client may never read its error.
@@ -175,7 +175,7 @@ impl Stream {
     }
 
     async fn create(&mut self, request: pb::WatchCreateRequest) -> Result<(), Over> {
-        let mut now = (self.etcd.0.answerer_without_group(), 0);
+        let mut now = (self.service.groups.answerer_without_group(), 0);
         let response = match self.try_create(request, &mut now).await {
             Ok(id) => header(now, id),
             // Clients try again when a stream ends so. A watch that is canceled they give up.
@@ -220,14 +220,14 @@ impl Stream {
         let cursor = feed.add(&wanted, next, request.prev_kv, (Arc::clone(&self.waker), id));
         self.feeds.entry(feed.group).or_insert_with(|| (Arc::clone(&feed), 0)).1 += 1;
         if request.progress_notify {
-            self.notify_at.get_or_insert_with(|| Instant::now() + self.etcd.0.progress_interval);
+            self.notify_at.get_or_insert_with(|| Instant::now() + self.service.progress_interval);
         }
         if Some(feed.users()) != permitted {
             self.waker.wake(id);
         }
         // From now on, so that what others read until its first step is kept for it.
         let scan =
-            (next <= revision).then(|| self.etcd.0.feeds.scan(&feed, &wanted, request.prev_kv));
+            (next <= revision).then(|| self.service.feeds.scan(&feed, &wanted, request.prev_kv));
         let watch = Watch {
             feed,
             cursor,
@@ -249,20 +249,21 @@ impl Stream {
 
     /// The reads that precede a new watch.
     async fn start(&self, wanted: &Wanted) -> Result<Start, Status> {
+        let Watches { groups, feeds, .. } = &self.service;
         // As in etcd, a watch needs no leader.
-        let group = self.etcd.0.admitted_group(&self.asked)?;
+        let group = groups.admitted_group(&self.asked)?;
         // Before any read: a member that lags needs the leader for those, and may not reach it.
-        self.etcd.0.reject_if_lagging(group)?;
-        let permitted = self.etcd.0.feeds.users(group);
+        groups.replicas().reject_if_lagging(group)?;
+        let permitted = feeds.users(group);
         let acknowledged = self.may_begin(group, wanted).await?;
-        let feed = self.etcd.0.feeds.of(&self.etcd, &self.asked, group).await?;
+        let feed = feeds.of(groups, &self.asked, group).await?;
         // Not the feed's revision, which may be behind: a client has seen its own writes. A member
         // that lags answers without them, and it may begin or cease to lag during the read.
-        self.etcd.0.applies(group)?;
-        let is_current = || !self.etcd.0.handle.internal().has_detour(group);
+        groups.replicas().applies(group)?;
+        let is_current = || !groups.handle.internal().has_detour(group);
         let (revision, from) =
-            retry(&self.asked, || self.etcd.0.revision(&self.asked, group, is_current())).await?;
-        self.etcd.0.applies(group)?;
+            retry(&self.asked, || groups.revision(&self.asked, group, is_current())).await?;
+        groups.replicas().applies(group)?;
         // A replica that has just lost its detour lacks the writes that took it.
         Ok(Start { feed, permitted, from, revision: revision.max(acknowledged) })
     }
@@ -331,10 +332,10 @@ impl Stream {
                 watch.feed.now()
             }
             Step::Store { from } => {
-                let join = || self.etcd.0.feeds.scan(&watch.feed, &watch.wanted, watch.prev_kv);
+                let join = || self.service.feeds.scan(&watch.feed, &watch.wanted, watch.prev_kv);
                 let scan = watch.scan.insert(scan.unwrap_or_else(join));
                 self.limits.begin_replay();
-                let read = scan.read(&self.etcd, &watch.feed, from).await?;
+                let read = scan.read(&self.service.groups, &watch.feed, from).await?;
                 self.limits.end_replay(read.events.marks().len());
                 if read.compact_revision > 0 {
                     self.cancel(id, read.compact_revision, "");
@@ -359,7 +360,7 @@ impl Stream {
         };
         // After the events were read, so by users that are no older than any of them.
         if Some(users) != watch.permitted {
-            watch.may_go_on(&self.etcd, &self.asked).await?;
+            watch.may_go_on(&self.service.groups, &self.asked).await?;
             watch.permitted = Some(users);
         }
         if watch.feed.rests(watch.cursor) {
@@ -400,10 +401,10 @@ impl Stream {
     /// Ends the stream if this node cannot serve it any more. One without watches depends on the
     /// default group.
     async fn look(&mut self) -> Result<(), Over> {
-        let idle = self.feeds.is_empty().then(|| self.etcd.0.group_of(&self.asked).ok());
+        let idle = self.feeds.is_empty().then(|| self.service.groups.group_of(&self.asked).ok());
         let fed = self.feeds.iter().filter(|(_, (feed, _))| !feed.is_ending());
         let groups = fed.map(|(group, _)| *group).chain(idle.flatten());
-        match self.monitor.look(&self.etcd.0, groups) {
+        match self.monitor.look(self.service.groups.replicas(), groups) {
             Ok(()) => Ok(()),
             Err(why) => Err(self.out.end(&why).await),
         }

@@ -4,10 +4,9 @@
 
 use super::{Stream, Watch, ends_stream};
 use crate::{
-    Etcd,
     asked::Asked,
+    groups::{Answered, Groups},
     monitor::outlast_election,
-    shared::Answered,
     watch::{changes::retry, cursors::Wanted},
 };
 use roadstead_kv::{self as kv, AuthError, AuthRequest, KvError};
@@ -23,13 +22,14 @@ impl Stream {
     pub(super) async fn may_begin(&self, group: GroupId, wanted: &Wanted) -> Result<i64, Status> {
         let request = may_read(wanted);
         let answered =
-            retry(&self.asked, || self.etcd.0.query(&self.asked, group, &request, true)).await?;
+            retry(&self.asked, || self.service.groups.query(&self.asked, group, &request, true))
+                .await?;
         if let Ok(kv::Response::Auth(users)) = answered.response()
             && !users.enabled
         {
             return Ok(users.revision);
         }
-        let answered = query_latest(&self.etcd, &self.asked, group, &request).await?;
+        let answered = query_latest(&self.service.groups, &self.asked, group, &request).await?;
         match answered.response().map_err(refused)? {
             kv::Response::Auth(users) => Ok(users.revision),
             _ => Err(answered.foreign()),
@@ -39,14 +39,14 @@ impl Stream {
 
 impl Watch {
     /// Checks the watch against users that are at least as new as the events of its feed.
-    pub(super) async fn may_go_on(&self, etcd: &Etcd, asked: &Asked) -> Result<(), Status> {
+    pub(super) async fn may_go_on(&self, groups: &Groups, asked: &Asked) -> Result<(), Status> {
         let (group, request) = (self.feed.group, may_read(&self.wanted));
-        let query = || etcd.0.query(asked, group, &request, self.feed.is_local());
+        let query = || groups.query(asked, group, &request, self.feed.is_local());
         let mut answered = outlast_election(asked, || retry(asked, query)).await?;
         // This replica's users can be older than those that permitted the watch.
         if answered.refusal().is_some() {
             answered =
-                outlast_election(asked, || query_latest(etcd, asked, group, &request)).await?;
+                outlast_election(asked, || query_latest(groups, asked, group, &request)).await?;
         }
         // The user may be able to log in again, as after a change of the key that signs tokens.
         // etcd's clients do so when they open the next stream, and resume their watches.
@@ -59,12 +59,12 @@ impl Watch {
 
 /// A linearizable read. If the group cannot answer, the error ends the stream, so the client retries.
 async fn query_latest(
-    etcd: &Etcd,
+    groups: &Groups,
     asked: &Asked,
     group: GroupId,
     request: &kv::Request,
 ) -> Result<Answered, Status> {
-    let answered = etcd.0.query(asked, group, request, false).await;
+    let answered = groups.query(asked, group, request, false).await;
     answered.map_err(|why| if ends_stream(&why) { why } else { Status::unavailable(why.message()) })
 }
 

@@ -19,7 +19,8 @@ impl Stream {
     /// The answer is to cover all that this member has applied by now.
     async fn read_progress(&mut self) {
         for (group, (feed, _)) in &self.feeds {
-            if let Ok((revision, _)) = self.etcd.0.revision(&self.asked, *group, true).await {
+            if let Ok((revision, _)) = self.service.groups.revision(&self.asked, *group, true).await
+            {
                 feed.reached(revision).await;
             }
         }
@@ -50,7 +51,7 @@ impl Stream {
     /// Progress notifications for the watches that asked for them, and had no events. One that
     /// may have lost its permission gets none.
     pub(super) fn notify(&mut self) {
-        self.notify_at = Some(Instant::now() + self.etcd.0.progress_interval);
+        self.notify_at = Some(Instant::now() + self.service.progress_interval);
         for (id, watch) in self.watches.iter_mut().filter(|(_, watch)| watch.progress_notify) {
             if !std::mem::take(&mut watch.was_busy)
                 && let Some(at) = watch.feed.progress(watch.cursor)

@@ -1,10 +1,7 @@
 //! etcd's gRPC service `Election`. Source: etcd's `server/etcdserver/api/v3election`.
 
-use super::{
-    Etcd,
-    asked::Asked,
-    queue::{Header, Queue, created, leave},
-};
+use super::{Header, Queue, Queues, created, leave};
+use crate::asked::Asked;
 use bytes::Bytes;
 use roadstead_kv::{KeyValue, PutRequest, RequestOp, TxnRequest};
 use roadstead_proto::{mvccpb, v3electionpb as election};
@@ -17,13 +14,13 @@ use tonic::{
 type Answer<T> = Result<Response<T>, Status>;
 
 #[async_trait]
-impl election::election_server::Election for Etcd {
+impl election::election_server::Election for Queues {
     /// Answers when the caller leads.
     async fn campaign(
         &self,
         request: Request<election::CampaignRequest>,
     ) -> Answer<election::CampaignResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let election::CampaignRequest { name, lease, value } = request.into_inner();
         let queue = Queue::new(self, asked, &name)?;
         let waiter = queue.join(lease, value.clone()).await?;
@@ -46,7 +43,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::ProclaimRequest>,
     ) -> Answer<election::ProclaimResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(no_leader_key)?;
         let queue = Queue::of_waiter(self, asked)?;
@@ -58,7 +55,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::LeaderRequest>,
     ) -> Answer<election::LeaderResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (header, _, leader) = queue.front().await?;
         let leader = leader.ok_or_else(|| Status::unknown("election: no leader"))?;
@@ -70,7 +67,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::LeaderRequest>,
     ) -> Answer<BoxStream<election::LeaderResponse>> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let queue = Queue::new(self, asked, &request.into_inner().name)?;
         let (out, responses) = mpsc::channel(1);
         roadstead_rt::spawn(async move {
@@ -88,7 +85,7 @@ impl election::election_server::Election for Etcd {
         &self,
         request: Request<election::ResignRequest>,
     ) -> Answer<election::ResignResponse> {
-        let asked = &Asked::of(&request, &self.0.policy)?;
+        let asked = &Asked::of(&request, &self.groups.policy)?;
         let leader = request.into_inner().leader.ok_or_else(no_leader_key)?;
         let queue = Queue::of_waiter(self, asked)?;
         let (header, _) = queue.txn(leave(leader.key, leader.rev)).await?;

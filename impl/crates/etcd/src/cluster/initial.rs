@@ -3,7 +3,7 @@
 use roadstead_node::NodeOptions;
 
 /// Empty unless the node was started with etcd's flags.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct InitialCluster {
     /// Names and peer URLs. A name may have several.
     urls: Vec<(String, String)>,

@@ -1,6 +1,10 @@
 //! The `Snapshot` call, which `etcdctl snapshot save` writes to a file.
 
-use super::{Etcd, anywhere::QUORUM_WAIT, asked::Asked, error};
+use crate::{
+    asked::Asked,
+    error,
+    groups::{Groups, QUORUM_WAIT},
+};
 use futures_util::{StreamExt, stream};
 use roadstead_backup::{EtcdInput, Fault, SnapshotOwner, write_etcd_snapshot};
 use roadstead_kv::{AuthRequest, Request};
@@ -25,7 +29,7 @@ const TENANT_SNAPSHOTS_MAX: usize = 2;
 
 /// The groups of the tenants that are receiving a snapshot.
 #[derive(Debug, Default)]
-pub(super) struct TenantSnapshots(Mutex<BTreeSet<GroupId>>);
+struct TenantSnapshots(Mutex<BTreeSet<GroupId>>);
 
 struct SnapshotPermit(Arc<TenantSnapshots>, GroupId);
 
@@ -49,25 +53,41 @@ fn failed(why: impl Display) -> Status {
     Status::unavailable(format!("roadstead: cannot take a snapshot: {why}"))
 }
 
-impl Etcd {
+/// Sends snapshots to clients.
+#[derive(Clone, Debug)]
+pub(super) struct Snapshots {
+    groups: Arc<Groups>,
+    /// Of all tenants of the node.
+    tenants: Arc<TenantSnapshots>,
+}
+
+impl Snapshots {
+    pub(super) fn new(groups: &Arc<Groups>) -> Self {
+        Self { groups: Arc::clone(groups), tenants: Arc::default() }
+    }
+
+    pub(super) fn for_tenant(&self, groups: &Arc<Groups>) -> Self {
+        Self { groups: Arc::clone(groups), tenants: Arc::clone(&self.tenants) }
+    }
+
     /// Streams the group that the metadata names, or else the default group.
-    pub(super) async fn stream_snapshot(
+    pub(super) async fn stream(
         &self,
         asked: &Asked,
     ) -> Result<BoxStream<SnapshotResponse>, Status> {
-        let group = self.0.group_of(asked)?;
-        let consistency = self.admit_snapshot(asked, group).await?;
-        let tenant = self.0.tenancy.as_ref().map(|it| it.group);
-        let permit = tenant.map(|group| self.0.tenant_snapshots.admit(group)).transpose()?;
-        let (etcd, asked, (to, chunks)) = (self.clone(), asked.clone(), Chunks::channel());
+        let group = self.groups.group_of(asked)?;
+        let consistency = self.admit(asked, group).await?;
+        let tenant = self.groups.tenancy.as_ref().map(|it| it.group);
+        let permit = tenant.map(|group| self.tenants.admit(group)).transpose()?;
+        let (snapshots, asked, (to, chunks)) = (self.clone(), asked.clone(), Chunks::channel());
         let write = async move || {
             let _permit = permit;
             roadstead_node::lower_priority();
-            let written = etcd.write_snapshot(&asked, group, consistency, to).await;
-            written.map_err(|why| etcd.0.redact(why))
+            let written = snapshots.write(&asked, group, consistency, to).await;
+            written.map_err(|why| snapshots.groups.replicas().redact(why))
         };
         let spawned = Executor::new("backup").spawn(write);
-        let (_, written) = spawned.map_err(|why| self.0.redact(failed(why)))?;
+        let (_, written) = spawned.map_err(|why| self.groups.replicas().redact(failed(why)))?;
         let responses = ReceiverStream::new(chunks)
             .map(|blob| Ok(SnapshotResponse { blob, ..SnapshotResponse::default() }));
         // A client takes a stream that ends without an error for a complete file.
@@ -77,19 +97,19 @@ impl Etcd {
         Ok(self.clone().until_denied(Box::pin(responses.chain(error))))
     }
 
-    async fn write_snapshot(
+    async fn write(
         &self,
         asked: &Asked,
         group: GroupId,
         consistency: Consistency,
         to: Chunks,
     ) -> Result<(), Status> {
-        let input = read_group(&self.0.handle, group, consistency).await.map_err(failed)?;
-        if self.0.is_tenant() {
+        let input = read_group(&self.groups.handle, group, consistency).await.map_err(failed)?;
+        if self.groups.is_tenant() {
             // The view may be newer than a revocation that the first check has missed.
-            self.0.revision(asked, group, true).await?;
+            self.groups.revision(asked, group, true).await?;
         }
-        let tenant = self.0.tenancy.as_ref().map(|it| SnapshotOwner::Tenant(it.id));
+        let tenant = self.groups.tenancy.as_ref().map(|it| SnapshotOwner::Tenant(it.id));
         write_etcd_snapshot(input, tenant.or(Some(SnapshotOwner::Group(group.get()))), to)
             .map(drop)
             .map_err(failed)
@@ -97,7 +117,7 @@ impl Etcd {
 
     /// Ends a transfer with an error when its client loses its tenant.
     fn until_denied(self, responses: BoxStream<SnapshotResponse>) -> BoxStream<SnapshotResponse> {
-        let denied = Box::pin(async move { self.0.denied().await });
+        let denied = Box::pin(async move { self.groups.denied().await });
         Box::pin(stream::try_unfold(
             (responses, denied),
             |(mut responses, mut denied)| async move {
@@ -113,19 +133,23 @@ impl Etcd {
 
     /// Checks that the caller is root in a group, and returns how fresh its data can be. Without a
     /// quorum a member sends what it has, as in etcd, unless the caller requires a leader.
-    async fn admit_snapshot(&self, asked: &Asked, group: GroupId) -> Result<Consistency, Status> {
+    async fn admit(&self, asked: &Asked, group: GroupId) -> Result<Consistency, Status> {
         let root_only = &Request::Auth(AuthRequest::ListUsers);
         // A member that is joining or recovering has no data worth saving.
         let may_be_stale = !asked.require_leader
-            && self.0.member(group).is_some_and(|it| it.trouble.is_none_or(Trouble::is_lag));
-        let mut fresh = self.0.without_detour(asked, group);
+            && self
+                .groups
+                .replicas()
+                .member(group)
+                .is_some_and(|it| it.trouble.is_none_or(Trouble::is_lag));
+        let mut fresh = self.groups.without_detour(asked, group);
         if may_be_stale {
             fresh.timeout = fresh.timeout.min(QUORUM_WAIT);
         }
-        match self.0.query(&fresh, group, root_only, false).await {
+        match self.groups.query(&fresh, group, root_only, false).await {
             Err(why) if may_be_stale && why.code() == Code::Unavailable => {
-                let local = &self.0.without_detour(asked, group);
-                self.0.query(local, group, root_only, true).await?.response()?;
+                let local = &self.groups.without_detour(asked, group);
+                self.groups.query(local, group, root_only, true).await?.response()?;
                 roadstead_base::group_warn!(%group, "the snapshot may be stale: no quorum has confirmed that this replica is up \
                      to date");
                 Ok(Consistency::Stale)

@@ -1,73 +1,54 @@
-//! State and helpers that the gRPC services share, to submit a request to its group and respond.
+//! Submits requests to their groups, and takes the responses. All services stand on this.
+//!
+//! Each connection of a tenant gets [`Groups`] of its own, whose default group is the tenant's. Its
+//! services know no other, and [`tenancy`] adds the caller to all that they send.
+//!
+//! The group decides who is admitted. The node's copy of the catalog only rejects clients early.
+//! [`admission`] keeps both from deciding by an old policy.
 
+mod admission;
+mod anywhere;
+mod tenancy;
+
+pub(super) use self::anywhere::{QUORUM_WAIT, SHORT_WAIT};
+use self::tenancy::Tenancy;
 use super::{
     answer::Answerer,
     asked::{Asked, Policy},
-    counters::Terms,
-    error,
-    initial_cluster::InitialCluster,
-    memory::{self, Accounts, Share},
-    passwords::{Passwords, Requester},
-    snapshot::TenantSnapshots,
-    tenant::Tenancy,
-    watch::Feeds,
+    connection::Connection,
+    counters::Counters,
+    error, memory,
+    replicas::Replicas,
 };
 use bytes::Bytes;
 use roadstead_base::{
+    api_types::GroupStatus,
     flow::{AtomicQuota, Permit},
     outcome::Outcome,
     response::{Rejection, Response},
 };
-use roadstead_http::metrics::EtcdMeter;
 use roadstead_kv as kv;
 use roadstead_kv::{KvError, RangeRequest, Request, RequestLimits, tenant::Refusal};
-use roadstead_node::{Handle, router::Scope};
-use roadstead_rt::time::Instant;
+use roadstead_node::{Handle, NodeOptions, router::Scope};
 use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, tenant::TENANT, wire::body::Consistency};
 use serde::Deserialize;
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 use tonic::Status;
 
-/// What the services share. The node has one, and so has each connection of a
-/// [tenant](super::tenant).
+/// The groups that some clients may reach: the node's, or the one of a tenant.
 ///
 /// A call's future is as large as its largest branch, and is moved several times. So branches that
 /// few requests take are boxed.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct Groups {
     pub(super) handle: Handle,
-    /// When the node began to serve.
-    pub(super) started: Instant,
-    /// Memory of all calls.
-    pub(super) calls: AtomicQuota,
-    pub(super) passwords: Arc<Passwords>,
-    /// What is watched on this node.
-    pub(super) feeds: Arc<Feeds>,
-    /// Memory of all watches.
-    pub(super) watches: AtomicQuota,
-    /// Serves the requests that name no group.
-    pub(super) default_group: Option<GroupId>,
-    pub(super) meter: Arc<EtcdMeter>,
-    /// What the cluster ids of all groups are made from.
-    pub(super) cluster_id: u64,
-    pub(super) terms: Arc<Terms>,
-    pub(super) member_id: u64,
-    /// Where others reach this node, if its configuration says so.
-    pub(super) advertised: Option<String>,
-    pub(super) has_tls: bool,
-    pub(super) has_unix_peers: bool,
-    /// Of a node that was started with etcd's flags.
-    pub(super) published: Option<kv::Published>,
-    /// Time between progress notifications of a watch.
-    pub(super) progress_interval: Duration,
     pub(super) policy: Policy,
     pub(super) limits: RequestLimits,
-    /// `--quota-backend-bytes`.
-    pub(super) quota_bytes: Option<u64>,
-    pub(super) initial_cluster: InitialCluster,
     pub(super) tenancy: Option<Tenancy>,
-    pub(super) tenant_snapshots: Arc<TenantSnapshots>,
+    /// Is charged for the answers that belong to no connection.
+    calls: AtomicQuota,
+    counters: Counters,
 }
 
 /// What a group answered.
@@ -103,30 +84,50 @@ impl Answered {
     }
 }
 
-impl Shared {
-    /// For a new connection.
-    pub(super) fn share(&self) -> Share {
-        let accounts = Accounts {
-            calls: self.calls.account(),
-            waiting: self.calls.account(),
-            watches: self.watches.account(),
-            passwords: self.passwords.account(),
-        };
-        Share {
-            accounts: Arc::new(accounts),
-            client: None,
-            answer_bytes_max: kv::ANSWER_BYTES_MAX,
-            is_admin: false,
-            audit: None,
-            tenant: None,
-            limiter: None,
+impl Groups {
+    /// All groups of a node.
+    pub(super) fn new(handle: Handle, options: &NodeOptions) -> Self {
+        Self {
+            policy: Policy {
+                timeout: options.timers.request_timeout,
+                jwt: options.etcd.jwt.clone(),
+                default_group: options.default_group(),
+                tokens: handle.internal().tokens(),
+                may_name_group: true,
+            },
+            limits: options.etcd.request_limits,
+            tenancy: None,
+            calls: handle.internal().quotas().etcd_calls.clone(),
+            counters: Counters::new(options.cluster, options.node.0.into()),
+            handle,
         }
     }
 
-    /// The account that is charged while a request's password waits to be hashed.
-    pub(super) fn password_account<T>(&self, request: &tonic::Request<T>) -> Requester {
-        let share = request.extensions().get::<Share>();
-        share.map_or_else(|| self.passwords.account(), |share| share.passwords.clone())
+    pub(super) const fn replicas(&self) -> Replicas<'_> {
+        Replicas::new(&self.handle, self.is_tenant())
+    }
+
+    /// This node's id, as etcd's API has it.
+    pub(super) const fn member_id(&self) -> u64 {
+        self.counters.member_id
+    }
+
+    pub(super) fn leads(&self, group: &GroupStatus) -> bool {
+        group.leader.map(u64::from) == Some(self.member_id())
+    }
+
+    /// Who answers for a group, in `term` or a later one.
+    pub(super) fn answerer(&self, group: GroupId, term: u64) -> Answerer {
+        let lineage = match &self.tenancy {
+            Some(tenancy) => Some(tenancy.lineage()),
+            None => self.replicas().condition(group).map(|it| it.lineage),
+        };
+        self.counters.answerer(group, self.policy.default_group == Some(group), lineage, term)
+    }
+
+    /// Who answers a request that has reached no group.
+    pub(super) fn answerer_without_group(&self) -> Answerer {
+        self.policy.default_group.map_or(self.counters.alone(), |group| self.answerer(group, 0))
     }
 
     /// The group that the metadata names. A tenant's group would reject the client itself, but
@@ -141,7 +142,7 @@ impl Shared {
 
     /// The group of the requests that name none.
     pub(super) fn default_group(&self) -> Result<GroupId, Status> {
-        self.default_group.ok_or_else(error::no_default_group)
+        self.policy.default_group.ok_or_else(error::no_default_group)
     }
 
     /// The group of a request.
@@ -149,10 +150,10 @@ impl Shared {
         self.named_group(asked)?.map_or_else(|| self.default_group(), Ok)
     }
 
-    /// The same, if this member [admits](Self::admit) the request.
+    /// The same, if this member [admits](Replicas::admit) the request.
     pub(super) fn admitted_group(&self, asked: &Asked) -> Result<GroupId, Status> {
         let group = self.group_of(asked)?;
-        self.admit(asked, group).map(|()| group)
+        self.replicas().admit(asked, group).map(|()| group)
     }
 
     /// Replicates a request.
@@ -231,8 +232,10 @@ impl Shared {
             }
             _ => None,
         };
-        if stale.is_some() {
-            self.confirm_caller(asked).await?;
+        if stale.is_some()
+            && let Some(admission) = self.admission()
+        {
+            admission.confirm(asked).await?;
         }
         let why = match self.submit(asked, group, operation).await {
             Ok(answered) => return Ok(answered),
@@ -243,7 +246,7 @@ impl Shared {
             Some(bytes) => self.submit(asked, group, query(bytes, false)).await,
             None => Err(why),
         };
-        answered.map_err(|why| self.redact(why))
+        answered.map_err(|why| self.replicas().redact(why))
     }
 
     async fn submit(
@@ -253,24 +256,26 @@ impl Shared {
         operation: Operation,
     ) -> Result<Answered, Status> {
         // The encoded request is a second copy, which may wait long for a leader.
-        let charge = |share: &Share| memory::admit_answer(&share.calls, operation.payload().len());
-        let _copy = asked.share.as_ref().map(charge).transpose().map_err(error::exceeded)?;
-        let limit = asked.share.as_ref().and_then(Share::answer_limit);
+        let charge = |it: &Connection| memory::admit_answer(&it.calls, operation.payload().len());
+        let _copy = asked.connection.as_ref().map(charge).transpose().map_err(error::exceeded)?;
+        let limit = asked.connection.as_ref().and_then(Connection::answer_limit);
         let (handle, target) = (&self.handle, asked.target(group));
         if target.timeout.is_zero() {
             return Err(error::unknown());
         }
-        let account = asked.share.as_ref().map(|share| &share.calls);
+        let account = asked.connection.as_ref().map(|it| &it.calls);
         let outcome = handle.internal().send_charged(target, operation, account, limit).await;
         if let Some(&Rejection::AnswerTooLarge { size }) = outcome.rejection()
-            && let Some(share) = &asked.share
+            && let Some(connection) = &asked.connection
             && limit.is_some_and(|limit| size > limit as u64)
         {
-            return Err(if size > share.answer_bytes_max.min(share.calls.capacity()) as u64 {
-                error::of_service(KvError::AnswerTooLarge)
-            } else {
-                error::too_many_requests()
-            });
+            return Err(
+                if size > connection.answer_bytes_max.min(connection.calls.capacity()) as u64 {
+                    error::of_service(KvError::AnswerTooLarge)
+                } else {
+                    error::too_many_requests()
+                },
+            );
         }
         if matches!(outcome.rejection(), Some(Rejection::NoSuchGroup))
             && (asked.scope == Scope::Relay
@@ -290,7 +295,8 @@ impl Shared {
 
     /// For reads that must fail while the local replica, if there is one, is cut off.
     pub(super) fn without_detour(&self, asked: &Asked, group: GroupId) -> Asked {
-        let scope = if self.member(group).is_some() { Scope::Replica } else { asked.scope };
+        let scope =
+            if self.replicas().member(group).is_some() { Scope::Replica } else { asked.scope };
         Asked { scope, ..asked.clone() }
     }
 
@@ -314,8 +320,8 @@ impl Shared {
         if let Some(refusal) = Refusal::of(&bytes) {
             return Err(error::of_tenant(refusal));
         }
-        let held = match &asked.share {
-            Some(share) => memory::admit_answer(&share.calls, bytes.len()),
+        let held = match &asked.connection {
+            Some(connection) => memory::admit_answer(&connection.calls, bytes.len()),
             None => memory::admit_answer(&self.calls.account(), bytes.len()),
         };
         let held = held.map_err(|_| refused())?;
@@ -341,15 +347,6 @@ impl Shared {
             kv::Response::Range(range) => Ok((range.revision, answered.from)),
             _ => Err(answered.foreign()),
         }
-    }
-
-    /// How the group stands on this node.
-    pub(super) async fn status(
-        &self,
-        group: GroupId,
-    ) -> Result<roadstead_base::api_types::GroupStatus, Status> {
-        let status = self.handle.group(group).await;
-        status.ok_or_else(|| error::of_group(group, &Response::Rejected(Rejection::NoSuchGroup)))
     }
 }
 

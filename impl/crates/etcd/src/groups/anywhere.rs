@@ -1,9 +1,7 @@
 //! Requests about users and leases, which reach the default group on any node.
 
-use super::{
-    asked::Asked,
-    shared::{Answered, Shared, encode, query},
-};
+use super::{Answered, Groups, encode, query};
+use crate::asked::Asked;
 use roadstead_kv::{NodeRequest, Request};
 use roadstead_node::router::Scope;
 use roadstead_shard::Operation;
@@ -13,13 +11,13 @@ use std::time::Duration;
 use tonic::Status;
 
 /// How long a request waits for a group that it can do without.
-pub(super) const SHORT_WAIT: Duration = Duration::from_millis(500);
+pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(500);
 /// How long an operator's call waits for a quorum before it falls back to the local replica.
-pub(super) const QUORUM_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const QUORUM_WAIT: Duration = Duration::from_secs(1);
 
-impl Shared {
+impl Groups {
     /// Replicates a request in a group, wherever it is.
-    pub(super) async fn write_anywhere(
+    pub(crate) async fn write_anywhere(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -30,7 +28,7 @@ impl Shared {
     }
 
     /// Asks a group, wherever it is.
-    pub(super) async fn query_anywhere(
+    pub(crate) async fn query_anywhere(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -41,7 +39,7 @@ impl Shared {
     }
 
     /// A command that only nodes may give, to a group anywhere.
-    pub(super) async fn node_write<T: DeserializeOwned>(
+    pub(crate) async fn node_write<T: DeserializeOwned>(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -52,7 +50,7 @@ impl Shared {
     }
 
     /// The same for a query.
-    pub(super) async fn node_query<T: DeserializeOwned>(
+    pub(crate) async fn node_query<T: DeserializeOwned>(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -64,7 +62,8 @@ impl Shared {
     }
 
     fn anywhere(&self, asked: &Asked, group: GroupId) -> Asked {
-        let scope = if self.default_group == Some(group) { Scope::Relay } else { asked.scope };
+        let scope =
+            if self.policy.default_group == Some(group) { Scope::Relay } else { asked.scope };
         Asked { scope, ..asked.clone() }
     }
 }

@@ -1,11 +1,7 @@
 //! Asks a quorum wherever a copy of a tenant's policy could be too old to decide by.
 
-use super::Tenancy;
-use crate::{
-    asked::Asked,
-    error,
-    shared::{Shared, query},
-};
+use super::{Groups, Tenancy, query};
+use crate::{asked::Asked, error};
 use roadstead_kv::{NodeRequest, tenant::envelop};
 use roadstead_node::router::Scope;
 use roadstead_rt::time::{Instant, sleep};
@@ -40,34 +36,64 @@ impl Confirmation {
     }
 }
 
-impl Shared {
+/// Decides whether a tenant still admits one client.
+pub(crate) struct Admission<'a> {
+    groups: &'a Groups,
+    tenancy: &'a Tenancy,
+    caller: &'a Caller,
+}
+
+impl Groups {
+    /// `None` unless these are the groups of a tenant's client.
+    pub(crate) fn admission(&self) -> Option<Admission<'_>> {
+        Some(Admission { groups: self, tenancy: self.tenancy.as_ref()?, caller: self.caller()? })
+    }
+
+    /// Waits until the client of a stream has lost its tenant, or this node cannot tell. This ends
+    /// idle streams. It does not protect data, since the group checks the client before anything is
+    /// sent.
+    pub(crate) async fn denied(&self) -> Status {
+        let Some(admission) = self.admission() else { return std::future::pending().await };
+        loop {
+            for _ in 0..CHECKS_PER_QUERY {
+                sleep(CHECK_INTERVAL).await;
+                if let Err(why) = admission.admit().await {
+                    return why;
+                }
+            }
+            if let Err(why) = Box::pin(admission.check_stream()).await {
+                return why;
+            }
+        }
+    }
+}
+
+impl Admission<'_> {
     /// Precedes each stale read of a tenant's client, so that a replica which has just started, or
     /// is cut off, admits nobody by an old policy.
-    pub(crate) async fn confirm_caller(&self, asked: &Asked) -> Result<(), Status> {
-        let Some((tenancy, _)) = self.client() else { return Ok(()) };
-        let age = tenancy.confirmation.lock().at.map(|it| it.elapsed());
+    pub(super) async fn confirm(&self, asked: &Asked) -> Result<(), Status> {
+        let age = self.tenancy.confirmation.lock().at.map(|it| it.elapsed());
         if is_confirmed(age) { Ok(()) } else { Box::pin(self.check_group(asked, false)).await }
     }
 
     /// Admits the next call of a connection, unless the catalog rejects its client.
-    pub(super) async fn admit_caller(&self) -> Result<(), Status> {
+    pub(crate) async fn admit(&self) -> Result<(), Status> {
         if self.check_catalog().is_ok() {
             return Ok(());
         }
         Box::pin(async {
-            let is_current = self.handle.internal().refresh_catalog().await;
+            let is_current = self.groups.handle.internal().refresh_catalog().await;
             self.settle(is_current, true).await
         })
         .await
     }
 
     /// Decides about a client after an attempt to refresh the local catalog.
-    pub(super) async fn settle(&self, is_current: bool, is_bound: bool) -> Result<(), Status> {
-        let (Some((tenancy, caller)), Err(denial)) = (self.client(), self.check_catalog()) else {
-            return Ok(());
-        };
+    pub(crate) async fn settle(&self, is_current: bool, is_bound: bool) -> Result<(), Status> {
+        let Err(denial) = self.check_catalog() else { return Ok(()) };
+        let Self { groups, tenancy, caller } = *self;
         let listed = tenancy.with_policy(|it| (it.name.clone(), it.version));
-        let is_known = listed.as_ref().is_none_or(|(name, _)| self.knows_tenant(name.as_str()));
+        let is_known = listed.as_ref().is_none_or(|(name, _)| groups.knows_tenant(name.as_str()));
         let mut doubt = Doubt { denial, is_current, is_known, is_bound, group: None };
         // With this credential, the group would let a password stand in for a certificate.
         if doubt.verdict() == Verdict::Unavailable && caller.credential != Credential::NoneIn04 {
@@ -81,34 +107,12 @@ impl Shared {
         Ok(())
     }
 
-    pub(super) fn knows_tenant(&self, name: &str) -> bool {
-        self.handle.internal().with_catalog(|it| it.intent.knows_tenant(name)) == Some(true)
-    }
-
-    /// Waits until the client of a stream has lost its tenant, or this node cannot tell. This ends
-    /// idle streams. It does not protect data, since the group checks the client before anything is
-    /// sent.
-    pub(crate) async fn denied(&self) -> Status {
-        let Some((tenancy, _)) = self.client() else { return std::future::pending().await };
-        loop {
-            for _ in 0..CHECKS_PER_QUERY {
-                sleep(CHECK_INTERVAL).await;
-                if let Err(why) = self.admit_caller().await {
-                    return why;
-                }
-            }
-            if let Err(why) = Box::pin(self.check_stream(tenancy)).await {
-                return why;
-            }
-        }
-    }
-
     /// A replica that has a leader hears of every change, so a sleeping group need not wake.
-    async fn check_stream(&self, tenancy: &Tenancy) -> Result<(), Status> {
-        let asked = &patiently();
-        let is_led = match self.member(tenancy.group) {
+    async fn check_stream(&self) -> Result<(), Status> {
+        let (asked, replicas) = (&patiently(), self.groups.replicas());
+        let is_led = match replicas.member(self.tenancy.group) {
             Some(member) => member.leader.is_some(),
-            None => self.standing(tenancy.group).await.is_ok_and(|it| it.leader.is_some()),
+            None => replicas.standing(self.tenancy.group).await.is_ok_and(|it| it.leader.is_some()),
         };
         if is_led && !self.check_group(asked, true).await.is_err_and(|it| error::is_denial(&it)) {
             return Ok(());
@@ -123,8 +127,8 @@ impl Shared {
         }
     }
 
-    pub(super) fn check_catalog(&self) -> Result<(), Denial> {
-        let Some((tenancy, caller)) = self.client() else { return Ok(()) };
+    pub(crate) fn check_catalog(&self) -> Result<(), Denial> {
+        let Self { tenancy, caller, .. } = *self;
         let listed = tenancy.with_policy(|it| (it.admit(caller, false), it.version));
         match listed.ok_or(Denial::Deleted)? {
             (Err(_), version) if tenancy.confirmation.lock().overruled == Some(version) => Ok(()),
@@ -134,22 +138,18 @@ impl Shared {
 
     /// Asks the group whether it admits the client.
     async fn check_group(&self, asked: &Asked, is_stale: bool) -> Result<(), Status> {
-        let Some((tenancy, caller)) = self.client() else { return Ok(()) };
+        let Self { groups, tenancy, caller } = *self;
         let asked = &Asked { scope: Scope::Relay, ..asked.by_node().unshared() };
         let (begun, bytes) = (Instant::now(), envelop(caller, &NodeRequest::Size.encode()));
-        let (node, target) = (self.handle.internal(), asked.target(tenancy.group));
+        let (node, target) = (groups.handle.internal(), asked.target(tenancy.group));
         let outcome = node.send(target, query(bytes, is_stale)).await;
-        let answered = self.answered(asked, tenancy.group, outcome);
+        let answered = groups.answered(asked, tenancy.group, outcome);
         answered.and_then(|it| it.decode::<u64>()).map_err(error::redact)?;
         if !is_stale {
             let mut confirmed = tenancy.confirmation.lock();
             confirmed.at = confirmed.at.max(Some(begun));
         }
         Ok(())
-    }
-
-    fn client(&self) -> Option<(&Tenancy, &Caller)> {
-        self.tenancy.as_ref().zip(self.caller())
     }
 }
 

@@ -1,13 +1,13 @@
 //! Charges a tenant for what a key-value request turns out to cost.
 
-use super::{
-    Limiter,
-    cost::{self, Reach},
-};
 use crate::{
     asked::Asked,
     error::{self, Cause},
-    shared::{Answered, Shared, query},
+    groups::{Answered, Groups, query},
+    limits::{
+        Limiter,
+        cost::{self, Reach},
+    },
 };
 use roadstead_kv::{KvError, NodeRequest, Request, Response};
 use roadstead_node::tenants::Limit;
@@ -16,7 +16,7 @@ use tokio::sync::SemaphorePermit;
 use tonic::Status;
 
 /// A request that is on its way to its group. Without a tenant, it only translates the response.
-pub(crate) struct Work<'a>(Option<Charged<'a>>);
+pub(super) struct Work<'a>(Option<Charged<'a>>);
 
 struct Charged<'a> {
     limiter: &'a Limiter,
@@ -36,8 +36,8 @@ struct Scan<'a> {
 impl<'a> Work<'a> {
     /// A scan waits until the earlier ones are paid for. A transaction that costs more than the
     /// rate allows is rejected before it runs.
-    pub(crate) async fn begin(
-        shared: &Shared,
+    pub(super) async fn begin(
+        groups: &Groups,
         asked: &'a Asked,
         group: GroupId,
         request: &Request,
@@ -46,7 +46,7 @@ impl<'a> Work<'a> {
         if let Some(charged) = &mut work.0
             && let Some(rate) = charged.limiter.allowance.rate()
             && cost::hides_work(request)
-            && let Some(keys) = Box::pin(shared.estimate_keys(asked, group, request)).await
+            && let Some(keys) = Box::pin(estimate_keys(groups, asked, group, request)).await
         {
             charged.estimate = cost::of_keys(keys);
             if matches!(request, Request::Txn(_)) && charged.estimate > cost::transaction_max(rate)
@@ -60,7 +60,7 @@ impl<'a> Work<'a> {
     }
 
     async fn admit(asked: &'a Asked, request: &Request) -> Result<Self, Status> {
-        let Some(limiter) = asked.share.as_ref().and_then(|it| it.charged()) else {
+        let Some(limiter) = asked.connection.as_ref().and_then(|it| it.charged()) else {
             return Ok(Self(None));
         };
         let (allowance, reach) = (&limiter.allowance, Reach::of(request));
@@ -77,7 +77,7 @@ impl<'a> Work<'a> {
     }
 
     /// Decodes the group's response. `translate` returns `None` for that of another request.
-    pub(crate) async fn finish<T: Send + 'static>(
+    pub(super) async fn finish<T: Send + 'static>(
         self,
         answered: Result<Answered, Status>,
         translate: Translate<T>,
@@ -92,18 +92,21 @@ impl<'a> Work<'a> {
     }
 }
 
-impl Shared {
-    /// Asks the nearest replica how many keys a request touches. An error is left to the request
-    /// itself, which then costs what its response shows.
-    async fn estimate_keys(&self, asked: &Asked, group: GroupId, request: &Request) -> Option<u64> {
-        let version = self.handle.internal().with_catalog(|it| it.intent.version())?;
-        if version < Release::CURRENT {
-            return None;
-        }
-        let request = self.limits.query(request, asked.asker.as_deref()).ok()?;
-        let estimate = query(NodeRequest::Cost(request).encode(), true);
-        self.ask(asked, group, estimate).await.ok()?.decode().ok()
+/// Asks the nearest replica how many keys a request touches. An error is left to the request
+/// itself, which then costs what its response shows.
+async fn estimate_keys(
+    groups: &Groups,
+    asked: &Asked,
+    group: GroupId,
+    request: &Request,
+) -> Option<u64> {
+    let version = groups.handle.internal().with_catalog(|it| it.intent.version())?;
+    if version < Release::CURRENT {
+        return None;
     }
+    let request = groups.limits.query(request, asked.asker.as_deref()).ok()?;
+    let estimate = query(NodeRequest::Cost(request).encode(), true);
+    groups.ask(asked, group, estimate).await.ok()?.decode().ok()
 }
 
 type Translate<T> = fn(&Answered, Response<&[u8]>) -> Option<T>;

@@ -1,20 +1,19 @@
 //! Logs in by a tenant's users.
 
+use super::{Users, answer, new_secret};
 use crate::{
-    Etcd,
     asked::Asked,
     error::{self, Cause},
     passwords::Requester,
-    users::{answer, new_secret},
 };
 use roadstead_kv::{AuthError, AuthRequest, NodeRequest, Request, tenant::Refusal};
 use roadstead_proto::etcdserverpb as pb;
 use roadstead_spec::GroupId;
 use tonic::Status;
 
-impl Etcd {
-    /// [`Etcd::login`] for a tenant.
-    pub(crate) async fn login_to_tenant(
+impl Users {
+    /// [`Users::login`] for a tenant.
+    pub(super) async fn login_to_tenant(
         &self,
         asked: &Asked,
         group: GroupId,
@@ -23,19 +22,19 @@ impl Etcd {
         password: String,
     ) -> Result<(Option<pb::ResponseHeader>, String), Status> {
         let request = Request::Auth(AuthRequest::Login(name.clone()));
-        let read = || self.0.query_anywhere(asked, group, &request, false);
+        let read = || self.groups.query_anywhere(asked, group, &request, false);
         let answered = match read().await {
             // A restore discards the key, and a state machine has no random bytes for the next one.
             Err(why) if Cause::of(&why) == Some(Cause::Tenant(Refusal::NoTokenKey)) => {
                 let set = NodeRequest::SetTokenKey(new_secret()?);
-                self.0.node_write::<()>(asked, group, &set).await?;
+                self.groups.node_write::<()>(asked, group, &set).await?;
                 read().await?
             }
             answered => answered?,
         };
         let (header, answer) = answer(&answered)?;
         let login = answer.login.ok_or_else(|| answered.foreign())?;
-        if !self.0.passwords.is_right(by, password, login.password).await? {
+        if !self.passwords.is_right(by, password, login.password).await? {
             return Err(error::of_users(AuthError::Failed));
         }
         let token =

@@ -1,11 +1,11 @@
 //! etcd's gRPC service `Auth`.
 
-use super::{
-    Etcd, Share,
+use super::{Users, new_secret};
+use crate::{
     asked::Asked,
     error::{self, Cause},
     monitor::outlast_election,
-    users,
+    permission::is_root,
 };
 use roadstead_kv::{Access, AuthError, AuthRequest, KvError, Permission};
 use roadstead_node::log_failed_login;
@@ -17,19 +17,19 @@ use tonic::{Request, Response, Status, async_trait};
 
 type Answer<T> = Result<Response<T>, Status>;
 
-impl Etcd {
+impl Users {
     fn asked<T>(&self, request: &Request<T>) -> Result<Asked, Status> {
-        Asked::of(request, &self.0.policy).map(Asked::unshared)
+        Asked::of(request, &self.groups.policy).map(Asked::unshared)
     }
 }
 
 #[async_trait]
-impl auth_server::Auth for Etcd {
+impl auth_server::Auth for Users {
     async fn auth_enable(
         &self,
         request: Request<pb::AuthEnableRequest>,
     ) -> Answer<pb::AuthEnableResponse> {
-        let enable = AuthRequest::Enable { secret: users::new_secret()? };
+        let enable = AuthRequest::Enable { secret: new_secret()? };
         let header = self.switch_users(&self.asked(&request)?, enable).await?;
         Ok(Response::new(pb::AuthEnableResponse { header }))
     }
@@ -56,10 +56,10 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthenticateRequest>,
     ) -> Answer<pb::AuthenticateResponse> {
-        let by = self.0.password_account(&request);
-        let client = Asked::of(&request, &self.0.policy)?;
-        let group = self.0.group_of(&client)?;
-        let Asked { timeout, deadline, require_leader, share, scope, .. } = client;
+        let by = self.password_account(&request);
+        let client = Asked::of(&request, &self.groups.policy)?;
+        let group = self.groups.group_of(&client)?;
+        let Asked { timeout, deadline, require_leader, connection, scope, .. } = client;
         let asked = &Asked { timeout, deadline, require_leader, scope, ..Asked::by_this_node() };
         let pb::AuthenticateRequest { name, password } = request.into_inner();
         // etcd's client logs in whenever it opens a stream, also to resume its watches.
@@ -69,8 +69,8 @@ impl auth_server::Auth for Etcd {
                 log_failed_login(group, &name, why);
             }
         })?;
-        if let Some(share) = &share {
-            Share::prove_login(share, asked.left()).await?;
+        if let Some(limiter) = connection.as_ref().and_then(|it| it.limiter.as_ref()) {
+            limiter.prove_login(asked.left()).await?;
         }
         Ok(Response::new(pb::AuthenticateResponse { header, token }))
     }
@@ -79,12 +79,12 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserAddRequest>,
     ) -> Answer<pb::AuthUserAddResponse> {
-        let by = self.0.password_account(&request);
+        let by = self.password_account(&request);
         let (asked, request) = (self.asked(&request)?, request.into_inner());
         let pb::AuthUserAddRequest { name, password, options, hashed_password } = request;
         let password = match options {
             Some(authpb::UserAddOptions { no_password: true }) => None,
-            _ => Some(self.0.passwords.stored(&by, password, &hashed_password).await?),
+            _ => Some(self.passwords.stored(&by, password, &hashed_password).await?),
         };
         let add = AuthRequest::AddUser { name, password };
         let (header, _) = self.users(&asked, add).await?;
@@ -121,10 +121,10 @@ impl auth_server::Auth for Etcd {
         &self,
         request: Request<pb::AuthUserChangePasswordRequest>,
     ) -> Answer<pb::AuthUserChangePasswordResponse> {
-        let by = self.0.password_account(&request);
+        let by = self.password_account(&request);
         let (asked, request) = (self.asked(&request)?, request.into_inner());
         let password =
-            self.0.passwords.stored(&by, request.password, &request.hashed_password).await?;
+            self.passwords.stored(&by, request.password, &request.hashed_password).await?;
         let set = AuthRequest::SetPassword { name: request.name, password };
         let (header, _) = self.users(&asked, set).await?;
         Ok(Response::new(pb::AuthUserChangePasswordResponse { header }))
@@ -194,7 +194,7 @@ impl auth_server::Auth for Etcd {
         let permission = request.perm.ok_or_else(error::no_permission)?;
         let permission = asked_for(permission)?;
         if !is_range(&permission) {
-            self.is_root(&asked).await?;
+            is_root(&self.groups, &asked).await?;
             return Err(error::of_users(AuthError::InvalidManagement));
         }
         let grant = AuthRequest::GrantPermission { role: request.name, permission };

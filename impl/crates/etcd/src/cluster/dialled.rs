@@ -2,23 +2,18 @@
 //!
 //! A certificate selects the tenant at any address. A server name does not, so each URL keeps it.
 
-use super::Tenancy;
-use roadstead_kv::Published;
-use std::collections::BTreeMap;
-use tonic::Status;
-
 /// The server name by which a client has selected its tenant.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialled {
-    pub(super) host: String,
+    pub(crate) host: String,
     /// `None` if the client has only sent the name in its TLS handshake.
-    pub(super) port: Option<u16>,
+    pub(crate) port: Option<u16>,
 }
 
 impl Dialled {
     /// The `HOST:PORT` to list for a member. A port that none of the `nodes` has is that of a load
     /// balancer, and the client may be unable to reach any other.
-    pub(crate) fn address_of<'a>(
+    pub(super) fn address_of<'a>(
         &self,
         member: &str,
         mut nodes: impl Iterator<Item = &'a str>,
@@ -30,13 +25,6 @@ impl Dialled {
 
 fn port_of(address: &str) -> Option<u16> {
     address.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
-}
-
-impl Tenancy {
-    /// Where nodes that were started with etcd's flags serve clients.
-    pub(crate) async fn published(&self) -> Result<Option<BTreeMap<u32, Published>>, Status> {
-        self.node.all_published().await.map_err(crate::error::redact)
-    }
 }
 
 #[cfg(test)]
