@@ -4,14 +4,14 @@ use super::{
     flags::Directory,
     gateway,
     groups::Groups,
-    health::Health,
+    health::{Health, Probe},
     methods::{ETCD_CLUSTER_VERSION, ETCD_VERSION},
     parts::Etcd,
     services::Share,
 };
 use axum::{
     Extension, Json, Router,
-    extract::{RawQuery, State},
+    extract::{Query, State},
     http::StatusCode,
     response::IntoResponse,
     routing::get,
@@ -31,19 +31,23 @@ pub fn router(etcd: Etcd) -> Router {
         .merge(gateway)
 }
 
+/// As in etcd, the query may leave out alarms (`exclude=NOSPACE`), or ask for this member alone
+/// (`serializable=true`).
 async fn health(
     State(health): State<Health>,
     share: Option<Extension<Share>>,
     terse: Option<Extension<Terse>>,
-    RawQuery(query): RawQuery,
+    Query(query): Query<Vec<(String, String)>>,
 ) -> impl IntoResponse {
-    let query = query.as_deref().unwrap_or_default();
+    let values = |name| query.iter().filter(move |it| it.0 == name).map(|it| it.1.as_str());
+    let excluded = &Vec::from_iter(values("exclude"));
+    let probe = Probe { excluded, serializable: values("serializable").any(|it| it == "true") };
     if let Some(share) = &share {
         share.connection.pace_probe().await;
     }
     let ill = match share.and_then(|Extension(share)| share.tenant) {
-        Some(tenant) => tenant.ill(query).await,
-        None => health.ill(query, terse.is_some()).await,
+        Some(tenant) => tenant.ill(probe).await,
+        None => health.ill(probe, terse.is_some()).await,
     };
     let code = if ill.is_none() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let healthy = ill.is_none().to_string();

@@ -3,12 +3,13 @@
 use super::{
     api::{Answer, group_id},
     error::ApiError,
+    parameters::Parameters,
 };
 use axum::{
     Extension, Json,
     body::Body,
-    extract::{Path, RawQuery, State},
-    http::{HeaderMap, header},
+    extract::{Path, State},
+    http::{HeaderMap, Uri, header},
     response::IntoResponse,
 };
 use roadstead_backup::{CatalogCopy, Fault};
@@ -29,12 +30,12 @@ use std::{convert::Infallible, time::Duration};
 /// How long a group may take to check a caller.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
-fn consistency(RawQuery(query): RawQuery) -> Result<Consistency, ApiError> {
+fn consistency(uri: &Uri) -> Result<Consistency, ApiError> {
     let mut consistency = Consistency::Linearizable;
-    for parameter in query.unwrap_or_default().split('&') {
+    for parameter in Parameters::of(uri).iter() {
         match parameter {
-            "" | "consistency=linearizable" | "format=2" => {}
-            "consistency=stale" => consistency = Consistency::Stale,
+            ("consistency", "linearizable") | ("format", "2") => {}
+            ("consistency", "stale") => consistency = Consistency::Stale,
             _ => {
                 let error =
                     "invalid query parameter; only consistency=stale and format=2 are supported";
@@ -49,9 +50,9 @@ fn consistency(RawQuery(query): RawQuery) -> Result<Consistency, ApiError> {
 pub(super) async fn save(
     State(handle): State<Handle>,
     Path(id): Path<String>,
-    query: RawQuery,
+    uri: Uri,
 ) -> Result<impl IntoResponse, ApiError> {
-    let (consistency, group) = (consistency(query)?, group_id(&id)?);
+    let (consistency, group) = (consistency(&uri)?, group_id(&id)?);
     handle.group(group).await.ok_or(GroupError::NoSuchGroup(group))?;
     download(handle.internal().save(group, consistency).await.map_err(error)?)
 }
@@ -62,9 +63,9 @@ pub(super) async fn export(
     Path(id): Path<String>,
     client: Option<Extension<ClientName>>,
     headers: HeaderMap,
-    query: RawQuery,
+    uri: Uri,
 ) -> Result<impl IntoResponse, ApiError> {
-    let (consistency, group) = (consistency(query)?, group_id(&id)?);
+    let (consistency, group) = (consistency(&uri)?, group_id(&id)?);
     let token = headers.get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
     let certificate = client.map(|Extension(name)| Asker::Certificate(name.to_string()));
     // Only root may list users.

@@ -5,11 +5,14 @@
 //! They check this node, not the cluster: a live node must not be restarted because its peers are
 //! down. Only `/readyz/can_stop` is about the others.
 
-use crate::cluster::{Surveyor, rollout};
+use crate::{
+    cluster::{Surveyor, rollout},
+    parameters::Parameters,
+};
 use axum::{
     Router,
-    extract::{Path, RawQuery, State},
-    http::{Extensions, StatusCode},
+    extract::{Path, State},
+    http::{Extensions, StatusCode, Uri},
     routing::get,
 };
 use roadstead_base::api_types::{Alarm, GroupCounts};
@@ -75,17 +78,15 @@ const READY_OF_ETCD: &[Check] = &[
 
 pub(super) fn router(surveyor: Surveyor) -> Router {
     let all = |checks: &'static [Check]| {
-        get(
-            move |State(surveyor): State<Surveyor>, RawQuery(query), caller: Extensions| async move {
-                probe(&surveyor, checks, query, &caller).await
-            },
-        )
+        get(move |State(surveyor): State<Surveyor>, uri: Uri, caller: Extensions| async move {
+            probe(&surveyor, checks, &uri, &caller).await
+        })
     };
     let one = |known: &'static [&'static [Check]]| {
         get(
             move |State(surveyor): State<Surveyor>,
                   Path(name): Path<String>,
-                  RawQuery(query),
+                  uri: Uri,
                   caller: Extensions| async move {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
@@ -95,7 +96,7 @@ pub(super) fn router(surveyor: Surveyor) -> Router {
                         format!("no such check; the available health checks are {names}\n"),
                     );
                 };
-                probe(&surveyor, &[check], query, &caller).await
+                probe(&surveyor, &[check], &uri, &caller).await
             },
         )
     };
@@ -110,17 +111,17 @@ pub(super) fn router(surveyor: Surveyor) -> Router {
 async fn probe(
     surveyor: &Surveyor,
     checks: &[Check],
-    query: Option<String>,
+    uri: &Uri,
     caller: &Extensions,
 ) -> (StatusCode, String) {
-    let query = query.unwrap_or_default();
+    let query = Parameters::of(uri);
     if let Some(TenantHealth(problem)) = caller.get() {
         let needed = Some("this health check is not permitted for tenants".to_owned());
         let (unready, corrupt) = (problem.clone(), problem.clone());
         return answer(checks, &Node { unready, corrupt, needed, ..Node::default() }, &query);
     }
     let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
-    let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
+    let wait = query.value("wait").filter(|_| runs(CAN_STOP));
     let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
         let error =
             format!("`wait` must be an integer number of seconds, at most {WAIT_SECONDS_MAX}\n");
@@ -154,12 +155,12 @@ async fn look(surveyor: &Surveyor, is_liveness: bool, checks_catch_up: bool) -> 
     Some(Node { groups: status.groups, conditions, corrupt, unready, behind, ..Node::default() })
 }
 
-fn is_excluded(query: &str, name: &str) -> bool {
-    query.split('&').any(|part| part.strip_prefix("exclude=") == Some(name))
+fn is_excluded(query: &Parameters, name: &str) -> bool {
+    query.iter().any(|it| it == ("exclude", name))
 }
 
-fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
-    let verbose = query.split('&').any(|part| part.split('=').next() == Some("verbose"));
+fn answer(checks: &[Check], node: &Node, query: &Parameters) -> (StatusCode, String) {
+    let verbose = query.iter().any(|(name, _)| name == "verbose");
     let (mut lines, mut passed) = (String::new(), true);
     for (name, check) in checks.iter().filter(|(name, _)| !is_excluded(query, name)) {
         let _ = match check(node) {
@@ -203,6 +204,10 @@ fn apply(node: &Node) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
+        super::answer(checks, node, &Parameters::of(&format!("/?{query}").parse().unwrap()))
+    }
 
     fn node(groups: GroupCounts) -> Node {
         Node { groups, ..Node::default() }

@@ -27,6 +27,7 @@ mod memory;
 pub mod metrics;
 mod nuraft;
 mod operators;
+mod parameters;
 mod process;
 pub mod refusal;
 mod restore;

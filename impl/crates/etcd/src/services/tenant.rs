@@ -8,7 +8,7 @@ use crate::{
     connection::Connection,
     error,
     groups::{Groups, query},
-    health::Health,
+    health::{Health, Probe},
     limits::{Limiter, RENEWAL},
     memory::{self, Call},
 };
@@ -36,9 +36,9 @@ impl Tenant {
     }
 
     /// [`Health::ill`] for the tenant.
-    pub(crate) async fn ill(&self, query: &str) -> Option<String> {
+    pub(crate) async fn ill(&self, probe: Probe<'_>) -> Option<String> {
         match self.admit().await {
-            Ok(services) => Health::new(&services.etcd().groups).ill(query, true).await,
+            Ok(services) => Health::new(&services.etcd().groups).ill(probe, true).await,
             Err(why) => Some(why.message().to_owned()),
         }
     }
@@ -87,7 +87,7 @@ impl Services {
     /// on every node.
     pub async fn tenant_problem(&self, share: &Share) -> Option<String> {
         share.connection.pace_probe().await;
-        share.tenant.as_ref()?.ill("exclude=NOSPACE").await
+        share.tenant.as_ref()?.ill(Probe { excluded: &["NOSPACE"], serializable: false }).await
     }
 }
 

@@ -15,10 +15,10 @@ mod transfers;
 
 pub use etcd_meter::{EtcdMeter, Method};
 
-use super::{cluster::Surveyor, error::ApiError, process::Process};
+use super::{cluster::Surveyor, error::ApiError, parameters::Parameters, process::Process};
 use axum::{
-    extract::{RawQuery, State},
-    http::{HeaderMap, header},
+    extract::State,
+    http::{HeaderMap, Uri, header},
     response::IntoResponse,
 };
 use encode::{Kind, one};
@@ -32,10 +32,10 @@ use std::sync::Arc;
 pub(super) async fn exposition(
     State(surveyor): State<Surveyor>,
     State(meter): State<Option<Arc<EtcdMeter>>>,
-    RawQuery(query): RawQuery,
+    uri: Uri,
     headers: HeaderMap,
 ) -> Result<impl IntoResponse, ApiError> {
-    let query = query.unwrap_or_default();
+    let query = Parameters::of(&uri);
     let (tenant_room, room) = (room(&query, "tenants")?, room(&query, "groups")?);
     let latest = super::cluster::for_scrape(&surveyor).await;
     let handle = surveyor.handle;
@@ -94,8 +94,8 @@ pub(super) async fn exposition(
 }
 
 /// How many groups or tenants a query asks for. Scrapers may add parameters of their own.
-fn room(query: &str, of: &str) -> Result<usize, ApiError> {
-    match query.split('&').find_map(|part| part.strip_prefix(of)?.strip_prefix('=')) {
+fn room(query: &Parameters, of: &str) -> Result<usize, ApiError> {
+    match query.value(of) {
         None => Ok(groups::GROUPS_MAX),
         Some("all") => Ok(usize::MAX),
         Some(count) => count.parse().map_err(|_| {
