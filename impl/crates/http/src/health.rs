@@ -5,11 +5,14 @@
 //! They check this node, not the cluster: a live node must not be restarted because its peers are
 //! down. Only `/readyz/can_stop` is about the others.
 
-use crate::{cluster::rollout, routes::Admin};
+use crate::{
+    cluster::{Surveyor, rollout},
+    parameters::Parameters,
+};
 use axum::{
     Router,
-    extract::{Path, RawQuery, State},
-    http::{Extensions, StatusCode},
+    extract::{Path, State},
+    http::{Extensions, StatusCode, Uri},
     routing::get,
 };
 use roadstead_base::api_types::{Alarm, GroupCounts};
@@ -73,17 +76,17 @@ const READY_OF_ETCD: &[Check] = &[
     ("non_learner", |_| None),
 ];
 
-pub(super) fn router(admin: Admin) -> Router {
+pub(super) fn router(surveyor: Surveyor) -> Router {
     let all = |checks: &'static [Check]| {
-        get(move |State(admin): State<Admin>, RawQuery(query), caller: Extensions| async move {
-            probe(&admin, checks, query, &caller).await
+        get(move |State(surveyor): State<Surveyor>, uri: Uri, caller: Extensions| async move {
+            probe(&surveyor, checks, &uri, &caller).await
         })
     };
     let one = |known: &'static [&'static [Check]]| {
         get(
-            move |State(admin): State<Admin>,
+            move |State(surveyor): State<Surveyor>,
                   Path(name): Path<String>,
-                  RawQuery(query),
+                  uri: Uri,
                   caller: Extensions| async move {
                 let checks = known.concat();
                 let Some(check) = checks.iter().find(|check| check.0 == name).copied() else {
@@ -93,7 +96,7 @@ pub(super) fn router(admin: Admin) -> Router {
                         format!("no such check; the available health checks are {names}\n"),
                     );
                 };
-                probe(&admin, &[check], query, &caller).await
+                probe(&surveyor, &[check], &uri, &caller).await
             },
         )
     };
@@ -102,43 +105,43 @@ pub(super) fn router(admin: Admin) -> Router {
         .route("/livez/{id}", one(&[LIVE, LIVE_OF_ETCD]))
         .route("/readyz", all(READY))
         .route("/readyz/{id}", one(&[READY, READY_OF_ETCD, ROLLOUT]))
-        .with_state(admin)
+        .with_state(surveyor)
 }
 
 async fn probe(
-    admin: &Admin,
+    surveyor: &Surveyor,
     checks: &[Check],
-    query: Option<String>,
+    uri: &Uri,
     caller: &Extensions,
 ) -> (StatusCode, String) {
-    let query = query.unwrap_or_default();
+    let query = Parameters::of(uri);
     if let Some(TenantHealth(problem)) = caller.get() {
         let needed = Some("this health check is not permitted for tenants".to_owned());
         let (unready, corrupt) = (problem.clone(), problem.clone());
         return answer(checks, &Node { unready, corrupt, needed, ..Node::default() }, &query);
     }
     let runs = |name| checks.iter().any(|it| it.0 == name) && !is_excluded(&query, name);
-    let wait = query.split('&').find_map(|it| it.strip_prefix("wait=")).filter(|_| runs(CAN_STOP));
+    let wait = query.value("wait").filter(|_| runs(CAN_STOP));
     let Ok(wait @ ..=WAIT_SECONDS_MAX) = wait.map_or(Ok(0), str::parse::<u64>) else {
         let error =
             format!("`wait` must be an integer number of seconds, at most {WAIT_SECONDS_MAX}\n");
         return (StatusCode::BAD_REQUEST, error);
     };
     let is_liveness = checks.iter().all(|it| it.0 == "ping");
-    let Some(mut node) = look(admin, is_liveness, runs(CAUGHT_UP)).await else {
+    let Some(mut node) = look(surveyor, is_liveness, runs(CAUGHT_UP)).await else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the node is shutting down\n".to_owned());
     };
     if runs(CAN_STOP) {
-        node.needed = rollout::can_stop(admin, Duration::from_secs(wait)).await;
+        node.needed = rollout::can_stop(surveyor, Duration::from_secs(wait)).await;
     }
     node.is_terse = caller.get::<Terse>().is_some();
     answer(checks, &node, &query)
 }
 
 /// A liveness probe must not wait for peers.
-async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
-    let (handle, status) = (&admin.handle, admin.handle.status().await?);
-    let behind = if checks_catch_up { rollout::caught_up(admin, &status).await } else { None };
+async fn look(surveyor: &Surveyor, is_liveness: bool, checks_catch_up: bool) -> Option<Node> {
+    let (handle, status) = (&surveyor.handle, surveyor.handle.status().await?);
+    let behind = if checks_catch_up { rollout::caught_up(surveyor, &status).await } else { None };
     let is_own = |it: &&Alarm| it.kind == Alarm::CORRUPT && it.node == status.node;
     let corrupt = status.all_alarms().find(is_own).map(|alarm| alarm.reason.clone());
     let conditions = handle.internal().conditions();
@@ -152,12 +155,12 @@ async fn look(admin: &Admin, is_liveness: bool, checks_catch_up: bool) -> Option
     Some(Node { groups: status.groups, conditions, corrupt, unready, behind, ..Node::default() })
 }
 
-fn is_excluded(query: &str, name: &str) -> bool {
-    query.split('&').any(|part| part.strip_prefix("exclude=") == Some(name))
+fn is_excluded(query: &Parameters, name: &str) -> bool {
+    query.iter().any(|it| it == ("exclude", name))
 }
 
-fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
-    let verbose = query.split('&').any(|part| part.split('=').next() == Some("verbose"));
+fn answer(checks: &[Check], node: &Node, query: &Parameters) -> (StatusCode, String) {
+    let verbose = query.iter().any(|(name, _)| name == "verbose");
     let (mut lines, mut passed) = (String::new(), true);
     for (name, check) in checks.iter().filter(|(name, _)| !is_excluded(query, name)) {
         let _ = match check(node) {
@@ -201,6 +204,10 @@ fn apply(node: &Node) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn answer(checks: &[Check], node: &Node, query: &str) -> (StatusCode, String) {
+        super::answer(checks, node, &Parameters::of(&format!("/?{query}").parse().unwrap()))
+    }
 
     fn node(groups: GroupCounts) -> Node {
         Node { groups, ..Node::default() }

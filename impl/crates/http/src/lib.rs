@@ -11,6 +11,7 @@
     )
 )]
 
+mod api;
 mod archive;
 pub mod audit;
 mod backup;
@@ -26,6 +27,7 @@ mod memory;
 pub mod metrics;
 mod nuraft;
 mod operators;
+mod parameters;
 mod process;
 pub mod refusal;
 mod restore;
