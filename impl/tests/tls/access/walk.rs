@@ -267,7 +267,7 @@ async fn what_has_no_row_is_refused() {
     for route in ["GET /", "GET /v1/groups/1/log/", "GET //v1/status", "POST /v3/kv/%72ange"] {
         assert_eq!(caller.ask(route).await.status, 404, "{route}");
     }
-    let (known, served) = (rows("gRPC methods"), strings("etcd/src/lib.rs", "SERVED"));
+    let (known, served) = (rows("gRPC methods"), strings("etcd/src/methods.rs", "SERVED"));
     for method in methods().iter().filter(|it| !known.iter().any(|row| row[0] == path_of(it))) {
         let of_service = served.iter().skip_while(|it| *it != method.parent_service().full_name());
         let mut names = of_service.skip(1).take_while(|it| !it.contains('.'));
