@@ -1,6 +1,6 @@
 //! `[backup]`: how a node reaches the archive, and the settings that it gives a catalog without any.
 
-use super::keys_of;
+use crate::schema::keys_of;
 use roadstead_base::settings::{ConfigError, Problem, S3Credentials, S3Options, section::Section};
 use roadstead_spec::cluster::BackupSettings;
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};

@@ -1,7 +1,7 @@
 //! `[listen] allowed_origins` and `allowed_hosts`: the browser origins that a node accepts requests
 //! from, and the host names that it answers to.
 
-use super::keys_of;
+use crate::schema::keys_of;
 use roadstead_base::settings::{
     error::{ConfigError, Problem},
     section::Section,

@@ -1,7 +1,14 @@
 //! `[catalog]`: who founds the cluster's catalog, and when a dead node's replicas are rebuilt.
 
-use super::{ConfigError, HeaderPolicy, NODE_MAX, NodeConfig, Problem, keys_of, node_id};
-use roadstead_base::{input, settings::section::Section};
+use crate::{
+    network::HeaderPolicy,
+    node::NodeConfig,
+    schema::{NODE_MAX, keys_of, node_id},
+};
+use roadstead_base::{
+    input,
+    settings::{ConfigError, Problem, section::Section},
+};
 use roadstead_spec::{GroupId, NodeId};
 use std::time::Duration;
 

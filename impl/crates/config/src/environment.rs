@@ -1,7 +1,7 @@
 //! Keys that variables set: `ROADSTEAD_CONFIG_LISTEN_ADDR` is `addr` under `[listen]`. So one file
 //! serves all nodes. The variables of the commands, such as `ROADSTEAD_KEY`, mean other things.
 
-use super::{KEYS, keys_of};
+use crate::schema::{KEYS, keys_of};
 use roadstead_base::settings::{ConfigError, Invalid, Problem};
 use toml::de::{DeTable, DeValue};
 

@@ -1,15 +1,13 @@
 //! Settings of the etcd API: which group serves its clients, who know keys but no groups.
 
-use std::{path::PathBuf, time::Duration};
-
-use roadstead_spec::GroupId;
-
-use super::{jwt, keys_of};
+use crate::{jwt, schema::keys_of};
 use roadstead_base::settings::{
     error::{ConfigError, Problem},
     section::Section,
 };
 use roadstead_kv::jwt::Jwt;
+use roadstead_spec::GroupId;
+use std::{path::PathBuf, time::Duration};
 
 /// Settings for the etcd API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,11 +1,17 @@
 //! `join`: the settings that a node takes from its cluster, and the JSON of `POST /v1/catalog/join`.
 
-use super::{
-    CatalogOptions, ClusterId, ConfigError, Domain, EtcdConfig, HostPort, NODE_MAX, Problem, Timers,
+use crate::{
+    catalog::CatalogOptions,
+    etcd::EtcdConfig,
+    network::read_peers,
+    schema::{NODE_MAX, keys_of, node_id},
 };
-use roadstead_base::{input, settings::section::Section};
+use roadstead_base::{
+    input,
+    settings::{ClusterId, ConfigError, HostPort, Problem, Timers, section::Section},
+};
 use roadstead_net::tls::{Protection, TlsOptions};
-use roadstead_spec::NodeId;
+use roadstead_spec::{NodeId, tenant::Domain};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -163,13 +169,13 @@ pub(super) fn read(top: &Section<'_>, has_tls: bool) -> Result<Option<JoinOption
     if seeds.is_empty() {
         return Ok(None);
     }
-    let node = top.integer("node", 1, NODE_MAX)?.map(super::node_id);
+    let node = top.integer("node", 1, NODE_MAX)?.map(node_id);
     let cluster = top.parsed("cluster", ClusterId::ALLOWED, ClusterId::parse)?;
-    let mut lists_more = !top.tables("group", &super::keys_of("group"))?.is_empty();
+    let mut lists_more = !top.tables("group", &keys_of("group"))?.is_empty();
     if lists_more {
         top.required("node", 1, node)?;
     }
-    lists_more |= super::read_peers(top, has_tls)?.0.keys().any(|it| Some(*it) != node);
+    lists_more |= read_peers(top, has_tls)?.0.keys().any(|it| Some(*it) != node);
     let is_complete = lists_more && node.is_some() && cluster.is_some();
     Ok(Some(JoinOptions { seeds, node, cluster, is_complete }))
 }

@@ -1,6 +1,6 @@
 //! `[jwt]`: the keys that sign and verify users' tokens.
 
-use super::keys_of;
+use crate::schema::keys_of;
 use roadstead_base::{
     input,
     settings::{

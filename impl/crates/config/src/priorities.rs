@@ -1,6 +1,9 @@
 //! Reads `priority`, at the top of the file and in each `[[group]]`.
 
-use super::{GroupConfig, NODE_MAX, Protocol, keys_of};
+use crate::{
+    group::{GroupConfig, Protocol},
+    schema::{NODE_MAX, keys_of},
+};
 use roadstead_base::settings::{ConfigError, Problem, section::Section};
 use roadstead_spec::priority::{DEFAULT, Priorities};
 

@@ -1,6 +1,6 @@
 //! Reads where a node's machine is, and what the node may use of it: threads, memory and bandwidth.
 
-use super::NodeConfig;
+use crate::node::NodeConfig;
 use roadstead_base::{
     memory,
     settings::{ConfigError, Limits, Problem, section::Section},

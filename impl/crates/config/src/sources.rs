@@ -1,14 +1,18 @@
 //! The layers of a configuration. Flags override variables, those the file, and that the cluster.
 
-use super::{
-    ConfigError, NodeConfig,
+use crate::{
     environment::{Overrides, merge},
     join::{self, Admission},
-    keys_of, note_misplaced_key,
+    network::read_peers,
+    node::NodeConfig,
+    schema::{keys_of, note_misplaced_key},
 };
 use roadstead_base::{
     input,
-    settings::section::{Section, Source},
+    settings::{
+        ConfigError,
+        section::{Section, Source},
+    },
 };
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
@@ -57,7 +61,7 @@ impl Sources {
         let mut defaults = Overrides::behind(self.end());
         let join = self.merged(&Overrides::default(), |top, table| {
             let Some(join) = join::read(top, table.contains_key("tls"))? else { return Ok(None) };
-            let listed = super::read_peers(top, true)?.0;
+            let listed = read_peers(top, true)?.0;
             let own = join::read_advertise(top)?.or_else(|| listed.get(&join.node?).cloned());
             for (key, value) in join.defaults(table, own, admission) {
                 defaults.push("--join".to_owned(), key, &value);
@@ -99,4 +103,17 @@ fn name_flag(mut error: ConfigError) -> ConfigError {
         *file = format!("--{flag}").into();
     }
     error
+}
+
+impl NodeConfig {
+    /// Reads and validates a configuration file.
+    pub fn load(file: &Path) -> Result<Self, ConfigError> {
+        Sources::read(Some(file), [])?.load_alone()
+    }
+
+    /// Parses and validates configuration text. `file` is used in error messages, and relative
+    /// paths are resolved against its directory.
+    pub fn parse(file: &Path, text: &str) -> Result<Self, ConfigError> {
+        Sources::of_text(file, text.to_owned()).load_alone()
+    }
 }

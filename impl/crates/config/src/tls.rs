@@ -1,6 +1,6 @@
 //! `[tls]`: certificates, and who must use TLS.
 
-use super::keys_of;
+use crate::schema::keys_of;
 use roadstead_base::settings::{
     error::{ConfigError, Problem},
     section::Section,
