@@ -1,16 +1,16 @@
 //! `[catalog]`: who founds the cluster's catalog, and when a dead node's replicas are rebuilt.
 
 use crate::{
+    group::GroupConfig,
     network::HeaderPolicy,
-    node::NodeConfig,
     schema::{NODE_MAX, keys_of, node_id},
 };
 use roadstead_base::{
     input,
-    settings::{ConfigError, Problem, section::Section},
+    settings::{ConfigError, HostPort, Problem, section::Section},
 };
 use roadstead_spec::{GroupId, NodeId};
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 const VOTERS: [usize; 3] = [1, 3, 5];
 /// The group that founders create.
@@ -60,7 +60,13 @@ impl CatalogOptions {
         format!("\n[catalog]\nfounders = {:?}\n", Vec::from_iter(1..=count))
     }
 
-    pub(super) fn read(top: &Section<'_>, config: &NodeConfig) -> Result<Self, ConfigError> {
+    pub(super) fn read(
+        top: &Section<'_>,
+        node: NodeId,
+        peers: &BTreeMap<NodeId, HostPort>,
+        header: HeaderPolicy,
+        groups: &[GroupConfig],
+    ) -> Result<Self, ConfigError> {
         let (table, mut options) = (top.table("catalog", &keys_of("catalog"))?, Self::default());
         let allowed = "a duration from one second to ten years, such as \"10m\"";
         let replace_after = table.parsed("replace_after", allowed, |text| {
@@ -78,22 +84,19 @@ impl CatalogOptions {
         let mut ids = table.integers("founders", 1, NODE_MAX)?.unwrap_or_default();
         ids.sort_unstable();
         options.founders = ids.iter().copied().map(node_id).collect();
-        let is_unknown = |it: &&NodeId| **it != config.node && !config.peers.contains_key(it);
+        let is_unknown = |it: &&NodeId| **it != node && !peers.contains_key(it);
         let rule = if ids.is_empty() {
             return Ok(options);
         } else if !VOTERS.contains(&ids.len()) || ids.windows(2).any(|it| it[0] == it[1]) {
             "the catalog needs 1, 3 or 5 distinct founders (its initial member nodes)".to_owned()
-        } else if let Some(id) = options
-            .founders
-            .iter()
-            .find(is_unknown)
-            .filter(|_| options.founders.contains(&config.node))
+        } else if let Some(id) =
+            options.founders.iter().find(is_unknown).filter(|_| options.founders.contains(&node))
         {
             format!("node {id} has no address; add a [[peer]] with id = {id}")
-        } else if config.header == HeaderPolicy::Legacy {
+        } else if header == HeaderPolicy::Legacy {
             "the legacy header does not support the cluster catalog; remove `founders` or `header`"
                 .to_owned()
-        } else if config.groups.iter().any(|it| it.id.get() == GROUP) {
+        } else if groups.iter().any(|it| it.id.get() == GROUP) {
             format!(
                 "group id {GROUP} is reserved for the cluster catalog; give that [[group]] \
                  another id"

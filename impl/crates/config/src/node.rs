@@ -12,7 +12,7 @@ use crate::{
     log::{LogConfig, read_log},
     network::{HeaderPolicy, read_listen, read_peers},
     priorities,
-    resources::{self, COPY_BYTES_PER_SECOND},
+    resources::{self, COPY_BYTES_PER_SECOND, Resources},
     schema::{NODE_MAX, keys_of, node_id},
     tls,
 };
@@ -207,10 +207,12 @@ impl NodeConfig {
             tenant_domain: read_tenant_domain(top)?,
             ..Self::new(node, cluster, listen, data)
         };
-        resources::read(top, &mut config)?;
+        let Resources { threads, memory_bytes, copy_bytes_per_second, zone } =
+            resources::read(top, &config.limits, config.peers.len())?;
+        config = Self { threads, memory_bytes, copy_bytes_per_second, zone, ..config };
         config.max_cluster_version = read_max_version(top)?;
         config.listeners.policy.crl = tls::read_crl(top)?;
-        config.catalog = CatalogOptions::read(top, &config)?;
+        config.catalog = CatalogOptions::read(top, node, &config.peers, header, &config.groups)?;
         if let Some(admission) = admission {
             // Only the cluster knows whether it was founded with a catalog.
             let is_listed = |it: &NodeId| *it == node || config.peers.contains_key(it);

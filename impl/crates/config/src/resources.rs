@@ -1,6 +1,5 @@
 //! Reads where a node's machine is, and what the node may use of it: threads, memory and bandwidth.
 
-use crate::node::NodeConfig;
 use roadstead_base::{
     memory,
     settings::{ConfigError, Limits, Problem, section::Section},
@@ -16,14 +15,24 @@ const COPY_BYTES_MIN: u64 = 1 << 20;
 /// As for a label of Kubernetes.
 const ZONE_BYTES_MAX: usize = 63;
 
-/// `config` must have its limits and peers.
-pub(super) fn read(top: &Section<'_>, config: &mut NodeConfig) -> Result<(), ConfigError> {
-    config.threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
-    config.memory_bytes = read_memory(top, &config.limits, config.peers.len())?;
+/// See the fields of [`NodeConfig`](crate::NodeConfig) with the same names.
+pub(super) struct Resources {
+    pub(super) threads: Option<usize>,
+    pub(super) memory_bytes: Option<u64>,
+    pub(super) copy_bytes_per_second: NonZero<u64>,
+    pub(super) zone: Option<String>,
+}
+
+pub(super) fn read(
+    top: &Section<'_>,
+    limits: &Limits,
+    peers: usize,
+) -> Result<Resources, ConfigError> {
+    let threads = top.integer("threads", 0, THREADS_MAX)?.map(|threads| threads as usize);
+    let memory_bytes = read_memory(top, limits, peers)?;
     let rate = top.integer("copy_bytes_per_second", COPY_BYTES_MIN, BYTES_MAX)?;
-    config.copy_bytes_per_second = rate.and_then(NonZero::new).unwrap_or(COPY_BYTES_PER_SECOND);
-    config.zone = read_zone(top)?;
-    Ok(())
+    let copy_bytes_per_second = rate.and_then(NonZero::new).unwrap_or(COPY_BYTES_PER_SECOND);
+    Ok(Resources { threads, memory_bytes, copy_bytes_per_second, zone: read_zone(top)? })
 }
 
 /// In lower case: two spellings of one zone would put two members there.
