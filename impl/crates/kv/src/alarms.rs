@@ -1,52 +1,18 @@
 //! Alarms raised by an operator or a quota, and the requests that each one blocks. Source: etcd's
 //! `applierV3Capped` and `applierV3Corrupt`.
 
-use std::collections::BTreeSet;
-
-use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
-use super::{
-    command::Request, item::corrupt, leases::LeaseRequest, response::KvError, view::Failure,
+use crate::{
+    error::{Failure, KvError, corrupt},
+    message::{Alarm, AlarmRequest, LeaseRequest, Request},
 };
+use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
+use std::collections::BTreeSet;
 
 /// Where they are stored; it sorts before all items.
 const RECORD: &[u8] = b"\0alarms";
 /// Alarms of one group. Whoever raises one chooses its member, so their number needs a bound.
 const ALARMS_MAX: usize = 64;
-
-/// An alarm, with the id of the member that it concerns. It applies to the whole group.
-///
-/// The order of the variants is part of the stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Alarm {
-    /// Puts and new leases are refused.
-    NoSpace(u64),
-    /// Reads and writes of keys are rejected.
-    Corrupt(u64),
-}
-
-/// A request to list, raise or clear alarms. The order of the variants is part of the stored
-/// format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AlarmRequest {
-    /// Lists all alarms. Read-only.
-    List,
-    /// Raises an alarm, and returns it.
-    Activate(Alarm),
-    /// Clears an alarm, and returns it if it was active.
-    Deactivate(Alarm),
-}
-
-/// The response to an [`AlarmRequest`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AlarmResponse {
-    /// The store's current revision.
-    pub revision: i64,
-    /// The alarms that were listed, raised or cleared.
-    pub alarms: Vec<Alarm>,
-}
 
 /// The alarms of a group.
 #[derive(Debug, Default)]

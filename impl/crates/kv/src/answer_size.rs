@@ -3,12 +3,13 @@
 //! A [cost](super::cost) is an upper bound. Here a lower bound decides, so that every answer that
 //! fits is delivered.
 
-use super::{
-    command::{RangeRequest, Request, RequestOp, SortOrder, SortTarget, TxnRequest},
+use crate::{
     cost::{Budget, Cost},
+    error::Failure,
     index::{Size, Span},
+    message::{RangeRequest, Request, RequestOp, SortOrder, SortTarget, TxnRequest},
     txn::Plan,
-    view::{Failure, View},
+    view::View,
 };
 
 /// An encoded pair has two lengths and four numbers.

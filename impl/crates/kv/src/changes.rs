@@ -4,19 +4,16 @@
 //! only, in bounded pages, so it cannot stall the group however far behind it is. Where most
 //! changes are of other keys, the index names those that are wanted, and nothing else is read.
 
-use roadstead_base::env::batch_size;
-use std::ops::{Bound::Unbounded, ControlFlow};
-
-use bytes::Bytes;
-
-use super::{
-    command::ChangesRequest,
+use crate::{
+    error::{Failure, KvError},
     index::{Bounds, Span},
     item::{Change, ITEMS_END, Item, Revision, key_value},
-    response::{ChangesResponse, KeyChange, KeyValue, KvError},
-    view::{Failure, View},
+    message::{ChangesRequest, ChangesResponse, KeyChange, KeyValue},
+    view::View,
 };
-use roadstead_base::state_machine::StateMachineError;
+use bytes::Bytes;
+use roadstead_base::{env::batch_size, state_machine::StateMachineError};
+use std::ops::{Bound::Unbounded, ControlFlow};
 
 /// Items that one answer looks at, and the rest of the last one's revision.
 const ITEMS_MAX: usize = 1024;

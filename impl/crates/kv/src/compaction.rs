@@ -6,18 +6,17 @@
 //! regardless of when each was restarted. If these steps are too few, the leader also proposes
 //! [sweeps](Sweeps).
 
+use crate::{
+    error::corrupt,
+    index::{Index, REMOVAL_COST},
+    message::Request,
+    users::Asker,
+};
 use bytes::Bytes;
+use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 use roadstead_spec::Index as EntryIndex;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-
-use super::{
-    auth::Asker,
-    command::Request,
-    index::{Index, REMOVAL_COST},
-    item::corrupt,
-};
-use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 
 /// Key of the meta item; it sorts before all items.
 pub(super) const META_KEY: &[u8] = b"\0compaction";

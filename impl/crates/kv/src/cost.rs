@@ -4,46 +4,23 @@
 //! The cost is deterministic and independent of the machine, because a command that is too
 //! expensive must be refused on all members or on none.
 
-use std::collections::BTreeMap;
-
-use super::{
-    command::{
+use crate::{
+    bounds::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX},
+    encoding::Counting,
+    error::KvError,
+    index::{Size, Span},
+    message::{
         Compare, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, Request, SortTarget,
     },
-    index::{Size, Span},
-    response::KvError,
     view::View,
 };
-
-/// The maximum number of keys that one command may read, put or delete, including nested
-/// transactions. A key costs 1/16 if it is only counted or compared by a numeric field. Each KiB of
-/// a value costs one additional key.
-pub const COMMAND_KEYS_MAX: u64 = 100_000;
-
-/// The maximum size of a command's response in bytes, including previous values and reads in a
-/// transaction. It fits in one frame between nodes.
-pub const COMMAND_ANSWER_BYTES_MAX: u64 = 32 << 20;
-
-/// The maximum size of a query's response in bytes. Paginate larger ranges. etcd's limit is 2 GiB,
-/// the maximum gRPC message size.
-pub const ANSWER_BYTES_MAX: usize = 512 << 20;
+use std::collections::BTreeMap;
 
 /// Steps for a key whose item is read or written; looking at a key in the index is one.
 pub(super) const TOUCH: u64 = 16;
 /// Memory of a key with its value beside their bytes, and of an operation's answer beside its keys;
 /// generous.
 const PAIR_BYTES: u64 = 128;
-
-/// How the keys of a request are counted. A command says so itself: all members must agree on
-/// whether it is refused, also when they replay old logs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Counting {
-    /// For a command without a mark: finding a key, reading it and writing it are paid one by one, so a
-    /// command deletes 94,117 keys at most. A full lease refuses even the keys that it has.
-    Unmarked,
-    /// As [`COMMAND_KEYS_MAX`] says.
-    Exact,
-}
 
 /// How much a request may cost.
 #[derive(Clone, Copy, Debug)]

@@ -3,10 +3,10 @@
 //!
 //! No comparison is evaluated. All of them count, and so does the more expensive branch.
 
-use super::{
-    command::{PutRequest, Request, RequestOp, TxnRequest},
+use crate::{
     cost::{Budget, Cost, TOUCH},
-    response::KvError,
+    error::KvError,
+    message::{PutRequest, Request, RequestOp, TxnRequest},
     view::View,
 };
 

@@ -1,13 +1,18 @@
 //! Decodes the stored keys and values of a group, for conversion to another system's format. This
-//! is the inverse of [`restore`].
+//! is the inverse of [`restore`](crate::restore).
 
-use super::{
-    KeyValue, Malformed, Permission, Users, auth, codec,
+use crate::{
+    auth,
+    codec::{self, Malformed},
     compaction::{self, Compaction},
     gaps::{self, Gaps},
-    item::Change,
-    leases, restore,
+    item::{self, Change},
+    leases,
+    message::KeyValue,
+    users::Users,
 };
+
+pub use crate::users::Accounts;
 
 /// The meaning of a stored key and its value.
 #[derive(Debug)]
@@ -33,8 +38,8 @@ impl<'a> Record<'a> {
     /// Decodes a stored key and its value.
     pub fn decode(key: &[u8], value: &'a [u8]) -> Result<Self, Malformed> {
         Ok(match key {
-            _ if restore::is_item(key) => {
-                let (revision, item) = restore::sound(key, value).ok_or(Malformed)?;
+            _ if item::is_item(key) => {
+                let (revision, item) = item::sound(key, value).ok_or(Malformed)?;
                 let deleted =
                     KeyValue { key: item.key, mod_revision: revision.main, ..KeyValue::default() };
                 let kv = match item.change {
@@ -55,7 +60,7 @@ impl<'a> Record<'a> {
                 Self::Compaction { revision: stored.revision(), is_pending: stored.is_pending() }
             }
             gaps::KEY => Self::GapsEnd(codec::whole::<Gaps>(value)?.end()),
-            restore::REVISION => {
+            item::REVISION => {
                 Self::Revision(i64::from_be_bytes(value.try_into().map_err(|_| Malformed)?))
             }
             _ => {
@@ -63,15 +68,4 @@ impl<'a> Record<'a> {
             }
         })
     }
-}
-
-/// Users and roles, each sorted by name. The key that signs tokens is not exported.
-#[derive(Debug)]
-pub struct Accounts {
-    /// Whether authentication is enabled.
-    pub is_enabled: bool,
-    /// All users.
-    pub users: Vec<restore::User>,
-    /// All roles, by name.
-    pub roles: Vec<(String, Vec<Permission>)>,
 }

@@ -3,7 +3,7 @@
 //! While a restore was in effect, clients saw these revisions with other data. They count as
 //! compacted, although the history before them remains.
 
-use crate::{codec, item::corrupt};
+use crate::{codec, error::corrupt};
 use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
 use serde::{Deserialize, Serialize};

@@ -14,11 +14,10 @@ mod keys;
 mod tests;
 mod tree;
 
-use std::{collections::VecDeque, ops::Bound};
-use tree::{Tally, Tree, Visit};
-
-use super::{item::Revision, rewrites::TOMBSTONE_BYTES};
+use self::tree::{Tally, Tree, Visit};
+use crate::item::{Revision, TOMBSTONE_BYTES};
 use roadstead_base::state_machine::StoredSizes;
+use std::{collections::VecDeque, ops::Bound};
 
 /// What a removal costs, in keys looked at: it goes to the store and frees memory that no cache
 /// holds.

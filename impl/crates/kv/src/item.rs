@@ -9,11 +9,10 @@
 //! ```
 //! The idea is etcd's (`server/storage/mvcc/revision.go`).
 
+use crate::{error::corrupt, message::KeyValue};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-
-use super::response::KeyValue;
 use roadstead_base::state_machine::StateMachineError;
+use serde::{Deserialize, Serialize};
 
 /// First byte of the keys of all items; meta data lies below.
 const ITEMS: u8 = 1;
@@ -138,13 +137,31 @@ pub(super) fn key_value(
     }))
 }
 
-/// The store's content contradicts itself.
-pub(super) fn corrupt(what: std::fmt::Arguments<'_>) -> StateMachineError {
-    StateMachineError::Corrupt(format!(
-        "the group's key-value data is damaged: {what}; stop the node, remove this group's data \
-         with `roadstead repair DATA --group N --yes`, and restart the node to rebuild the \
-         replica from the other members"
-    ))
+/// What a tombstone takes beside its key; generous.
+pub(super) const TOMBSTONE_BYTES: u64 = 64;
+
+/// Where the revision is stored that a restore has raised the group to, without an item that has
+/// it. It sorts before all items.
+pub(super) const REVISION: &[u8] = b"\0revision";
+
+/// Far from where counting ends.
+pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+
+/// Whether a stored key is that of a change to a client's key.
+pub fn is_item(key: &[u8]) -> bool {
+    key.starts_with(ITEMS_START)
+}
+
+/// The revision and the item, if they are such as a group may have.
+pub(super) fn sound<'a>(key: &[u8], value: &'a [u8]) -> Option<(Revision, Item<'a>)> {
+    let (revision, item) = (Revision::of_key(key).ok()?, Item::decode(value).ok()?);
+    let is_sound = match item.change {
+        Change::Put { create, version, .. } => {
+            (1..=revision.main).contains(&create) && (1..=revision.main).contains(&version)
+        }
+        Change::Tombstone => true,
+    };
+    (is_sound && !item.key.is_empty() && revision.main < REVISION_MAX).then_some((revision, item))
 }
 
 #[cfg(test)]

@@ -5,10 +5,13 @@
 //! new second, author, or change of a lease or user. These rules are part of the stored format.
 
 use crate::{
-    Malformed, auth, codec, compaction,
+    auth,
+    codec::{self, Malformed},
+    compaction,
+    error::corrupt,
     export::Record,
-    item::{ITEMS_END, Revision, corrupt},
-    leases, restore,
+    item::{self, ITEMS_END, Revision},
+    leases,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite, VisitState};
@@ -252,7 +255,7 @@ pub fn locate(scan: Scan<'_>, from: Option<Mark>) -> Result<Position, String> {
             None => Ok(0),
         }
     };
-    let (compacted, raised) = (read(compaction::META_KEY)?, read(restore::REVISION)?);
+    let (compacted, raised) = (read(compaction::META_KEY)?, read(item::REVISION)?);
     let (mut mark, mut continues) = (Mark::default(), false);
     for stored in scan(&key(from.map_or(0, |it| it.entry))[..]..ENTRIES_END) {
         let (key, value) = stored?;

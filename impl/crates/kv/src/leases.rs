@@ -9,22 +9,24 @@
 //! Releases up to 0.4 let a group *borrow* another's lease. Their logs still apply, and such a lease
 //! expires like any other.
 
+use crate::{
+    bounds::{COMMAND_KEYS_MAX, LEASE_TTL_MAX, LEASE_TTL_MIN},
+    encoding,
+    error::{Failure, KvError, corrupt},
+    message::{LeaseRequest, LeaseResponse, Request},
+    users::Asker,
+};
+use bytes::Bytes;
+use roadstead_base::{
+    env::batch_size,
+    state_machine::{StateMachineError, StateRead, StateWrite, Timed},
+};
+use roadstead_spec::lease::{self, Timer};
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::ControlFlow,
     time::Duration,
-};
-
-use bytes::Bytes;
-use roadstead_spec::lease::{self, Timer};
-use serde::{Deserialize, Serialize};
-
-use super::{
-    auth::Asker, command::Request, cost::COMMAND_KEYS_MAX, item::corrupt, response::KvError,
-};
-use roadstead_base::{
-    env::batch_size,
-    state_machine::{StateMachineError, StateRead, StateWrite, Timed},
 };
 
 /// What begins the keys of leases' records; they sort before all items.
@@ -37,87 +39,10 @@ const RECORDS_END: &[u8] = b"\0leasf";
 pub(super) const LENDERS: &[u8] = b"\0lender";
 const LENDERS_END: &[u8] = b"\0lendes";
 
-/// The minimum lease TTL in seconds. Shorter TTLs are rounded up. Source: etcd's minimum with
-/// default timers.
-pub const LEASE_TTL_MIN: i64 = 2;
-/// The maximum lease TTL in seconds. Source: etcd's `MaxLeaseTTL`.
-pub const LEASE_TTL_MAX: i64 = 9_000_000_000;
 /// Keys that one proposal deletes at most, if it ends more than one lease.
 const EXPIRED_KEYS_MAX: usize = 1_000;
 /// Proposals at one reading of the clock. Writes of clients wait behind them.
 const PROPOSALS_MAX: usize = 10;
-
-/// A lease request. The caller chooses lease ids.
-///
-/// The order of the variants is part of the stored format: append only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LeaseRequest {
-    /// Grants a lease that expires after `ttl` seconds, from [`LEASE_TTL_MIN`] to
-    /// [`LEASE_TTL_MAX`].
-    Grant {
-        /// The lease id. Must not be 0.
-        id: i64,
-        /// The TTL in seconds.
-        ttl: i64,
-    },
-    /// Revokes a lease and deletes its keys in one revision.
-    Revoke {
-        /// The lease id.
-        id: i64,
-    },
-    /// Renews leases, restarting their TTLs.
-    Renew {
-        /// The lease ids.
-        ids: Vec<i64>,
-    },
-    /// Expires leases, unless they have been renewed in the meantime. The state machine proposes
-    /// this when a TTL elapses.
-    Expire {
-        /// Lease ids, each with the log index of its last renewal.
-        leases: Vec<(i64, u64)>,
-    },
-    /// Returns a lease's remaining TTL by this member's clock. Read-only.
-    Get {
-        /// The lease id.
-        id: i64,
-        /// Return the attached keys.
-        keys: bool,
-    },
-    /// Lists all leases. Read-only.
-    List,
-    /// Fails if the caller may not revoke the lease. Read-only.
-    MayRevoke {
-        /// The lease id.
-        id: i64,
-    },
-}
-
-impl LeaseRequest {
-    pub(super) fn is_read_only(&self) -> bool {
-        matches!(self, Self::Get { .. } | Self::List | Self::MayRevoke { .. })
-    }
-
-    pub(super) fn makes_room(&self) -> bool {
-        matches!(self, Self::Revoke { .. } | Self::Expire { .. })
-    }
-}
-
-/// The response to a [`LeaseRequest`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseResponse {
-    /// The store's current revision.
-    pub revision: i64,
-    /// The granted TTL in seconds, or 0 if the lease does not exist.
-    pub ttl: i64,
-    /// The remaining TTL in seconds.
-    pub remaining: i64,
-    /// The attached keys in sorted order, if requested.
-    pub keys: Vec<Bytes>,
-    /// The lease ids, for [`LeaseRequest::List`].
-    pub ids: Vec<i64>,
-    /// For [`LeaseRequest::Renew`], each lease's TTL in seconds, or 0 if it does not exist.
-    pub ttls: Vec<i64>,
-}
 
 /// A lease's record in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,7 +125,7 @@ impl Leases {
         (id, ttl): (i64, i64),
         renewed: u64,
         state: &mut dyn StateWrite,
-    ) -> Result<i64, super::view::Failure> {
+    ) -> Result<i64, Failure> {
         self.check_grant(id, ttl)?;
         let record = Record { ttl: ttl.max(LEASE_TTL_MIN), renewed };
         store(state, id, record)?;
@@ -361,14 +286,8 @@ impl Leases {
     }
 }
 
-/// Whether a command renews leases.
-pub(super) fn is_renewal(command: &[u8]) -> bool {
-    let decoded = super::codec::decode_request(command);
-    matches!(decoded, Ok((_, Request::Lease(LeaseRequest::Renew { .. }))))
-}
-
 pub(super) fn timed() -> Timed {
-    let expiries = |command: &[u8]| match super::codec::decode_request(command) {
+    let expiries = |command: &[u8]| match encoding::decode_request(command) {
         Ok((_, Request::Lease(LeaseRequest::Expire { leases }))) => leases,
         _ => Vec::new(),
     };

@@ -7,6 +7,17 @@
 //! `server/storage/mvcc`); differences are documented on the affected type or function.
 //!
 //! Servers implement watches with [`ChangesRequest`]s.
+//!
+//! The modules form layers. Each imports only from its own and from earlier ones:
+//!
+//! 1. Messages and errors: `bounds`, `codec`, `users`, `jwt`, `error`, `message`, `versions`.
+//! 2. Encoded requests: `encoding`, `envelope`, `limits`, `describe`.
+//! 3. Items, and the index over them: `item`, `index`, `rewrites`, `import`.
+//! 4. The other stored records: `alarms`, `leases`, `auth`, `compaction`, `gaps`, `members`,
+//!    `policy`; and all of them from outside: `export`, `journal`, `restore`.
+//! 5. Reads and writes: `view`, `fetch`, `changes`, `tail`, `cost`, `estimate`, `write`, `txn`,
+//!    `answer_size`.
+//! 6. The state machines: `machine`, `tenant`.
 
 #![cfg_attr(
     test,
@@ -20,20 +31,21 @@
 mod alarms;
 mod answer_size;
 mod auth;
+mod bounds;
 mod changes;
-mod check;
 mod codec;
-mod command;
 mod compaction;
-mod copy;
 mod cost;
 mod describe;
+mod encoding;
+mod envelope;
+mod error;
 mod estimate;
 pub mod export;
 mod fetch;
 mod gaps;
+mod import;
 mod index;
-mod internal;
 mod item;
 pub mod journal;
 pub mod jwt;
@@ -41,41 +53,39 @@ mod leases;
 mod limits;
 mod machine;
 mod members;
-mod response;
+mod message;
+mod policy;
 pub mod restore;
 mod rewrites;
 mod tail;
 pub mod tenant;
 mod txn;
+mod users;
 mod versions;
 mod view;
 mod write;
 
-pub use alarms::{Alarm, AlarmRequest, AlarmResponse};
-pub use auth::{
-    Access, Asker, AuthError, AuthRequest, AuthResponse, Login, Permission, ROOT, USERS_BYTES_MAX,
-    Users, accounts,
+pub use auth::Tokens;
+pub use bounds::{
+    ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_BYTES_MAX, COMMAND_KEYS_MAX, LEASE_TTL_MAX,
+    LEASE_TTL_MIN, TXN_DEPTH_MAX, TXN_OPS_MAX,
 };
-pub use auth::{Decider, LoginAnswer, Origin, Provenance, Tokens, UsersVersion};
 pub use codec::{Malformed, decode};
-pub use command::{
-    COMMAND_BYTES_MAX, ChangesRequest, CompactRequest, Compare, CompareResult, CompareTarget,
-    DeleteRangeRequest, HashKvRequest, PutRequest, RangeRequest, Request, RequestOp, SortOrder,
-    SortTarget, TXN_DEPTH_MAX, TXN_OPS_MAX, TxnRequest, prefix_end,
-};
 pub use compaction::SWEEP_COMMAND_MAX;
-pub use copy::{ExportRequest, ExportResponse, ImportRequest, ImportResponse};
-pub use cost::{ANSWER_BYTES_MAX, COMMAND_ANSWER_BYTES_MAX, COMMAND_KEYS_MAX};
 pub use describe::holds_secrets;
-pub use internal::NodeRequest;
-pub use leases::{LEASE_TTL_MAX, LEASE_TTL_MIN, LeaseRequest, LeaseResponse};
+pub use error::KvError;
 pub use limits::RequestLimits;
-pub use machine::Kv;
-pub use machine::loader::Loader;
-pub use members::Published;
-pub use response::{
-    Answer, ChangesResponse, CompactResponse, DeleteRangeResponse, HashKvResponse, KeyChange,
-    KeyValue, KvError, PutResponse, RangeResponse, Response, ResponseOp, SweepResponse,
-    TxnResponse,
+pub use machine::{Kv, loader::Loader};
+pub use message::{
+    Alarm, AlarmRequest, AlarmResponse, Answer, ChangesRequest, ChangesResponse, CompactRequest,
+    CompactResponse, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
+    DeleteRangeResponse, ExportRequest, ExportResponse, HashKvRequest, HashKvResponse,
+    ImportRequest, ImportResponse, KeyChange, KeyValue, LeaseRequest, LeaseResponse, NodeRequest,
+    Published, PutRequest, PutResponse, RangeRequest, RangeResponse, Request, RequestOp, Response,
+    ResponseOp, SortOrder, SortTarget, SweepResponse, TxnRequest, TxnResponse, prefix_end,
+};
+pub use users::{
+    Access, Asker, AuthError, AuthRequest, AuthResponse, Decider, Login, LoginAnswer, Origin,
+    Permission, Provenance, ROOT, USERS_BYTES_MAX, Users, UsersVersion, accounts,
 };
 pub use versions::{Conflict, history};

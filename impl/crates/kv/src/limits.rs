@@ -4,10 +4,12 @@
 //! a request checks it, and marks it if it exceeds the defaults. The mark is part of the log entry,
 //! so every member applies the command alike, also on replay after the limits have changed.
 
-use super::{
-    Asker, COMMAND_BYTES_MAX, KvError, Request, TXN_OPS_MAX,
-    codec::{self, Mark},
-    copy::IMPORT_BYTES_MAX,
+use crate::{
+    bounds::{COMMAND_BYTES_MAX, IMPORT_BYTES_MAX, TXN_OPS_MAX, TXN_OPS_RAISED_MAX},
+    encoding::{self, Mark},
+    error::KvError,
+    message::Request,
+    users::Asker,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::VALUE_BYTES_MAX;
@@ -33,7 +35,7 @@ impl RequestLimits {
     /// The highest limit on the size of a request.
     pub const REQUEST_BYTES_MAX: usize = 32 << 20;
     /// The highest limit on the operations of a transaction: as many as it may touch keys.
-    pub const TXN_OPS_MAX: usize = super::COMMAND_KEYS_MAX as usize;
+    pub const TXN_OPS_MAX: usize = TXN_OPS_RAISED_MAX;
 
     /// Sets the size of a request. Zero changes nothing. Returns `None` if it is too high.
     pub fn with_request_bytes(self, bytes: u64) -> Option<Self> {
@@ -72,13 +74,13 @@ impl RequestLimits {
         caller: Option<&Caller>,
     ) -> Result<Bytes, KvError> {
         request.check_within(self.txn_ops)?;
-        let size = codec::request_size(asker, request);
+        let size = encoding::request_size(asker, request);
         if size > self.bytes_for(request) {
             return Err(KvError::TooLarge);
         }
         let is_raised = size > Self::default().bytes_for(request) || self.raises_ops_of(request);
         let mark = if is_raised { Mark::Raised } else { Mark::Exact };
-        Ok(codec::encode_request(caller, mark, asker, request))
+        Ok(encoding::encode_request(caller, mark, asker, request))
     }
 
     /// Encodes a query. As in etcd, its size is not limited here.
@@ -100,18 +102,18 @@ impl RequestLimits {
             request.check_within(self.txn_ops)?;
         }
         let mark = if self.raises_ops_of(request) { Mark::Raised } else { Mark::None };
-        Ok(codec::encode_request(caller, mark, asker, request))
+        Ok(encoding::encode_request(caller, mark, asker, request))
     }
 
     /// Whether an encoded request is marked as exceeding the defaults.
     pub fn is_raised(encoded: &[u8]) -> bool {
-        encoded.starts_with(&codec::RAISED)
+        encoded.starts_with(&encoding::RAISED)
     }
 
     /// The limits that the state machine enforces on an encoded request.
     pub(super) fn of(encoded: &[u8]) -> Self {
         if Self::is_raised(encoded) {
-            let request_bytes = Self::REQUEST_BYTES_MAX + codec::RAISED.len();
+            let request_bytes = Self::REQUEST_BYTES_MAX + encoding::RAISED.len();
             Self { request_bytes, txn_ops: Self::TXN_OPS_MAX }
         } else {
             Self::default()

@@ -1,10 +1,10 @@
 //! What each node has published for etcd's member list. A node that is started with etcd's flags
 //! knows neither the names nor the client URLs of the others.
 
-use super::item::corrupt;
+use crate::{error::corrupt, message::Published};
 use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, ops::ControlFlow};
 
 /// What begins the keys of the records; they sort before all items.
@@ -13,15 +13,6 @@ const RECORDS_END: &[u8] = b"\0membes";
 /// What follows the node's id in the key of each kind of record.
 const PUBLISHED: &[u8] = b"";
 const PEER_URLS: &[u8] = b"peer";
-
-/// Of one node. The encoding is part of the stored format.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Published {
-    /// Its name.
-    pub name: String,
-    /// Where clients reach it.
-    pub client_urls: Vec<String>,
-}
 
 pub(super) fn publish(node: u32, published: &Published, state: &mut dyn StateWrite) {
     put(node, PUBLISHED, published, state);
@@ -41,7 +32,7 @@ pub(super) fn peer_urls(
     records(PEER_URLS, state)
 }
 
-fn put(node: u32, kind: &[u8], record: impl Serialize, state: &mut dyn StateWrite) {
+pub(super) fn put(node: u32, kind: &[u8], record: impl Serialize, state: &mut dyn StateWrite) {
     let value = postcard::to_allocvec(&(node, record)).unwrap_or_default();
     state.put(Bytes::from([RECORDS, &node.to_be_bytes(), kind].concat()), value.into());
 }

@@ -1,20 +1,17 @@
 //! Makes the stored keys and values of a group from outside, for a
 //! [restore](roadstead_base::restore), and the command that opens it.
 
-use super::{
-    Access, AuthError, Permission, Users, auth, compaction,
-    internal::NodeRequest,
-    item::{Change, ITEMS_START, Item, Revision},
-    journal, leases, members, tenant,
+use crate::{
+    auth, compaction,
+    item::{Change, Item, REVISION, Revision, sound},
+    journal, leases, members,
+    message::NodeRequest,
+    policy,
+    users::{Access, AuthError, Permission, Users},
 };
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
-/// Where the revision is stored that a restore has raised the group to, without an item that has
-/// it. It sorts before all items.
-pub(super) const REVISION: &[u8] = b"\0revision";
-/// Far from where counting ends.
-pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+pub use crate::{item::is_item, message::Opening, users::User};
 
 /// What a forced recovery adds to the revision: more writes than a member misses.
 const RECOVERY_BUMP: i64 = 1_000_000_000;
@@ -30,19 +27,6 @@ pub fn skip_lost_revisions() -> Bytes {
 
 /// A stored key and its value.
 pub type Stored = (Bytes, Bytes);
-
-/// What a group does as it opens. The encoding is part of the stored format.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opening {
-    /// The users of the backup.
-    pub users: Option<Box<Users>>,
-    /// The group has this revision at least.
-    pub revision: i64,
-    /// Revisions before this one are compacted; 0 for none.
-    pub compacted: i64,
-    /// If not 0, the revision is raised by this, and all before it is compacted.
-    pub bump: i64,
-}
 
 impl Opening {
     /// Keeps the users if this is their record. Says whether the key is to be restored as it is:
@@ -65,25 +49,8 @@ impl Opening {
 
 /// Users guard the group while it is closed, and are replaced as it opens. A tenant's policy stays.
 pub(super) fn is_of_cluster(key: &[u8]) -> bool {
-    [auth::RECORD, auth::PROVENANCE, tenant::POLICY].contains(&key)
+    [auth::RECORD, auth::PROVENANCE, policy::POLICY].contains(&key)
         || key.starts_with(members::RECORDS)
-}
-
-/// Whether a stored key is that of a change to a client's key.
-pub fn is_item(key: &[u8]) -> bool {
-    key.starts_with(ITEMS_START)
-}
-
-/// The revision and the item, if they are such as a group may have.
-pub(super) fn sound<'a>(key: &[u8], value: &'a [u8]) -> Option<(Revision, Item<'a>)> {
-    let (revision, item) = (Revision::of_key(key).ok()?, Item::decode(value).ok()?);
-    let is_sound = match item.change {
-        Change::Put { create, version, .. } => {
-            (1..=revision.main).contains(&create) && (1..=revision.main).contains(&version)
-        }
-        Change::Tombstone => true,
-    };
-    (is_sound && !item.key.is_empty() && revision.main < REVISION_MAX).then_some((revision, item))
 }
 
 /// Whether a group may have this item.
@@ -119,9 +86,6 @@ pub fn compacted_at(revision: i64) -> [Stored; 2] {
 pub fn is_lender(key: &[u8]) -> bool {
     key.starts_with(leases::LENDERS)
 }
-
-/// A user of another system: name, hash of the password by bcrypt, and roles.
-pub type User = (String, Option<String>, Vec<String>);
 
 /// Users and roles of another system. With a `secret` they are on, and it signs their tokens.
 ///

@@ -1,13 +1,15 @@
 //! Bounds the stored data that a command writes again, from its bytes alone.
 
 use crate::{
-    Asker, LeaseRequest, PutRequest, Request, RequestOp, TxnRequest, codec,
-    command::DeleteRangeRequest, cost::COMMAND_KEYS_MAX, internal::NodeRequest,
+    bounds::COMMAND_KEYS_MAX,
+    encoding,
+    message::{
+        DeleteRangeRequest, LeaseRequest, NodeRequest, PutRequest, Request, RequestOp, TxnRequest,
+    },
+    users::Asker,
 };
 use roadstead_base::state_machine::{Rewrites, StoredSizes};
 
-/// What a tombstone takes beside its key; generous.
-pub(super) const TOMBSTONE_BYTES: u64 = 64;
 /// A copied value is read and written, and each KiB of both counts as a key.
 const COPIED_BYTES_MAX: u64 = (COMMAND_KEYS_MAX / 2) << 10;
 
@@ -15,7 +17,7 @@ pub(super) fn of_command(command: &[u8], sizes: StoredSizes) -> Rewrites {
     let Count { copies, deletions } = match NodeRequest::decode(command) {
         Some(Ok(NodeRequest::ReturnLeases(leases))) => Count::deletions(leases.len()),
         Some(_) => Count::default(),
-        None => codec::decode_request(command).map(Count::of_request).unwrap_or_default(),
+        None => encoding::decode_request(command).map(Count::of_request).unwrap_or_default(),
     };
     Rewrites {
         values: (copies * sizes.largest_value).min(COPIED_BYTES_MAX),
@@ -36,7 +38,7 @@ impl Count {
         Self { copies: 0, deletions: count as u64 }
     }
 
-    fn of_request((asker, request): codec::Asked<'_>) -> Self {
+    fn of_request((asker, request): encoding::Asked<'_>) -> Self {
         match &request {
             Request::Put(put) => Self::of_put(put),
             Request::DeleteRange(delete) => Self::of_delete(delete),

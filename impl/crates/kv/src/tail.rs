@@ -7,9 +7,9 @@
 use crate::{
     changes::Search,
     codec,
-    command::ChangesRequest,
-    response::{ChangesResponse, KeyChange},
-    view::{Failure, View},
+    error::Failure,
+    message::{ChangesRequest, ChangesResponse, KeyChange},
+    view::View,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::StateMachineError;
@@ -17,14 +17,6 @@ use roadstead_base::state_machine::StateMachineError;
 const REVISIONS_MAX: i64 = 64;
 /// Every group holds its tail until its next compaction.
 const BYTES_MAX: usize = 32 << 10;
-
-impl ChangesRequest {
-    /// All changes, for the reader that follows a group on behalf of its watches. The empty key,
-    /// which no watch has, asks for the tail too.
-    pub const fn following(from: i64, prev_kv: bool) -> Self {
-        Self { key: Bytes::new(), range_end: Bytes::from_static(&[0]), from, prev_kv }
-    }
-}
 
 /// The changes of consecutive revisions, newest first. They are encoded, because a slice of a
 /// stored value would keep its whole block in memory.

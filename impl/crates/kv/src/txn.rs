@@ -2,11 +2,11 @@
 //! transaction; then come the operations, which can no longer be refused. Source: etcd's
 //! `compareToPath`, `checkTxn` and `executeTxn` (`server/etcdserver/txn`).
 
-use super::{
-    command::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest},
+use crate::{
     cost::{Budget, Cost},
-    response::{KvError, ResponseOp, TxnResponse},
-    view::{Failure, View},
+    error::{Failure, KvError},
+    message::{DeleteRangeRequest, PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse},
+    view::View,
     write::Writer,
 };
 

@@ -1,6 +1,6 @@
 //! A key's history and compare-and-set on its version, both built from etcd's requests.
 
-use super::{
+use crate::message::{
     Compare, CompareResult, CompareTarget, KeyValue, PutRequest, RangeRequest, RequestOp,
     ResponseOp, TxnRequest, TxnResponse,
 };

@@ -1,33 +1,21 @@
 //! The read path, shared by queries, read-only commands, and reads inside a transaction, which see
 //! its writes.
 
-use std::cmp::Ordering;
-
-use bytes::Bytes;
-
-use super::{
-    command::{
-        Compare, CompareResult, CompareTarget, PutRequest, RangeRequest, SortOrder, SortTarget,
-    },
-    cost::Counting,
+use crate::{
+    encoding::Counting,
+    error::{KvError, corrupt},
     gaps::Gaps,
     index::{Generation, Index, Span},
-    item::{Revision, corrupt, key_value},
+    item::{Revision, key_value},
     leases::Leases,
-    response::{KeyValue, KvError, RangeResponse},
+    message::{
+        Compare, CompareResult, CompareTarget, KeyValue, PutRequest, RangeRequest, RangeResponse,
+        SortOrder, SortTarget,
+    },
 };
+use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead};
-
-/// Why a request ended.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    /// It cannot be carried out; the client is told so.
-    #[error(transparent)]
-    Refused(#[from] KvError),
-    /// The store failed; the group stops.
-    #[error(transparent)]
-    Broken(#[from] StateMachineError),
-}
+use std::cmp::Ordering;
 
 /// The data as a request finds it.
 #[derive(Clone, Copy)]

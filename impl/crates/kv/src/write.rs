@@ -1,12 +1,14 @@
 //! The write path: applies all changes of one command under one main revision.
 
-use super::{
-    command::{DeleteRangeRequest, PutRequest, RangeRequest},
+use crate::{
     gaps::Gaps,
     index::{Generation, Index, Span},
     item::{Change, Item, Revision},
     leases::Leases,
-    response::{DeleteRangeResponse, PutResponse, RangeResponse},
+    message::{
+        DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+        RangeResponse,
+    },
     view::{View, signed},
 };
 use roadstead_base::state_machine::{StateMachineError, StateWrite};

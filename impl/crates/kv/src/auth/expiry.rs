@@ -2,8 +2,10 @@
 //!
 //! A state machine reads no clock, so the node that receives a request decides.
 
-use super::{Asker, token};
-use crate::jwt::{self, Jwt};
+use crate::{
+    jwt::{self, Jwt},
+    users::{Asker, token},
+};
 use roadstead_base::env::clock::unix_time;
 use sha2::{Digest, Sha256};
 use std::{
@@ -60,7 +62,7 @@ impl Tokens {
         self.is_enabled.store(true, Relaxed);
     }
 
-    /// What a client gets for the token of a [`Login`](super::Login).
+    /// What a client gets for the token of a [`Login`](crate::Login).
     pub fn issue(&self, token: String) -> String {
         if !self.is_enabled.load(Relaxed) {
             return token;

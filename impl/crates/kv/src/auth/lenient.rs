@@ -5,8 +5,12 @@
 //! [before its first user](prelude), and a stored or restored one
 //! [as soon as it has a leader](Auth::upgrade).
 
-use super::{Auth, Provenance, Users, UsersVersion};
-use crate::{codec, command::Request, internal::NodeRequest, leases::LeaseRequest};
+use super::Auth;
+use crate::{
+    encoding,
+    message::{LeaseRequest, NodeRequest, Request},
+    users::{Provenance, Users, UsersVersion},
+};
 use bytes::Bytes;
 
 /// By which rules a request is checked.
@@ -53,10 +57,10 @@ impl Auth {
 /// What precedes a command that may give a group its first users. It changes no other group.
 pub(crate) fn prelude(command: &[u8], _is_first: bool) -> Option<Bytes> {
     // Most commands are not worth decoding.
-    if !codec::may_change_users(command) {
+    if !encoding::may_change_users(command) {
         return None;
     }
-    match codec::decode_request(command).ok()?.1 {
+    match encoding::decode_request(command).ok()?.1 {
         Request::Import(import) if import.users.is_none() => None,
         _ => Some(make_strict(UsersVersion::default(), Box::default())),
     }

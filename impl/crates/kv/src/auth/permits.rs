@@ -1,23 +1,23 @@
 //! Permission checks for requests. Source: etcd 3.5.33, `apply_auth.go`, `v3_server.go` and
 //! `api/v3rpc` in `server/etcdserver`.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use sha2::{Digest, Sha256};
-
 use super::{
-    Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, Provenance, ROOT, Rules,
-    UsersVersion,
+    Rules,
     ranges::{Ranges, Union},
-    users::{User, Users},
 };
 use crate::{
-    command::{DeleteRangeRequest, PutRequest, Request, RequestOp, TxnRequest},
-    item::corrupt,
-    leases::{LeaseRequest, Leases},
+    error::corrupt,
+    leases::Leases,
+    message::{DeleteRangeRequest, LeaseRequest, PutRequest, Request, RequestOp, TxnRequest},
+    users::{
+        Access, Asker, AuthError, AuthRequest, AuthResponse, Permission, Provenance, ROOT,
+        StoredUser, Users, UsersVersion,
+    },
 };
+use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachineError, StateRead, StateWrite};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
 
 /// Where users and roles are stored; it sorts before all items.
 pub(in super::super) const RECORD: &[u8] = b"\0auth";
@@ -45,7 +45,7 @@ enum Who<'a> {
     /// Somebody who may do everything.
     Root,
     /// Another user.
-    User(String, &'a User),
+    User(String, &'a StoredUser),
 }
 
 impl Auth {
@@ -232,13 +232,13 @@ fn permissions(users: &Users, role: &str) -> Result<Vec<Permission>, AuthError> 
 
 /// What the roles of one user open together.
 struct Permits<'a> {
-    user: &'a User,
+    user: &'a StoredUser,
     readable: Union<'a>,
     writable: Union<'a>,
 }
 
 impl<'a> Permits<'a> {
-    fn new(auth: &'a Auth, user: &'a User) -> Self {
+    fn new(auth: &'a Auth, user: &'a StoredUser) -> Self {
         let opens: Vec<&Opens> =
             user.roles.iter().filter_map(|role| auth.opens.get(role)).collect();
         Self {

@@ -1,6 +1,7 @@
 //! The users of a group after an in-place restore or an undo.
 
-use super::{Auth, AuthError, Provenance, Users, UsersVersion};
+use super::Auth;
+use crate::users::{AuthError, Provenance, Users, UsersVersion};
 use roadstead_base::state_machine::StateWrite;
 
 impl Auth {

@@ -1,7 +1,7 @@
 //! Stands in for JWT support in builds without the feature `etcd`.
 
 use super::JwtError;
-use crate::Asker;
+use crate::users::Asker;
 use roadstead_spec::{GroupId, tenant::TenantId};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Signs and verifies JWTs. Source: etcd's `server/auth/jwt.go`.
 
 use super::{JwtError, method::Method};
-use crate::Asker;
+use crate::users::Asker;
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use roadstead_spec::{GroupId, tenant::TenantId};
 use serde::{Deserialize, Serialize};

@@ -10,7 +10,7 @@ mod keys;
 mod method;
 
 pub use self::keys::Jwt;
-use crate::Asker;
+use crate::users::Asker;
 
 /// An error in the JWT algorithm or keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

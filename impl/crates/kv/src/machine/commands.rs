@@ -2,20 +2,19 @@
 
 use super::{Kv, done};
 use crate::{
-    alarms::AlarmResponse,
-    auth::{AuthRequest, AuthResponse},
+    bounds::COMMAND_KEYS_MAX,
     changes::Search,
     codec,
-    command::{CompactRequest, Request},
-    copy::{ImportRequest, ImportResponse},
-    cost::{Budget, COMMAND_KEYS_MAX, Cost},
-    internal::NodeRequest,
-    leases::{LeaseRequest, LeaseResponse},
+    cost::{Budget, Cost},
+    error::{Failure, KvError},
     members,
-    response::{CompactResponse, KvError, RangeResponse, Response, SweepResponse},
+    message::{
+        AlarmResponse, CompactRequest, CompactResponse, ImportRequest, ImportResponse,
+        LeaseRequest, LeaseResponse, NodeRequest, RangeResponse, Request, Response, SweepResponse,
+    },
     tail::Tail,
     txn::{Target, txn},
-    view::Failure,
+    users::{AuthRequest, AuthResponse},
     write::Writer,
 };
 use bytes::Bytes;

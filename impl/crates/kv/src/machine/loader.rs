@@ -1,8 +1,12 @@
 //! The state machine of an offline restore.
 
-use super::{
-    Auth, Compaction, FIRST_REVISION, ITEMS_END, ITEMS_START, Item, Kv, Leases, NodeRequest,
-    Revision, done, node_answer, restore,
+use super::{FIRST_REVISION, Kv, done, node_answer};
+use crate::{
+    auth::Auth,
+    compaction::Compaction,
+    item::{self, ITEMS_END, ITEMS_START, Item, Revision},
+    leases::Leases,
+    message::NodeRequest,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::{
@@ -17,7 +21,7 @@ pub struct Loader(Kv);
 
 impl StateMachine for Loader {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
-        let raised = state.get(restore::REVISION)?.and_then(|it| it.first_chunk().copied());
+        let raised = state.get(item::REVISION)?.and_then(|it| it.first_chunk().copied());
         let mut current = raised.map_or(FIRST_REVISION, i64::from_be_bytes);
         state.scan(ITEMS_START..ITEMS_END, &mut |key, value| {
             Item::decode(&value)?;

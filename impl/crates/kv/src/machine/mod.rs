@@ -9,34 +9,37 @@ pub(super) mod tenant;
 #[cfg(test)]
 mod tests;
 
-use bytes::Bytes;
-use std::{ops::ControlFlow, time::Duration};
-
-use super::{
+use crate::{
     alarms::Alarms,
-    auth::{Asker, Auth, Rules},
+    auth::{Auth, Rules},
     codec,
-    command::Request,
     compaction::{Compaction, Sweeps},
     cost::{Budget, Cost},
+    describe::describe,
+    encoding,
+    error::{Failure, KvError},
     estimate,
+    gaps::Gaps,
     index::{Generation, Index},
-    internal::{self, NodeRequest},
-    item::{Change, ITEMS_END, ITEMS_START, Item, Revision},
+    item::{self, Change, ITEMS_END, ITEMS_START, Item, Revision},
     leases::Leases,
     limits::RequestLimits,
-    response::{Answer, KvError, Response},
+    message::{Answer, NodeRequest, Request, Response},
     restore,
     tail::Tail,
     txn::Plan,
-    view::{Failure, View},
+    users::Asker,
+    view::View,
 };
-use crate::gaps::Gaps;
-use roadstead_base::answer::AnswerBatch;
-use roadstead_base::state_machine::{
-    Command, Describes, Predicate, Rewrites, SizeGauge, StateMachine, StateMachineError, StateRead,
-    StateWrite, StoredSizes, Timed,
+use bytes::Bytes;
+use roadstead_base::{
+    answer::AnswerBatch,
+    state_machine::{
+        Command, Describes, Predicate, Rewrites, SizeGauge, StateMachine, StateMachineError,
+        StateRead, StateWrite, StoredSizes, Timed,
+    },
 };
+use std::{ops::ControlFlow, time::Duration};
 
 /// Revision of a store to which nothing was ever written. Source: etcd.
 const FIRST_REVISION: i64 = 1;
@@ -84,7 +87,7 @@ impl Default for Kv {
 
 impl StateMachine for Kv {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
-        let raised = state.get(restore::REVISION)?.and_then(|it| it.first_chunk().copied());
+        let raised = state.get(item::REVISION)?.and_then(|it| it.first_chunk().copied());
         *self = Self {
             current: raised.map_or(FIRST_REVISION, i64::from_be_bytes),
             compaction: Compaction::load(state)?,
@@ -145,7 +148,7 @@ impl StateMachine for Kv {
     }
 
     fn is_renewal(&self) -> Predicate {
-        super::leases::is_renewal
+        encoding::is_renewal
     }
 
     fn timed(&self) -> Option<Timed> {
@@ -153,11 +156,11 @@ impl StateMachine for Kv {
     }
 
     fn is_for_nodes(&self) -> Predicate {
-        codec::is_for_nodes
+        encoding::is_for_nodes
     }
 
     fn has_own_size_limit(&self) -> Predicate {
-        codec::has_own_size_limit
+        encoding::has_own_size_limit
     }
 
     fn prelude(&self) -> fn(&[u8], bool) -> Option<Bytes> {
@@ -206,7 +209,7 @@ impl StateMachine for Kv {
         if let Some(request) = NodeRequest::decode(query) {
             return node_answer(self.node_query(request, self.auth.version(), state));
         }
-        let answer = match codec::decode_request(query) {
+        let answer = match encoding::decode_request(query) {
             Ok((asker, request)) => {
                 let permitted =
                     self.check(asker, &request, RequestLimits::of(query), Rules::Strict);
@@ -220,10 +223,10 @@ impl StateMachine for Kv {
 
     fn oversized_answer(&self, query: &[u8], state: &dyn StateRead, bytes_max: u64) -> Option<u64> {
         // By far the most frequent query, and never much work.
-        if codec::is_get(query) {
+        if encoding::is_get(query) {
             return None;
         }
-        let (asker, request) = codec::decode_request(query).ok()?;
+        let (asker, request) = encoding::decode_request(query).ok()?;
         // The size is not for a caller who may not read the keys.
         self.check(asker, &request, RequestLimits::of(query), Rules::Strict).ok()?;
         self.view(state).oversized(&request, bytes_max)
@@ -246,15 +249,15 @@ impl StateMachine for Kv {
     }
 
     fn takes_long(&self, query: &[u8], state: &dyn StateRead) -> bool {
-        if codec::is_get(query) {
+        if encoding::is_get(query) {
             return false;
         }
         if let Some(Ok(NodeRequest::Cost(bytes))) = NodeRequest::decode(query) {
-            return codec::decode_request(bytes).is_ok_and(|(_, request)| {
+            return encoding::decode_request(bytes).is_ok_and(|(_, request)| {
                 estimate::keys(self.view(state), &request, Budget::SHORT).is_none()
             });
         }
-        match codec::decode_request(query).map(|(_, request)| request) {
+        match encoding::decode_request(query).map(|(_, request)| request) {
             Ok(Request::Range(request)) => {
                 is_too_expensive(Cost::new(self.view(state), Budget::SHORT).range(&request))
             }
@@ -271,12 +274,8 @@ impl StateMachine for Kv {
 }
 
 fn makes_room(command: &[u8]) -> bool {
-    codec::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
+    encoding::decode_request(command).is_ok_and(|(_, request)| request.makes_room())
         || matches!(NodeRequest::decode(command), Some(Ok(NodeRequest::ReturnLeases(_))))
-}
-
-fn describe(command: &[u8]) -> Option<String> {
-    internal::describe(command).or_else(|| super::describe::describe(command))
 }
 
 fn is_too_expensive(cost: Result<(), KvError>) -> bool {
@@ -346,7 +345,7 @@ impl Kv {
     ) -> Result<(Request<&'a [u8]>, Budget), Failure> {
         let limits = RequestLimits::of(bytes);
         let ((asker, request), counting) =
-            codec::decode_command(bytes).map_err(|_| KvError::Malformed)?;
+            encoding::decode_command(bytes).map_err(|_| KvError::Malformed)?;
         if bytes.len() > limits.bytes_for(&request) {
             return Err(KvError::TooLarge.into());
         }

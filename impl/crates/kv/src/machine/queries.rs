@@ -2,21 +2,22 @@
 
 use super::{Kv, done};
 use crate::{
-    alarms::{AlarmRequest, AlarmResponse},
-    auth::{AuthResponse, Rules, UsersVersion},
+    auth::Rules,
     changes::Search,
     codec,
-    command::{HashKvRequest, Request},
     cost::{Budget, Cost},
+    encoding,
+    error::{Failure, KvError},
     estimate,
-    internal::NodeRequest,
     item::{ITEMS_END, ITEMS_START, Item, Revision},
-    leases::{LeaseRequest, LeaseResponse},
     limits::RequestLimits,
     members,
-    response::{HashKvResponse, KvError, Response},
+    message::{
+        AlarmRequest, AlarmResponse, HashKvRequest, HashKvResponse, LeaseRequest, LeaseResponse,
+        NodeRequest, Request, Response,
+    },
     txn::{Target, txn},
-    view::Failure,
+    users::{AuthResponse, UsersVersion},
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::StateRead;
@@ -97,7 +98,7 @@ impl Kv {
             NodeRequest::Size => done(self.index.bytes()),
             NodeRequest::Cost(bytes) => {
                 let (asker, request) =
-                    codec::decode_request(bytes).map_err(|_| KvError::Malformed)?;
+                    encoding::decode_request(bytes).map_err(|_| KvError::Malformed)?;
                 self.check(asker, &request, RequestLimits::of(bytes), Rules::Strict)?;
                 let keys = estimate::keys(self.view(state), &request, Budget::ESTIMATE);
                 done(keys.unwrap_or(Budget::ESTIMATE.keys()))

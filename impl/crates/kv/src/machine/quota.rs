@@ -5,8 +5,11 @@
 
 use super::Kv;
 use crate::{
-    Alarm, KvError, LeaseRequest, PutRequest, Request, RequestOp, TxnRequest, Users,
-    export::Record, index::Span, view::Failure,
+    error::{Failure, KvError},
+    export::Record,
+    index::Span,
+    message::{Alarm, LeaseRequest, PutRequest, Request, RequestOp, TxnRequest},
+    users::Users,
 };
 use roadstead_base::state_machine::StateWrite;
 

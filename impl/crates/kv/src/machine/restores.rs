@@ -2,13 +2,13 @@
 
 use super::Kv;
 use crate::{
-    auth::{Auth, UsersVersion},
-    codec,
-    command::Request,
+    auth::Auth,
+    codec, encoding,
+    error::{Failure, KvError},
     gaps::Gap,
-    response::KvError,
-    restore::{self, Opening, REVISION_MAX},
-    view::Failure,
+    item::{self, REVISION_MAX},
+    message::{Opening, Request},
+    users::UsersVersion,
 };
 use bytes::Bytes;
 use roadstead_base::state_machine::{StateMachine, StateMachineError, StateRead, StateWrite};
@@ -40,7 +40,7 @@ impl Kv {
         let raised = revision.min(REVISION_MAX);
         if raised > self.current {
             self.current = raised;
-            state.put(Bytes::from_static(restore::REVISION), raised.to_be_bytes().to_vec().into());
+            state.put(Bytes::from_static(item::REVISION), raised.to_be_bytes().to_vec().into());
         }
     }
 
@@ -78,7 +78,7 @@ impl Kv {
         query: &[u8],
         state: &dyn StateRead,
     ) -> Result<Bytes, StateMachineError> {
-        if !matches!(codec::decode_request(query), Ok((_, Request::Auth(_)))) {
+        if !matches!(encoding::decode_request(query), Ok((_, Request::Auth(_)))) {
             return Ok(Bytes::new());
         }
         Self { auth: Auth::load(state)?, ..Self::default() }.query(query, state)

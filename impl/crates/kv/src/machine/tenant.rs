@@ -2,12 +2,15 @@
 
 use super::{Kv, answer, done, encode_if_awaited, node_answer, quota};
 use crate::{
-    Asker, AuthError, AuthRequest, KvError, LeaseRequest, NodeRequest, Request, Response,
-    UsersVersion, codec,
-    item::corrupt,
+    codec,
+    describe::describe,
+    encoding,
+    envelope::{self, Refusal, split},
+    error::{Failure, KvError, corrupt},
     journal::{Author, Entry, Journal, Recorder},
-    tenant::{POLICY, Refusal, parse_genesis, split},
-    view::Failure,
+    message::{LeaseRequest, NodeRequest, Request, Response},
+    policy::{POLICY, parse_genesis},
+    users::{Asker, AuthError, AuthRequest, UsersVersion},
 };
 use bytes::Bytes;
 use roadstead_base::{
@@ -186,7 +189,7 @@ impl StateMachine for Tenant {
     }
 
     fn is_renewal(&self) -> Predicate {
-        crate::tenant::is_renewal
+        envelope::is_renewal
     }
 
     fn is_for_nodes(&self) -> Predicate {
@@ -194,7 +197,7 @@ impl StateMachine for Tenant {
     }
 
     fn has_own_size_limit(&self) -> Predicate {
-        |command| codec::has_own_size_limit(split(command).1)
+        |command| encoding::has_own_size_limit(split(command).1)
     }
 
     fn clock(&self) -> Option<fn(u64) -> Bytes> {
@@ -214,7 +217,7 @@ impl StateMachine for Tenant {
     }
 
     fn describes(&self) -> Describes {
-        |command| super::describe(split(command).1)
+        |command| describe(split(command).1)
     }
 }
 
@@ -293,7 +296,7 @@ impl Tenant {
         if !self.kv.auth.needs_token_key() {
             return Ok(());
         }
-        match codec::decode_request(request) {
+        match encoding::decode_request(request) {
             Ok((Some(Asker::Token(_)), _)) => {
                 Err(Response::encode(&Err(AuthError::InvalidToken.into())))
             }
@@ -319,9 +322,7 @@ impl Tenant {
         let mut recorder = Recorder { state, records: Vec::new() };
         let answer = self.execute(request, command, &mut recorder)?;
         let Recorder { state, records } = recorder;
-        if self.kv.current != revision
-            || !(records.is_empty() || crate::leases::is_renewal(request))
-        {
+        if self.kv.current != revision || !(records.is_empty() || encoding::is_renewal(request)) {
             let author = author(&command.payload, has_users);
             self.journal.note(Entry { time: 0, revision, author, records }, self.quota(), state)?;
         }
@@ -347,7 +348,7 @@ impl Tenant {
                 Ok(done(set?))
             }
             Some(Ok(NodeRequest::RestoreKeys { request, .. })) => {
-                match codec::decode_request(request) {
+                match encoding::decode_request(request) {
                     Ok((_, Request::Txn(_) | Request::Lease(LeaseRequest::Grant { .. })))
                         if self
                             .policy
@@ -417,8 +418,8 @@ fn author(command: &[u8], has_users: bool) -> Author {
     if let Some(Ok(NodeRequest::RestoreKeys { operator, .. })) = NodeRequest::decode(request) {
         return Author::Operator(operator);
     }
-    let user =
-        has_users.then(|| codec::asker_of(request.strip_prefix(&codec::RAISED).unwrap_or(request)));
+    let user = has_users
+        .then(|| encoding::asker_of(request.strip_prefix(&encoding::RAISED).unwrap_or(request)));
     match (user.flatten().and_then(|it| it.claimed_user()), caller.map(|it| it.credential)) {
         (Some(user), _) => Author::User(user),
         (None, Some(Credential::Certificate(it))) => Author::Certificate(it),
@@ -461,7 +462,7 @@ const fn is_allowed(request: &NodeRequest<&[u8]>, has_caller: bool) -> bool {
 
 /// Whether a node sends this because time has passed.
 fn is_maintenance(request: &[u8]) -> bool {
-    let Ok((Some(Asker::Node), request)) = codec::decode_request(request) else { return false };
+    let Ok((Some(Asker::Node), request)) = encoding::decode_request(request) else { return false };
     matches!(
         request,
         Request::Lease(LeaseRequest::Expire { .. }) | Request::Compact(_) | Request::Sweep

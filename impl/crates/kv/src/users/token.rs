@@ -4,9 +4,8 @@
 //! client gets only the second signature, so it can neither change the time nor remove it.
 
 use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
-
 use roadstead_base::hex;
+use sha2::Sha256;
 
 /// What a token says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,14 +38,14 @@ impl Token {
 }
 
 /// Adds the time, in seconds since 1970, to a text of [`Token::sign`].
-pub(super) fn with_time(text: &str, issued: u64) -> Option<String> {
+pub(crate) fn with_time(text: &str, issued: u64) -> Option<String> {
     let (says, signature) = text.rsplit_once('.')?;
     let (says, key) = (format!("{says}.{issued}"), hex::decode(signature)?);
     let signature = signer(key[..].try_into().ok()?, &says).finalize().into_bytes();
     Some(format!("{says}.{}", hex::encode(&signature)))
 }
 
-pub(super) fn claimed_time(text: &str) -> Option<u64> {
+pub(crate) fn claimed_time(text: &str) -> Option<u64> {
     text.rsplit_once('.')?.0.split('.').nth(2)?.parse().ok()
 }
 

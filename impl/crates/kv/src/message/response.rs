@@ -1,15 +1,13 @@
 //! The response types of the key-value service.
 
+use super::{
+    alarm::AlarmResponse,
+    copy::{ExportResponse, ImportResponse},
+    lease::LeaseResponse,
+};
+use crate::{codec, error::KvError, users::AuthResponse};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-use super::{
-    alarms::AlarmResponse,
-    auth::{AuthError, AuthResponse},
-    codec,
-    copy::{ExportResponse, ImportResponse},
-    leases::LeaseResponse,
-};
 
 /// The response to every command and query.
 pub type Answer<B = Bytes> = Result<Response<B>, KvError>;
@@ -20,31 +18,31 @@ pub type Answer<B = Bytes> = Result<Response<B>, KvError>;
 /// The order of the variants is part of the wire format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response<B = Bytes> {
-    /// The result of [`super::Request::Range`].
+    /// The result of [`crate::Request::Range`].
     Range(RangeResponse<B>),
-    /// The result of [`super::Request::Put`].
+    /// The result of [`crate::Request::Put`].
     Put(PutResponse<B>),
-    /// The result of [`super::Request::DeleteRange`].
+    /// The result of [`crate::Request::DeleteRange`].
     DeleteRange(DeleteRangeResponse<B>),
-    /// The result of [`super::Request::Txn`].
+    /// The result of [`crate::Request::Txn`].
     Txn(#[serde(deserialize_with = "codec::nested")] TxnResponse<B>),
-    /// The result of [`super::Request::Compact`].
+    /// The result of [`crate::Request::Compact`].
     Compact(CompactResponse),
-    /// The result of [`super::Request::Sweep`].
+    /// The result of [`crate::Request::Sweep`].
     Sweep(SweepResponse),
-    /// The result of [`super::Request::HashKv`].
+    /// The result of [`crate::Request::HashKv`].
     HashKv(HashKvResponse),
-    /// The result of [`super::Request::Changes`].
+    /// The result of [`crate::Request::Changes`].
     Changes(ChangesResponse<B>),
-    /// The result of [`super::Request::Lease`].
+    /// The result of [`crate::Request::Lease`].
     Lease(LeaseResponse),
-    /// The result of [`super::Request::Auth`].
+    /// The result of [`crate::Request::Auth`].
     Auth(AuthResponse),
-    /// The result of [`super::Request::Export`].
+    /// The result of [`crate::Request::Export`].
     Export(ExportResponse<B>),
-    /// The result of [`super::Request::Import`].
+    /// The result of [`crate::Request::Import`].
     Import(ImportResponse),
-    /// The result of [`super::Request::Alarm`].
+    /// The result of [`crate::Request::Alarm`].
     Alarm(AlarmResponse),
 }
 
@@ -114,13 +112,13 @@ pub struct TxnResponse<B = Bytes> {
 /// format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseOp<B = Bytes> {
-    /// The result of [`super::RequestOp::Range`].
+    /// The result of [`crate::RequestOp::Range`].
     Range(RangeResponse<B>),
-    /// The result of [`super::RequestOp::Put`].
+    /// The result of [`crate::RequestOp::Put`].
     Put(PutResponse<B>),
-    /// The result of [`super::RequestOp::DeleteRange`].
+    /// The result of [`crate::RequestOp::DeleteRange`].
     DeleteRange(DeleteRangeResponse<B>),
-    /// The result of [`super::RequestOp::Txn`].
+    /// The result of [`crate::RequestOp::Txn`].
     Txn(#[serde(deserialize_with = "codec::nested")] TxnResponse<B>),
 }
 
@@ -177,91 +175,4 @@ pub struct KeyChange<B = Bytes> {
     pub deleted: bool,
     /// The previous key-value pair, if it was requested and existed.
     pub prev_kv: Option<KeyValue<B>>,
-}
-
-impl Response {
-    /// Encodes a response: the format byte, then the response in postcard.
-    pub fn encode(answer: &Answer) -> Bytes {
-        codec::encode(answer)
-    }
-}
-
-/// The error of a rejected request, which had no effect. The messages that begin with `etcdserver:`
-/// are etcd's own: clients match on them.
-///
-/// The order of the variants is part of the wire format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
-pub enum KvError {
-    /// A read, hash or compaction at a revision that has been compacted.
-    #[error("etcdserver: mvcc: required revision has been compacted")]
-    Compacted,
-    /// A read, hash or compaction at a revision that does not exist yet.
-    #[error("etcdserver: mvcc: required revision is a future revision")]
-    FutureRevision,
-    /// An empty key.
-    #[error("etcdserver: key is not provided")]
-    EmptyKey,
-    /// `ignore_value` or `ignore_lease` for a key that does not exist.
-    #[error("etcdserver: key not found")]
-    KeyNotFound,
-    /// A value together with `ignore_value`.
-    #[error("etcdserver: value is provided")]
-    ValueProvided,
-    /// A lease together with `ignore_lease`.
-    #[error("etcdserver: lease is provided")]
-    LeaseProvided,
-    /// The lease does not exist.
-    #[error("etcdserver: requested lease not found")]
-    LeaseNotFound,
-    /// A transaction has too many comparisons, or too many operations in a branch. The default
-    /// limit is [`super::TXN_OPS_MAX`].
-    #[error("etcdserver: too many operations in txn request")]
-    TooManyOps,
-    /// A transaction that puts a key twice, or puts and deletes it.
-    #[error("etcdserver: duplicate key given in txn request")]
-    DuplicateKey,
-    /// The request cannot be decoded.
-    #[error(
-        "roadstead: malformed key-value request (expected format 1, with transactions nested at \
-         most 16 deep); use the same version on client and server"
-    )]
-    Malformed,
-    /// The command exceeds the size limit, which defaults to [`super::COMMAND_BYTES_MAX`].
-    #[error("etcdserver: request is too large")]
-    TooLarge,
-    /// A request that writes was sent as a query.
-    #[error("roadstead: a read-only query cannot modify keys; send the request as a write")]
-    QueryWrites,
-    /// The response exceeds [`super::ANSWER_BYTES_MAX`] for a query, or
-    /// [`super::COMMAND_ANSWER_BYTES_MAX`] for a command.
-    #[error(
-        "roadstead: the response is too large; narrow the range, or paginate by setting a limit \
-         and continuing after the last key"
-    )]
-    AnswerTooLarge,
-    /// A command that touches more than [`super::COMMAND_KEYS_MAX`] keys, or a query that touches
-    /// more than 100 times as many. A read-only transaction may touch 10 times as many.
-    #[error("roadstead: the request touches too many keys at once; split it into several ranges")]
-    TooManyKeys,
-    /// The lease id is 0 or already in use.
-    #[error("etcdserver: lease already exists")]
-    LeaseExists,
-    /// A lease of more than [`super::LEASE_TTL_MAX`] seconds.
-    #[error("etcdserver: too large lease TTL")]
-    LeaseTtlTooLarge,
-    /// An authentication or authorization error.
-    #[error(transparent)]
-    Auth(#[from] AuthError),
-    /// An import does not continue from the group's existing data.
-    #[error("roadstead: the group already contains other data; restore into a new, empty group")]
-    NotEmpty,
-    /// [`super::Alarm::NoSpace`] is raised.
-    #[error("etcdserver: mvcc: database space exceeded")]
-    NoSpace,
-    /// [`super::Alarm::Corrupt`] is raised.
-    #[error("etcdserver: corrupt cluster")]
-    Corrupt,
-    /// The group has reached its limit of active alarms.
-    #[error("roadstead: too many alarms are raised; clear them with `etcdctl alarm disarm`")]
-    TooManyAlarms,
 }

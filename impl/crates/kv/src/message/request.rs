@@ -9,31 +9,14 @@
 //! machine decodes `Request<&[u8]>`, whose keys and values lie in the command's payload without a
 //! copy.
 
+use super::{
+    alarm::AlarmRequest,
+    copy::{ExportRequest, ImportRequest},
+    lease::LeaseRequest,
+};
+use crate::{codec, users::AuthRequest};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-use super::{
-    alarms::AlarmRequest,
-    auth::{Asker, AuthRequest},
-    codec,
-    copy::{ExportRequest, ImportRequest},
-    leases::LeaseRequest,
-    response::{KvError, Response},
-};
-use roadstead_base::call::Call;
-
-/// The maximum number of compares, success operations or failure operations in one transaction; a
-/// nested transaction gets the remainder of its parent's limit. Source: etcd `--max-txn-ops`,
-/// default 128.
-pub const TXN_OPS_MAX: usize = 128;
-
-/// The maximum nesting depth of transactions, where the outermost has depth 1. Deeper requests fail
-/// to decode, which prevents stack overflows. etcd has no such limit.
-pub const TXN_DEPTH_MAX: u8 = 16;
-
-/// The maximum size of a command in bytes, unless its node has raised the limit. Source: etcd
-/// `--max-request-bytes`, default 1.5 MiB.
-pub const COMMAND_BYTES_MAX: usize = 1536 * 1024;
 
 /// A key-value request. As a command it goes through the log; a [read-only](Request::is_read_only)
 /// one may also be a query.
@@ -53,9 +36,9 @@ pub enum Request<B = Bytes> {
     /// removable.
     Compact(CompactRequest),
     /// Removes superseded data of the last compaction, up to a bound
-    /// ([`super::SWEEP_COMMAND_MAX`]). The group's leader proposes it by itself; a caller that
+    /// ([`crate::SWEEP_COMMAND_MAX`]). The group's leader proposes it by itself; a caller that
     /// must wait until the data is gone (etcd's `physical`) proposes sweeps until
-    /// [`super::SweepResponse::pending`] is false.
+    /// [`crate::SweepResponse::pending`] is false.
     Sweep,
     /// A hash over all revisions that are visible at a revision; equal on all members.
     HashKv(HashKvRequest),
@@ -109,49 +92,6 @@ impl<B> Request<B> {
     }
 }
 
-impl Request {
-    /// Encodes a command or query: the format byte, then the request in postcard.
-    pub fn encode(&self) -> Bytes {
-        codec::encode(self)
-    }
-
-    /// Like [`Self::encode`], but includes the caller's identity, which is checked while
-    /// authentication is enabled.
-    pub fn encode_for(&self, asker: &Asker) -> Bytes {
-        codec::encode_asked(asker, self)
-    }
-
-    /// The token in an encoded request.
-    #[doc(hidden)]
-    pub fn token_in(bytes: &[u8]) -> Option<&str> {
-        match codec::asker_of(bytes)? {
-            Asker::Token(text) => Some(text),
-            _ => None,
-        }
-    }
-
-    /// The first bytes of every request that is made on behalf of `asker`.
-    pub fn prefix_for(asker: &Asker) -> Bytes {
-        // A sweep is its number alone, in the last byte.
-        let sweep = Self::Sweep.encode_for(asker);
-        sweep.slice(..sweep.len() - 1)
-    }
-
-    /// Encodes the request as a typed call, optionally with the caller's identity.
-    pub fn call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
-        let bytes = asker.map_or_else(|| self.encode(), |asker| self.encode_for(asker));
-        Call::new(codec::FORMAT, bytes, !self.is_read_only())
-    }
-
-    /// Like [`Self::call`], but each key of a command counts only once towards
-    /// [`COMMAND_KEYS_MAX`](super::COMMAND_KEYS_MAX). A leader of release 0.4 rejects the call as
-    /// malformed until each member has connected to it; use [`Self::call`] then.
-    pub fn exact_call(&self, asker: Option<&Asker>) -> Call<Response, KvError> {
-        let bytes = codec::encode_request(None, codec::Mark::Exact, asker, self);
-        Call::new(codec::FORMAT, bytes, !self.is_read_only())
-    }
-}
-
 /// Reads the keys of a range at a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeRequest<B = Bytes> {
@@ -198,12 +138,12 @@ impl RangeRequest {
 impl<B> RangeRequest<B> {
     /// Most items that are fetched for the answer. The limit cuts in key order, and one behind it,
     /// before sorting: only if nothing reorders or filters.
-    pub(super) fn fetched_max(&self) -> usize {
+    pub(crate) fn fetched_max(&self) -> usize {
         let cuts_early = self.sort_order == SortOrder::None && !self.has_filters();
         if cuts_early { self.limit_or_all().saturating_add(1) } else { usize::MAX }
     }
 
-    pub(super) fn has_filters(&self) -> bool {
+    pub(crate) fn has_filters(&self) -> bool {
         let filters = [
             self.min_mod_revision,
             self.max_mod_revision,
@@ -214,7 +154,7 @@ impl<B> RangeRequest<B> {
     }
 
     /// Most items of the answer.
-    pub(super) fn limit_or_all(&self) -> usize {
+    pub(crate) fn limit_or_all(&self) -> usize {
         usize::try_from(self.limit).ok().filter(|&limit| limit > 0).unwrap_or(usize::MAX)
     }
 }
@@ -274,12 +214,12 @@ impl PutRequest {
 
 impl<B> PutRequest<B> {
     /// Whether it cannot be done for a key that does not exist.
-    pub(super) fn needs_key(&self) -> bool {
+    pub(crate) fn needs_key(&self) -> bool {
         self.ignore_value || self.ignore_lease
     }
 
     /// Whether what was there before must be read.
-    pub(super) fn reads_previous(&self) -> bool {
+    pub(crate) fn reads_previous(&self) -> bool {
         self.prev_kv || self.needs_key()
     }
 }
@@ -339,7 +279,7 @@ impl<B> TxnRequest<B> {
     }
 
     /// Whether a branch sets a key.
-    pub(super) fn puts(&self) -> bool {
+    pub(crate) fn puts(&self) -> bool {
         self.success.iter().chain(&self.failure).any(|op| match op {
             RequestOp::Put(_) => true,
             RequestOp::Range(_) | RequestOp::DeleteRange(_) => false,
@@ -358,7 +298,7 @@ pub enum RequestOp<B = Bytes> {
     Put(PutRequest<B>),
     /// As [`Request::DeleteRange`].
     DeleteRange(DeleteRangeRequest<B>),
-    /// As [`Request::Txn`], at most [`TXN_DEPTH_MAX`] deep.
+    /// As [`Request::Txn`], at most [`TXN_DEPTH_MAX`](crate::TXN_DEPTH_MAX) deep.
     Txn(#[serde(deserialize_with = "codec::nested")] TxnRequest<B>),
 }
 
@@ -423,7 +363,7 @@ pub struct HashKvRequest {
 }
 
 /// Reads the changes to a key range, starting at a revision. A response contains up to a few
-/// hundred changes; continue after [`super::ChangesResponse::through`].
+/// hundred changes; continue after [`crate::ChangesResponse::through`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangesRequest<B = Bytes> {
     /// First key. Never empty.
@@ -458,10 +398,18 @@ fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
     }
 }
 
+impl ChangesRequest {
+    /// All changes, for the reader that follows a group on behalf of its watches. The empty key,
+    /// which no watch has, asks for the tail too.
+    pub const fn following(from: i64, prev_kv: bool) -> Self {
+        Self { key: Bytes::new(), range_end: Bytes::from_static(&[0]), from, prev_kv }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
     fn a_prefix_ends_behind_its_last_byte_that_can_be_raised() {
-        assert_eq!([&b"ab"[..], b"a\xff", b"\xff\xff"].map(super::prefix_end), ["ac", "b", "\0"]);
+        assert_eq!([&b"ab"[..], b"a\xff", b"\xff\xff"].map(crate::prefix_end), ["ac", "b", "\0"]);
     }
 }

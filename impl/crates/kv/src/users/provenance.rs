@@ -61,7 +61,7 @@ impl UsersVersion {
         self.enabled && !self.provenance.is_some_and(|it| it.has_private_key)
     }
 
-    pub(super) fn is_copy(&self) -> bool {
+    pub(crate) fn is_copy(&self) -> bool {
         matches!(self.provenance, Some(Provenance { origin: Origin::Copy(_), .. }))
     }
 

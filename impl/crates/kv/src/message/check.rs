@@ -2,14 +2,11 @@
 //! `server/etcdserver/api/v3rpc/key.go`; the order of the checks decides which of several errors a
 //! client gets.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::{
-    command::{
-        DeleteRangeRequest, PutRequest, RangeRequest, Request, RequestOp, TXN_OPS_MAX, TxnRequest,
-    },
-    response::KvError,
+use super::request::{
+    DeleteRangeRequest, PutRequest, RangeRequest, Request, RequestOp, TxnRequest,
 };
+use crate::{bounds::TXN_OPS_MAX, error::KvError};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl<B: AsRef<[u8]>> Request<B> {
     /// Checks that the request is well-formed. Call this before proposing to keep invalid requests
@@ -19,7 +16,7 @@ impl<B: AsRef<[u8]>> Request<B> {
     }
 
     /// The same with another limit on the operations of a transaction.
-    pub(super) fn check_within(&self, ops_max: usize) -> Result<(), KvError> {
+    pub(crate) fn check_within(&self, ops_max: usize) -> Result<(), KvError> {
         match self {
             Self::Range(request) => range(request),
             Self::Put(request) => put(request),

@@ -1,18 +1,12 @@
 //! Internal requests of nodes. Clients may not send them.
 
+use super::request::ChangesRequest;
+use crate::users::{Provenance, Users, UsersVersion};
 use bytes::Bytes;
 use roadstead_spec::tenant::Policy;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    auth::{Provenance, Users, UsersVersion},
-    codec::{self, Malformed},
-    command::ChangesRequest,
-    members::Published,
-    restore::Opening,
-};
-
-/// The answer is a `Result` of the type that the variant names, or of a [`super::KvError`].
+/// The answer is a `Result` of the type that the variant names, or of a [`crate::KvError`].
 ///
 /// The order of the variants is part of the stored format: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +21,7 @@ pub enum NodeRequest<B = Bytes> {
     UsersVersion,
     /// Query: the [`UsersVersion`] and the [`Users`].
     Users,
-    /// Query: the [stamp](UsersVersion::stamp) of the users and the [`super::ChangesResponse`],
+    /// Query: the [stamp](UsersVersion::stamp) of the users and the [`crate::ChangesResponse`],
     /// both of one moment.
     Changes(ChangesRequest<B>),
     /// A query of 0.4 about shared leases, which is refused.
@@ -65,31 +59,24 @@ pub enum NodeRequest<B = Bytes> {
     RestoreKeys { operator: String, request: B },
 }
 
-impl NodeRequest {
-    /// As a command or a query.
-    pub fn encode(&self) -> Bytes {
-        codec::encode_as(codec::FORMAT_NODE, self)
-    }
+/// Of one node. The encoding is part of the stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Published {
+    /// Its name.
+    pub name: String,
+    /// Where clients reach it.
+    pub client_urls: Vec<String>,
 }
 
-impl<'a> NodeRequest<&'a [u8]> {
-    /// `None` if the bytes are of another format.
-    pub(super) fn decode(bytes: &'a [u8]) -> Option<Result<Self, Malformed>> {
-        let body = bytes.strip_prefix(&[codec::FORMAT_NODE])?;
-        (!bytes.starts_with(&codec::RAISED)).then(|| codec::whole(body))
-    }
-}
-
-/// A command in words, for an operator who reads the log; `None` if it is of another format.
-pub(super) fn describe(command: &[u8]) -> Option<String> {
-    Some(match NodeRequest::decode(command)? {
-        Ok(NodeRequest::BorrowLease { .. } | NodeRequest::ReturnLeases(_)) => "leases".to_owned(),
-        Ok(NodeRequest::Publish { node, .. }) => format!("name and client URLs of node {node}"),
-        Ok(NodeRequest::SetPeerUrls { node, .. }) => format!("peer URLs of node {node}"),
-        Ok(NodeRequest::SetPolicy(policy)) => format!("tenant policy, version {}", policy.version),
-        Ok(NodeRequest::Time(time)) => format!("time {time}"),
-        Ok(NodeRequest::RestoreKeys { .. }) => "restored keys".to_owned(),
-        Ok(NodeRequest::Restored(_)) => "end of a restore".to_owned(),
-        _ => "users and roles".to_owned(),
-    })
+/// What a group does as it opens. The encoding is part of the stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Opening {
+    /// The users of the backup.
+    pub users: Option<Box<Users>>,
+    /// The group has this revision at least.
+    pub revision: i64,
+    /// Revisions before this one are compacted; 0 for none.
+    pub compacted: i64,
+    /// If not 0, the revision is raised by this, and all before it is compacted.
+    pub bump: i64,
 }

@@ -3,23 +3,9 @@
 //! Nothing sends them any more. Stored logs hold imports, which must apply as they did, and the files
 //! of `kv save` up to release 0.3 hold the pages of an export.
 
-use std::ops::ControlFlow;
-
+use crate::users::Users;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-use super::{
-    auth::Users,
-    command::COMMAND_BYTES_MAX,
-    item::{ITEMS_END, ITEMS_START, Item, Revision},
-    response::KvError,
-    restore,
-};
-use roadstead_base::state_machine::{StateMachineError, StateRead};
-
-/// An import may be as large as a page with the largest item that any write can have left, which
-/// needs some more bytes around it than the write did.
-pub(super) const IMPORT_BYTES_MAX: usize = COMMAND_BYTES_MAX + 1024;
 
 /// Requested a page of raw stored records in earlier releases. It is now refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,31 +50,4 @@ pub struct ImportRequest<B = Bytes> {
 pub struct ImportResponse {
     /// The store's current revision.
     pub revision: i64,
-}
-
-/// The first key behind one.
-fn behind(after: &[u8]) -> Vec<u8> {
-    if after.is_empty() { ITEMS_START.to_vec() } else { [after, &[0]].concat() }
-}
-
-impl ImportRequest<&[u8]> {
-    /// The items, if they are such as a group may have and follow what is there.
-    pub(super) fn items(
-        &self,
-        state: &dyn StateRead,
-    ) -> Result<Result<Vec<(Revision, Item<'_>)>, KvError>, StateMachineError> {
-        let mut is_last = true;
-        state.scan(behind(self.after).as_slice()..ITEMS_END, &mut |_, _| {
-            is_last = false;
-            Ok(ControlFlow::Break(()))
-        })?;
-        if !is_last || (!self.after.is_empty() && state.get(self.after)?.is_none()) {
-            return Ok(Err(KvError::NotEmpty));
-        }
-        let mut before = self.after;
-        let items = self.items.iter().map(|(key, value)| {
-            restore::sound(key, value).filter(|_| *key > std::mem::replace(&mut before, key))
-        });
-        Ok(items.collect::<Option<Vec<_>>>().ok_or(KvError::Malformed))
-    }
 }

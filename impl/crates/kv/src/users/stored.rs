@@ -1,38 +1,37 @@
 //! Users and roles as they are stored, and how requests change them. Source: etcd's
 //! `server/auth/store.go`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use super::{
+    Access, Accounts, AuthError, AuthRequest, Login, Permission, ROOT, USERS_BYTES_MAX, User,
+    token::Token,
+};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-use super::{
-    Access, AuthError, AuthRequest, Login, Permission, ROOT, USERS_BYTES_MAX, token::Token,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// All users and roles, and whether authentication is enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Users {
     /// Grows with every change; 0 if there never was one.
-    pub(super) revision: u64,
-    pub(super) enabled: bool,
-    pub(super) secret: [u8; 32],
-    users: BTreeMap<String, User>,
-    pub(super) roles: BTreeMap<String, Role>,
+    pub(crate) revision: u64,
+    pub(crate) enabled: bool,
+    pub(crate) secret: [u8; 32],
+    users: BTreeMap<String, StoredUser>,
+    pub(crate) roles: BTreeMap<String, Role>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct User {
+pub(crate) struct StoredUser {
     /// By bcrypt; `None` for users who only come with a certificate.
     password: Option<String>,
     /// The revision that gave the user its password.
     since: u64,
-    pub(super) roles: BTreeSet<String>,
+    pub(crate) roles: BTreeSet<String>,
 }
 
 /// A role's permissions, by first key and end of range.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Role(pub(super) BTreeMap<(Bytes, Bytes), Access>);
+pub(crate) struct Role(pub(crate) BTreeMap<(Bytes, Bytes), Access>);
 
 impl Users {
     /// Returns the auth revision, which starts at 0 and increases with every change.
@@ -46,15 +45,22 @@ impl Users {
     }
 
     /// See [`crate::restore::users`].
-    pub(in super::super) fn imported(
-        users: Vec<crate::restore::User>,
+    pub(crate) fn imported(
+        users: Vec<User>,
         roles: impl Iterator<Item = (String, BTreeMap<(Bytes, Bytes), Access>)>,
         revision: u64,
         secret: Option<[u8; 32]>,
     ) -> Result<Self, AuthError> {
         let revision = revision.max(1);
         let user = |(name, password, roles)| {
-            (name, User { password, since: revision, roles: BTreeSet::from_iter::<Vec<_>>(roles) })
+            (
+                name,
+                StoredUser {
+                    password,
+                    since: revision,
+                    roles: BTreeSet::from_iter::<Vec<_>>(roles),
+                },
+            )
         };
         let imported = Self {
             revision,
@@ -66,37 +72,37 @@ impl Users {
         imported.encode().map(|_| imported)
     }
 
-    pub(super) fn user(&self, name: &str) -> Result<&User, AuthError> {
+    pub(crate) fn user(&self, name: &str) -> Result<&StoredUser, AuthError> {
         self.users.get(name).ok_or(AuthError::UserNotFound)
     }
 
-    pub(super) fn role(&self, name: &str) -> Result<&Role, AuthError> {
+    pub(crate) fn role(&self, name: &str) -> Result<&Role, AuthError> {
         self.roles.get(name).ok_or(AuthError::RoleNotFound)
     }
 
-    pub(super) fn user_names(&self) -> Vec<String> {
+    pub(crate) fn user_names(&self) -> Vec<String> {
         self.users.keys().cloned().collect()
     }
 
-    pub(super) fn role_names(&self) -> Vec<String> {
+    pub(crate) fn role_names(&self) -> Vec<String> {
         self.roles.keys().cloned().collect()
     }
 
     /// Whose token this is.
-    pub(super) fn read_token(&self, text: &str) -> Result<String, AuthError> {
+    pub(crate) fn read_token(&self, text: &str) -> Result<String, AuthError> {
         let token = Token::read(text, &self.secret).ok_or(AuthError::InvalidToken)?;
         let user = self.users.get(&token.user).filter(|user| user.since == token.password);
         user.map(|_| token.user).ok_or(AuthError::InvalidToken)
     }
 
     /// The user, if its password is still the one that it had at this revision.
-    pub(super) fn with_password_of(&self, name: &str, revision: u64) -> Result<String, AuthError> {
+    pub(crate) fn with_password_of(&self, name: &str, revision: u64) -> Result<String, AuthError> {
         let user = self.users.get(name).filter(|user| user.since <= revision);
         user.map(|_| name.to_owned()).ok_or(AuthError::InvalidToken)
     }
 
     /// What a node needs to let a user in.
-    pub(super) fn login(&self, name: &str) -> Result<Login, AuthError> {
+    pub(crate) fn login(&self, name: &str) -> Result<Login, AuthError> {
         if !self.enabled {
             return Err(AuthError::NotEnabled);
         }
@@ -107,7 +113,7 @@ impl Users {
     }
 
     /// What a request makes of them; `None` if it changes nothing.
-    pub(super) fn changed(&self, request: &AuthRequest) -> Result<Option<Self>, AuthError> {
+    pub(crate) fn changed(&self, request: &AuthRequest) -> Result<Option<Self>, AuthError> {
         let mut changed = self.clone();
         changed.revision += 1;
         let is_new = match request {
@@ -121,7 +127,7 @@ impl Users {
     }
 
     /// About how many bytes a request adds. A hash of the usual length replaces another for free.
-    pub(super) fn growth(&self, request: &AuthRequest) -> usize {
+    pub(crate) fn growth(&self, request: &AuthRequest) -> usize {
         match request {
             AuthRequest::AddUser { .. }
             | AuthRequest::AddRole(_)
@@ -136,7 +142,7 @@ impl Users {
     }
 
     /// As they are stored.
-    pub(super) fn encode(&self) -> Result<Bytes, AuthError> {
+    pub(crate) fn encode(&self) -> Result<Bytes, AuthError> {
         match postcard::to_allocvec(self) {
             Ok(bytes) if bytes.len() <= USERS_BYTES_MAX => Ok(bytes.into()),
             _ => Err(AuthError::TooMany),
@@ -217,7 +223,7 @@ impl Users {
         if self.users.contains_key(name) {
             return Err(AuthError::UserExists);
         }
-        let user = User { password, since: self.revision, roles: BTreeSet::new() };
+        let user = StoredUser { password, since: self.revision, roles: BTreeSet::new() };
         self.users.insert(name.to_owned(), user);
         Ok(())
     }
@@ -233,7 +239,7 @@ impl Users {
         Ok(())
     }
 
-    fn user_mut(&mut self, name: &str) -> Result<&mut User, AuthError> {
+    fn user_mut(&mut self, name: &str) -> Result<&mut StoredUser, AuthError> {
         self.users.get_mut(name).ok_or(AuthError::UserNotFound)
     }
 
@@ -248,11 +254,11 @@ impl Users {
 }
 
 /// The users and roles, for another system.
-pub fn accounts(users: Users) -> crate::export::Accounts {
-    let user = |(name, it): (_, User)| (name, it.password, Vec::from_iter(it.roles));
+pub fn accounts(users: Users) -> Accounts {
+    let user = |(name, it): (_, StoredUser)| (name, it.password, Vec::from_iter(it.roles));
     let permission = |((key, range_end), access)| Permission { access, key, range_end };
     let role = |(name, Role(all))| (name, all.into_iter().map(permission).collect());
-    crate::export::Accounts {
+    Accounts {
         is_enabled: users.enabled,
         users: users.users.into_iter().map(user).collect(),
         roles: users.roles.into_iter().map(role).collect(),
