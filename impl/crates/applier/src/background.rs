@@ -7,17 +7,16 @@
 #[cfg(test)]
 mod tests;
 
-use super::{
+use crate::{
     SLOW_THREADS, TURN_COST_MAX,
-    database::{self, Called, Pulse, Watchdog},
-    failure::Failure,
-    group::{Buffers, Group, Machine},
+    external::{Pulse, Watchdog},
+    group::{Buffers, Called, Group, Query, answer},
     host::Applier,
-    job::{Done, GroupKey, JobName, Outcome, StateEpoch, TransferId, Work},
-    queries::{self, Query},
+    ids::{GroupKey, StateEpoch, TransferId},
+    job::{Done, Outcome, Work},
 };
 use roadstead_base::{
-    engine::{Batch, Engine, EngineError},
+    engine::{Batch, Engine},
     env::{Instant, batch_size},
     flow::FairQueue,
 };
@@ -27,6 +26,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Threads for long queries. A group is on one at a time, so it cannot keep the others waiting.
 pub(super) const READER_THREADS: usize = 2;
+/// Databases that are called at once. They may wait for a disk, so there are more than cores.
+const DATABASE_THREADS: usize = 8;
 /// Queries that a slow group answers before it applies again.
 const QUERIES_MAX: usize = 16;
 /// How long a slow group answers, and then applies, before others get its thread. A query or a
@@ -55,26 +56,26 @@ pub(super) struct Background {
     /// Threads of [`Pool::Machines`]. Without any, the applier does their work.
     pub(super) machine_threads: usize,
     /// Threads of [`Pool::LongQueries`].
-    reader_threads: usize,
+    pub(super) reader_threads: usize,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
-    held: BTreeMap<Local, Held>,
+    pub(super) held: BTreeMap<Local, Held>,
     /// Slow groups that have something to do.
     waiting: FairQueue<Local>,
     /// The same for groups with databases.
     databases: FairQueue<Local>,
     /// Jobs of databases that were given up. Each has kept its thread.
-    hanging: usize,
+    pub(super) hanging: usize,
     /// Other groups that have much to apply.
     pub(super) loaded: FairQueue<Local>,
     /// To be picked up.
-    ready: Vec<BackgroundJob>,
+    pub(super) ready: Vec<BackgroundJob>,
 }
 
 #[derive(Default)]
-struct Held {
+pub(super) struct Held {
     /// Each with the time at which the applier got it.
-    jobs: Vec<(GroupKey, Work, Duration)>,
+    pub(super) jobs: Vec<(GroupKey, Work, Duration)>,
     /// How many of them are queries of a slow group.
     queries: usize,
 }
@@ -89,7 +90,7 @@ pub(super) struct Away {
     pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
     pool: Pool,
     /// For a group with a database.
-    watchdog: Option<Watchdog>,
+    pub(super) watchdog: Option<Watchdog>,
 }
 
 impl Background {
@@ -156,10 +157,10 @@ pub(super) struct BackgroundJob {
 
 /// A [`BackgroundJob`] that is done.
 pub(super) struct Returned {
-    group: Box<Group>,
-    called: Option<Called>,
-    batch: Batch,
-    done: Vec<Done>,
+    pub(super) group: Box<Group>,
+    pub(super) called: Option<Called>,
+    pub(super) batch: Batch,
+    pub(super) done: Vec<Done>,
 }
 
 impl BackgroundJob {
@@ -172,12 +173,12 @@ impl BackgroundJob {
         let Self { mut group, long, room, engine, traced, pool } = self;
         let mut batch = Batch::default();
         let called = group.call.take().map(|call| group.call(*call, &*engine, &mut batch));
-        let mut done = Vec::from_iter(long.map(|it| queries::answer(&mut group, &it, &*engine)));
+        let mut done = Vec::from_iter(long.map(|it| answer(&mut group, &it, &*engine)));
         let until = Instant::now() + slice;
         while done.len() < room
             && let Some(query) = group.next_query()
         {
-            done.push(queries::answer(&mut group, &query, &*engine));
+            done.push(answer(&mut group, &query, &*engine));
             if Instant::now() >= until {
                 break;
             }
@@ -200,74 +201,6 @@ impl BackgroundJob {
 }
 
 impl Applier {
-    /// From now on the caller runs each [`Applier::background_job`], after each turn.
-    pub(super) fn lending(mut self, machine_threads: usize) -> Self {
-        self.background.has_threads = true;
-        self.background.machine_threads = machine_threads;
-        self.background.reader_threads = READER_THREADS;
-        self
-    }
-
-    /// Something to be run on another thread and then given to [`Applier::returned`].
-    pub(super) fn background_job(&mut self) -> Option<BackgroundJob> {
-        self.background.ready.pop()
-    }
-
-    /// The group is back: its jobs go on, and their answers come with the next turn.
-    pub(super) fn returned(&mut self, returned: Returned) -> Result<(), EngineError> {
-        let Returned { mut group, called, batch, done } = returned;
-        let local = group.key.local;
-        let away = self.background.away.remove(&local);
-        group.reported = away.as_ref().map_or(group.reported, |away| away.reported);
-        self.batch.changes.extend(batch.changes);
-        self.commit()?;
-        self.done.extend(done);
-        while let Some(old) = group.queries.pop_front_if(|it| self.is_expired(it.since)) {
-            self.answer(old.group, Outcome::Behind { id: old.id, applied: group.applied });
-        }
-        if group.is_busy() {
-            self.busy.push(local);
-        }
-        if !group.queries.is_empty() {
-            self.background.wake(&group);
-        }
-        self.groups.insert(local, group);
-        called.into_iter().for_each(|called| self.called(local, called));
-        self.after_call(local);
-        for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
-            let outcome = self.staged(key, transfer, epoch);
-            self.answer(key, outcome);
-        }
-        let held = self.background.held.remove(&local).unwrap_or_default();
-        held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
-    }
-
-    /// Stops the groups whose databases hang.
-    pub(super) fn give_up_hanging(&mut self) -> Result<(), EngineError> {
-        let mut hanging = Vec::new();
-        for Away { key, applied, watchdog, .. } in self.background.away.values_mut() {
-            if let Some(watchdog) = watchdog
-                && watchdog.gives_up(self.now)
-            {
-                let text =
-                    format!("a `Database` call exceeded its timeout of {:?}", watchdog.timeout);
-                hanging
-                    .push((*key, Failure::Machine { doing: "respond", applied: *applied, text }));
-            }
-        }
-        hanging.into_iter().try_for_each(|(key, reason)| {
-            self.background.hanging += 1;
-            let (failed, account) = (Machine::Failed(reason.clone()), self.answer_quota.account());
-            let mut group = Group::new(key, StateEpoch::default(), failed, account);
-            // Checkpoints are to report nothing new of it.
-            group.applied =
-                self.background.away.get(&key.local).map_or(group.applied, |it| it.reported);
-            let done = vec![Done::Group(key, Outcome::Failed { reason, of: JobName::Apply })];
-            let (group, batch) = (Box::new(group), Batch::default());
-            self.returned(Returned { group, called: None, batch, done })
-        })
-    }
-
     /// Whether a query has waited for too long.
     pub(super) fn is_expired(&self, since: Duration) -> bool {
         self.now >= since + QUERY_AGE_MAX
@@ -340,7 +273,7 @@ impl Applier {
     /// Starts background jobs for slow groups, round robin, while threads are free.
     pub(super) fn lend_slow(&mut self) {
         self.lend_to(Pool::SlowMachines, SLOW_THREADS);
-        self.lend_to(Pool::Databases, database::THREADS);
+        self.lend_to(Pool::Databases, DATABASE_THREADS);
     }
 
     fn lend_to(&mut self, pool: Pool, threads: usize) {

@@ -1,8 +1,7 @@
 //! The chunks in which a snapshot is sent, and their encoding.
 
+use crate::ids::TransferId;
 use bytes::{Buf, Bytes};
-
-use super::job::TransferId;
 
 /// Consecutive items of a snapshot.
 ///

@@ -1,18 +1,19 @@
 //! One group's keys in the state database: its data and the record of the last applied entry, both
 //! under a state epoch.
 
+use crate::{arena::Arena, failure::Failure, ids::StateEpoch};
 use bytes::Bytes;
+use roadstead_base::{
+    engine::{Batch, EngineError, Read, Space},
+    state_machine::KEY_BYTES_MAX,
+};
 use roadstead_spec::{EntryId, Index, Term};
-use serde::Serialize;
-use std::{mem::take, ops::ControlFlow};
-
-use super::{arena::Arena, failure::Failure, job::StateEpoch};
-use roadstead_base::engine::{Batch, EngineError, Read, Space};
 use roadstead_store::{
-    prefix,
-    prefix::{Local, Prefix},
+    prefix::{self, Local, Prefix},
     record,
 };
+use serde::Serialize;
+use std::{mem::take, ops::ControlFlow};
 
 /// Term u64, index u64, CRC-32 of both u32; big-endian.
 const APPLIED_BYTES: usize = 20;
@@ -133,6 +134,22 @@ pub(super) fn epochs_in_use(
         read.scan_back(Space::State, &start..&end, &mut note)?;
     }
     Ok(found)
+}
+
+/// The key of a part of a [kept page](crate::kept).
+pub(super) fn page_key(page: u64, part: u32) -> Vec<u8> {
+    [&vec![u8::MAX; KEY_BYTES_MAX][..], &[1], &page.to_be_bytes(), &part.to_be_bytes()].concat()
+}
+
+/// Whether a key, without its group's prefix, belongs to a page.
+pub(super) fn is_page(key: &[u8]) -> bool {
+    matches!(key.split_at_checked(KEY_BYTES_MAX), Some((head, [1, numbers @ ..]))
+        if numbers.len() == 12 && head.iter().all(|it| *it == u8::MAX))
+}
+
+/// The end of the state machine's own keys under a prefix of state data.
+pub fn data_end(prefix: Prefix) -> Bytes {
+    prefix.key(&page_key(0, 0))
 }
 
 #[cfg(test)]

@@ -4,26 +4,19 @@
 //! They cover what the machine has stored. The client table is left out: it holds answers, which
 //! releases may word differently.
 
-use super::{
-    data,
-    failure::Failure,
-    host::Applier,
-    job::{Done, GroupKey, JobName, Outcome, StateEpoch},
-};
+use crate::{data, failure::Failure, ids::StateEpoch};
 use roadstead_base::{
     engine::{Durability, EngineError, Read, Space, cursor},
-    env::batch_size,
     sha256::Sha256,
-    state_machine::KEY_BYTES_MAX,
 };
-use roadstead_spec::{Index, wire::body::DigestRequest};
-use roadstead_store::{prefix, prefix::Local};
+use roadstead_spec::Index;
+use roadstead_store::prefix::{self, Local};
 use std::ops::ControlFlow;
 
 /// A slice ends with the item that brings its cost to this. It is read within milliseconds, which
 /// matters: while a view is held, the database keeps all that is written meanwhile in memory. All
 /// members must cut in the same places, so both numbers are part of the protocol.
-const SLICE_COST: u64 = 1 << 20;
+pub(super) const SLICE_COST: u64 = 1 << 20;
 /// What it takes to read an item, beside its bytes.
 const ITEM_COST: u64 = 256;
 
@@ -47,7 +40,7 @@ pub fn digest(
 ) -> Result<(Index, [u8; 32]), Failure> {
     let (applied, mut hash) = (data::applied(&*view, local, epoch)?.index, Sha256::new());
     let prefix = prefix::state_data(local, epoch.0);
-    for item in cursor(view, Space::State, prefix.as_slice()..&crate::data_end(prefix)) {
+    for item in cursor(view, Space::State, prefix.as_slice()..&data::data_end(prefix)) {
         let (key, value) = item.map_err(|error| Failure::Unreadable(error.to_string()))?;
         hash_item(&mut hash, prefix.strip(&key).unwrap_or(&key), &value);
     }
@@ -61,7 +54,7 @@ pub(super) fn hash_item(hash: &mut Sha256, key: &[u8], value: &[u8]) {
     }
 }
 
-fn slice(
+pub(super) fn slice(
     view: &dyn Read,
     local: Local,
     epoch: StateEpoch,
@@ -72,7 +65,7 @@ fn slice(
     let (mut hash, mut next, mut cost) = (Sha256::new(), Vec::new(), 0);
     view.scan(Space::State, &prefix.key(from)..&prefix.end(), &mut |key, value| {
         let key = prefix.strip(key).unwrap_or(key);
-        if super::kept::is_page(key) {
+        if data::is_page(key) {
             return ControlFlow::Break(());
         }
         hash_item(&mut hash, key, &value);
@@ -85,76 +78,6 @@ fn slice(
         ControlFlow::Break(())
     })?;
     Ok(SliceDigest { hash: hash.finish(), next, cost })
-}
-
-/// A slice that is to be read, on any thread.
-pub(super) struct Reading {
-    key: GroupKey,
-    epoch: StateEpoch,
-    request: DigestRequest,
-    view: Box<dyn Read + Send + Sync>,
-}
-
-impl Reading {
-    pub(super) fn run(self) -> Done {
-        let local = self.key.local;
-        let digest = slice(
-            &*self.view,
-            local,
-            self.epoch,
-            &self.request.from,
-            batch_size(4096, SLICE_COST as usize) as u64,
-        );
-        let error = digest.as_ref().err().map(ToString::to_string);
-        self.answer(digest.ok(), error)
-    }
-
-    pub(super) fn answer(self, digest: Option<SliceDigest>, error: Option<String>) -> Done {
-        Done::Group(self.key, Outcome::Digested { round: self.request.round, digest, error })
-    }
-}
-
-impl Applier {
-    /// Takes a view behind all that was asked to be applied before.
-    pub(super) fn digest(
-        &mut self,
-        key: GroupKey,
-        request: DigestRequest,
-    ) -> Result<(), EngineError> {
-        self.settle(key.local)?;
-        let is_possible = request.from.len() <= KEY_BYTES_MAX + 1;
-        let group = self.running(key, JobName::Digest).ok();
-        let group = group.filter(|group| is_possible && group.applied.index == request.at);
-        // A staged image may hold remains of an earlier one, depending on how entries were batched.
-        let group = group.filter(|group| !group.has_database() || group.is_in_database());
-        let Some(epoch) = group.map(|group| group.epoch) else {
-            self.answer(key, Outcome::Digested { round: request.round, digest: None, error: None });
-            return Ok(());
-        };
-        let reading = Reading { key, epoch, request, view: self.engine.snapshot() };
-        if self.background.has_threads {
-            self.readings.push(reading);
-        } else {
-            self.done.push(reading.run());
-        }
-        Ok(())
-    }
-
-    /// Marks the group's data, durably, so that it is never opened again.
-    pub(super) fn mark_corrupt(&mut self, key: GroupKey, at: Index) -> Result<(), EngineError> {
-        self.settle(key.local)?;
-        let mut outcome = Outcome::Failed { reason: Failure::NotOpen, of: JobName::Digest };
-        if let Some(group) = self.groups.get_mut(&key.local).filter(|group| group.key == key) {
-            let mark = data::corruption_mark(key.local, group.epoch, at);
-            self.engine.commit(mark, Durability::Synced)?;
-            let failure = group.corrupt(at);
-            group.fail(failure);
-            outcome = Outcome::Corrupt { at };
-        }
-        self.after_call(key.local);
-        self.answer(key, outcome);
-        Ok(())
-    }
 }
 
 #[cfg(test)]

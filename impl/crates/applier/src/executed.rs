@@ -5,13 +5,18 @@
 //! A node's bundles are executed in the order of their numbers. One that is ordered after a later
 //! one is skipped: its node sees that, and submits the commands again under a new number.
 
-use super::{
-    data::Encoder, failure::Failure, job::StateEpoch, replacement::Replacement, restore::Restore,
+use crate::{
+    data::{self, Encoder},
+    failure::Failure,
+    ids::StateEpoch,
+    replacement::Replacement,
+    restore::Restore,
 };
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Batch, Read, Space},
     env::batch_size,
+    restore::Origin,
     sha256, signing,
 };
 use roadstead_spec::{
@@ -19,7 +24,10 @@ use roadstead_spec::{
     sessions::{ANSWER_BYTES_MAX, Client, Execution, Kept, TABLE_BYTES_MAX, Table, Verdict},
     wire::body::{Bundle, Numbered, Receipt},
 };
-use roadstead_store::{prefix, prefix::Local, record, record::RecordError};
+use roadstead_store::{
+    prefix::{self, Local},
+    record::{self, RecordError},
+};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::ControlFlow,
@@ -59,6 +67,10 @@ const HORIZON: &[u8] = b"horizon";
 const RESTORE: &[u8] = b"restore";
 const REPLACEMENT: &[u8] = b"replacement";
 const SESSION: u8 = b's';
+
+/// In a group's own database, records have the keys that they would have in the state database, under these numbers.
+pub(super) const LOCAL: Local = Local(0);
+pub(super) const EPOCH: StateEpoch = StateEpoch(0);
 
 impl Executed {
     /// What belongs to the data of this epoch.
@@ -251,6 +263,39 @@ fn kept(answer: &[u8]) -> Kept {
     } else {
         Kept::Digest(sha256::digest(answer))
     }
+}
+
+/// What a backup must know of a group beside its keys and values.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Standing {
+    /// The last entry that the data includes.
+    pub applied: Index,
+    /// Whether the group is being restored.
+    pub is_closed: bool,
+    /// Whether any restore has ever begun in it.
+    pub has_begun: bool,
+    /// What it has taken over from a backup.
+    pub origin: Option<Origin>,
+}
+
+/// How a group stands in this view of the state database.
+pub fn standing(view: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Standing, Failure> {
+    let (applied, restore) =
+        (data::applied(view, local, epoch)?.index, Executed::read(view, local, epoch)?.restore);
+    Ok(Standing {
+        applied,
+        is_closed: restore.is_closed(),
+        has_begun: restore.has_begun(),
+        origin: restore.origin,
+    })
+}
+
+pub(super) fn changed_records(executed: &mut Executed, applied: EntryId) -> Batch {
+    let (mut records, mut encoder) = (Batch::default(), Encoder::default());
+    executed.put(&mut encoder, &mut records, LOCAL, EPOCH);
+    encoder.put_applied(&mut records, LOCAL, EPOCH, applied);
+    records
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! The errors that stop one group. The text is shown in the group's status; the applier and the
 //! other groups go on.
 
+use crate::ids::StateEpoch;
+use roadstead_base::state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use roadstead_spec::{EntryId, Index};
 use roadstead_store::RESET;
-
-use super::job::StateEpoch;
-use roadstead_base::state_machine::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+use std::any::Any;
 
 /// The reason why a group has stopped on this node. All later work for it fails with this error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -117,4 +117,11 @@ pub enum Failure {
          node to load the state that the log database refers to"
     )]
     NotStaged(StateEpoch),
+}
+
+/// What a panic says.
+pub fn panic_text(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    text.or_else(|| panic.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "no panic message".to_owned())
 }

@@ -1,57 +1,19 @@
 //! The applier's requests (jobs) and their results. Every job gets one [`Done`], but for an
 //! export, the reads of a snapshot that is closed first, and the jobs of a database that hangs.
 
-use bytes::Bytes;
-use roadstead_spec::{
-    EntryId, Incarnation, Index, NodeId, trace::Content, wire::body::DigestRequest,
+use crate::{
+    chunk::Chunk,
+    digest::SliceDigest,
+    external::Export,
+    failure::Failure,
+    ids::{GroupKey, QueryId, StateEpoch, TransferId},
+    transfer_error::{Gone, Refusal},
 };
-use std::{fmt, time::Duration};
-
-use super::{chunk::Chunk, database::Export, digest::SliceDigest, failure::Failure};
+use bytes::Bytes;
 use roadstead_base::{answer::Answer, state_machine::StateMachine};
-use roadstead_store::{entry::Entry, prefix::Local};
-
-/// Identifies a group on this node: its number in the store, never reused, and its incarnation,
-/// which every completion echoes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct GroupKey {
-    /// Number of the group in this node's store.
-    pub local: Local,
-    /// The group's incarnation.
-    pub incarnation: Incarnation,
-}
-
-/// The version of a group's stored data, unrelated to Raft terms. Each incoming snapshot is written
-/// under a higher number. The log database records which version is current.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StateEpoch(pub u64);
-
-impl fmt::Display for StateEpoch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// Names one snapshot transfer forever: two transfers cut their chunks at different places, so one
-/// must never be continued as the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TransferId {
-    /// Who sends.
-    pub sender: NodeId,
-    /// Never used before by the sender, in any boot: its boot counter above a counter within the
-    /// boot. A receiver stages under a number of its own.
-    pub number: u64,
-}
-
-impl fmt::Display for TransferId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:x} of node {}", self.number, self.sender)
-    }
-}
-
-/// Names one query; chosen by the asker and echoed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct QueryId(pub u64);
+use roadstead_spec::{EntryId, Index, NodeId, trace::Content, wire::body::DigestRequest};
+use roadstead_store::entry::Entry;
+use std::fmt;
 
 /// Something to do.
 #[derive(Debug)]
@@ -344,77 +306,6 @@ pub enum JobName {
     Digest,
     /// [`Work::Destroy`] under another incarnation than the open one.
     Destroy,
-}
-
-/// Why a view is not there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Gone {
-    /// As asked.
-    #[error("the snapshot transfer is closed")]
-    Closed,
-    /// Never opened here, or the node has restarted since.
-    #[error("unknown snapshot transfer; start a new transfer")]
-    Unknown,
-    /// There are [`super::VIEWS_MAX`] views, and this receiver has one.
-    #[error("too many concurrent snapshot transfers; retry when one has finished")]
-    TooMany,
-    /// Not read for [`super::VIEW_IDLE_MAX`].
-    #[error(
-        "the snapshot transfer expired because the receiver stopped reading (the transfer began \
-         {0:?} ago); start a new transfer"
-    )]
-    TooOld(Duration),
-    /// The disk gave an error, which the log tells. The group goes on with what it can read.
-    #[error("the state database cannot be read; check the disk of the sender")]
-    Unreadable,
-    /// The sequence lies before the ones that can be repeated, or was never reached.
-    #[error(
-        "snapshot chunk {wanted} is not available (the next chunk is {next}); start a new \
-         transfer"
-    )]
-    OutOfReach {
-        /// What was asked for.
-        wanted: u64,
-        /// The newest that can be.
-        next: u64,
-    },
-}
-
-/// Why a reception is not there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// As asked.
-    #[error("the incoming snapshot was discarded")]
-    Aborted,
-    /// Never begun here, or the node has restarted since.
-    #[error("unknown incoming snapshot; start a new transfer")]
-    Unknown,
-    /// A complete snapshot waits for its installation.
-    #[error(
-        "the snapshot of transfer {0} is waiting to be installed; install or abort that snapshot \
-         first"
-    )]
-    Installing(TransferId),
-    /// The snapshot is not newer than what is applied.
-    #[error(
-        "the snapshot ends at index {at}, but index {applied} is already applied; send log \
-         entries instead"
-    )]
-    Stale {
-        /// Where the snapshot ends.
-        at: EntryId,
-        /// Where the group is.
-        applied: EntryId,
-    },
-    /// Earlier data of the group waits to be deleted.
-    #[error("the group's previous data is still being deleted; retry the snapshot transfer later")]
-    Cleaning,
-    /// A chunk with a right checksum that cannot be decoded: the sender has another format.
-    #[error(
-        "failed to decode snapshot chunk {0}: the sender and the receiver use different snapshot \
-         formats"
-    )]
-    Malformed(u64),
 }
 
 impl fmt::Debug for Work {

@@ -3,10 +3,9 @@
 //! Pages are stored among the group's data, so they are committed with it and travel in its
 //! snapshots. Their keys are longer than any key of a state machine, and sort after all of them.
 
-use super::{failure::Failure, transaction::Transaction};
+use crate::{data::page_key, failure::Failure, transaction::Transaction};
 use bytes::Bytes;
-use roadstead_base::{env::batch_size, state_machine::KEY_BYTES_MAX};
-use roadstead_store::prefix::Prefix;
+use roadstead_base::env::batch_size;
 use serde::{Deserialize, Serialize};
 
 /// A page is stored in parts of this size, because it may exceed the largest value.
@@ -29,7 +28,7 @@ impl Pages {
         page.extend(crc32fast::hash(&page).to_be_bytes());
         let page = Bytes::from(page);
         for (part, bytes) in (0..).zip(page.chunks(batch_size(32 << 10, PART_BYTES))) {
-            state.set_unchecked(&key(self.back, part), Some(page.slice_ref(bytes)));
+            state.set_unchecked(&page_key(self.back, part), Some(page.slice_ref(bytes)));
         }
         self.back += 1;
     }
@@ -49,7 +48,7 @@ impl Pages {
     /// Returns the deleted page.
     pub(super) fn delete_front(&mut self, state: &mut Transaction<'_>) -> Result<Vec<u8>, Failure> {
         let mut page = Vec::new();
-        for key in (0..u32::MAX).map(|part| key(self.front, part)) {
+        for key in (0..u32::MAX).map(|part| page_key(self.front, part)) {
             let part =
                 state.get_unchecked(&key).map_err(|it| Failure::Unreadable(it.to_string()))?;
             let Some(part) = part else { break };
@@ -59,19 +58,4 @@ impl Pages {
         self.front += 1;
         Ok(page)
     }
-}
-
-fn key(page: u64, part: u32) -> Vec<u8> {
-    [&vec![u8::MAX; KEY_BYTES_MAX][..], &[1], &page.to_be_bytes(), &part.to_be_bytes()].concat()
-}
-
-/// Whether a key, without its group's prefix, belongs to a page.
-pub(super) fn is_page(key: &[u8]) -> bool {
-    matches!(key.split_at_checked(KEY_BYTES_MAX), Some((head, [1, numbers @ ..]))
-        if numbers.len() == 12 && head.iter().all(|it| *it == u8::MAX))
-}
-
-/// The end of the state machine's own keys under a prefix of state data.
-pub fn data_end(prefix: Prefix) -> Bytes {
-    prefix.key(&key(0, 0))
 }

@@ -34,19 +34,24 @@ mod chunk;
 mod clock;
 mod data;
 pub mod database;
+mod database_threads;
 mod digest;
 mod executed;
+mod external;
 mod failure;
 mod fatal;
 mod group;
 mod host;
+mod ids;
 mod job;
 mod kept;
 mod machine;
 mod nuraft;
 mod overlay;
+mod place;
 mod queries;
 mod query_time;
+mod reading;
 mod recent;
 mod replacement;
 mod restore;
@@ -59,26 +64,24 @@ mod sync;
 pub mod testing;
 mod thread;
 mod transaction;
+mod transfer_error;
 
 use std::time::Duration;
 
 pub use chunk::Chunk;
-pub use data::applied;
-pub use database::{image::Export, machine::prepare};
-pub use digest::SliceDigest;
-pub use digest::digest;
-pub use failure::Failure;
+pub use data::{applied, data_end};
+pub use digest::{SliceDigest, digest};
+pub use executed::{Standing, standing};
+pub use external::{Export, machine::prepare};
+pub use failure::{Failure, panic_text};
 pub use host::Applier;
-pub use job::{
-    Done, Gone, GroupKey, Job, JobName, Outcome, QueryId, Refusal, StateEpoch, TransferId, Work,
-};
-pub use kept::data_end;
-pub use machine::panic_text;
-pub use restore::{Standing, standing};
+pub use ids::{GroupKey, QueryId, StateEpoch, TransferId};
+pub use job::{Done, Job, JobName, Outcome, Work};
 pub use roadstead_base::env::worker::lower_priority;
 pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
+pub use transfer_error::{Gone, Refusal};
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

@@ -1,18 +1,20 @@
 //! Guards calls into state machines, which are the embedder's code: an error or a panic becomes a
 //! [`Failure`] of that group only.
 
-use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation, Index};
-use std::{
-    any::Any,
-    panic::{AssertUnwindSafe, catch_unwind},
-    time::Duration,
+use crate::{
+    external::DatabaseMachine,
+    failure::{Failure, panic_text},
+    transaction::Transaction,
 };
-
-use super::{database::DatabaseMachine, failure::Failure, transaction::Transaction};
+use bytes::Bytes;
 use roadstead_base::{
     restore::Origin,
     state_machine::{Command, Genesis, StateMachine, StateMachineError, StateRead},
+};
+use roadstead_spec::{EntryId, Incarnation, Index};
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    time::Duration,
 };
 
 /// A machine behind a fence. After a failure it must not be called again: its memory may be half
@@ -216,11 +218,4 @@ fn fence<T>(
         Ok(Err(error)) => Err(Failure::Machine { doing, applied, text: error.to_string() }),
         Err(panic) => Err(Failure::Panicked { doing, applied, text: panic_text(&*panic) }),
     }
-}
-
-/// What a panic says.
-pub fn panic_text(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "no panic message".to_owned())
 }

@@ -1,6 +1,6 @@
 //! Carries out the [steps](roadstead_base::nuraft) of a group that follows a NuRaft cluster.
 
-use super::{database::image, failure::Failure, restore::Place};
+use crate::{external::image, failure::Failure, place::Place};
 use roadstead_base::{
     nuraft::{Action, Answer, Following, Step},
     state_machine::Command,

@@ -1,37 +1,21 @@
 //! Answers queries: short ones between applies, round robin among groups, and long ones as
 //! [background jobs](super::background), by [the time that each group has used](super::query_time).
 
-use bytes::Bytes;
-use roadstead_spec::Index;
-use std::{mem::take, time::Duration};
-
-use super::{
+use crate::{
     background::Pool,
-    group::Group,
+    group::{Group, Query, answer},
     host::Applier,
-    job::{Done, GroupKey, JobName, Outcome, QueryId},
+    job::{JobName, Outcome},
     query_time::QueryTime,
 };
-use roadstead_base::{engine::Read, env::batch_size, flow::FairQueue};
+use roadstead_base::{env::batch_size, flow::FairQueue};
 use roadstead_store::prefix::Local;
+use std::{mem::take, time::Duration};
 
 /// Queries without room for their answers are looked at again so soon.
 const WAIT: Duration = Duration::from_millis(1);
 /// Queries that one turn answers at most; applies go on between.
 const TURN_QUERIES_MAX: usize = 1024;
-
-/// A query that has no answer yet.
-pub(super) struct Query {
-    pub(super) group: GroupKey,
-    pub(super) id: QueryId,
-    pub(super) min_applied: Index,
-    /// The last entry that was queued before it: it is asked behind that.
-    pub(super) behind: Index,
-    pub(super) query: Bytes,
-    pub(super) bytes_max: Option<u64>,
-    /// When the applier got it.
-    pub(super) since: Duration,
-}
 
 /// All queries without an answer. The shard bounds those of each group.
 pub(super) struct Queries {
@@ -153,20 +137,5 @@ impl Applier {
         };
         self.queries.answer_room = self.queries.answer_room.saturating_sub(done.answer_bytes());
         self.done.push(done);
-    }
-}
-
-/// Asks a group that runs; its data must be committed.
-pub(super) fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done {
-    let (key, id) = (query.group, query.id);
-    if group.applied.index < query.min_applied {
-        return Done::Group(key, Outcome::Behind { id, applied: group.applied });
-    }
-    match group.query(&query.query, query.bytes_max, read) {
-        Ok(answer) => Done::Group(key, Outcome::Answered { id, answer, applied: group.applied }),
-        Err(reason) => {
-            group.fail(reason.clone());
-            Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) })
-        }
     }
 }

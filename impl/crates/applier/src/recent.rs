@@ -1,6 +1,6 @@
 //! The newest chunks of a snapshot. Its source can be read only once.
 
-use crate::{RESUME_CHUNKS_MAX, chunk::Chunk, job::Gone};
+use crate::{RESUME_CHUNKS_MAX, chunk::Chunk, transfer_error::Gone};
 use std::collections::VecDeque;
 
 pub(crate) struct Recent {

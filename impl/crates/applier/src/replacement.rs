@@ -1,9 +1,9 @@
 //! Carries out the [stages](roadstead_spec::restore) of an in-place restore and of its undo.
 
-use super::{
+use crate::{
     failure::Failure,
     kept::Pages,
-    restore::{Place, take_items},
+    place::{Place, take_items},
 };
 use bytes::Bytes;
 use roadstead_base::{restore::Origin, state_machine::StateWrite};

@@ -3,38 +3,33 @@
 //! From a `Begin` to the last piece the group is closed: its state machine is not called, so it
 //! answers nobody and none of its time passes.
 
-use super::{
-    data,
-    executed::Executed,
+use crate::{
     failure::Failure,
     host::Applier,
-    job::{Outcome, StateEpoch},
+    job::Outcome,
     machine::Fenced,
+    place::{Place, take_items, unreadable},
     replacement::Replacement,
-    transaction::{Transaction, fits},
+    transaction::fits,
 };
 use bytes::Bytes;
 use roadstead_base::{
-    engine::Read,
-    env::batch_size,
     nuraft::{Answer, Following, Step},
     restore::{Begin, Body, Closure, Hash, Message, Order, Origin, Progress, Status, link},
     sha256,
-    state_machine::{Command, StateMachineError, StateRead, StateWrite},
+    state_machine::{Command, StateRead, StateWrite},
 };
 use roadstead_spec::{
-    EntryId, Index, NodeId,
+    EntryId, NodeId,
     restore::{self as stages, Event},
 };
 use roadstead_store::prefix::Local;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::collections::BTreeMap;
 
 /// Members of a PBFT group that must send the same order. Of seven, the most that a group has,
 /// two may lie; and of four, three are a quorum.
 const CONSENTS_MIN: usize = 3;
-/// Keys that one message looks at, to delete them.
-const CLEARED_KEYS_MAX: usize = 10_000;
 
 /// What a group knows of restores. It is replicated, and its encoding is part of the stored format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,15 +62,6 @@ enum Stage {
     NuRaft(Following),
 }
 
-/// Where a message is carried out.
-pub(super) struct Place<'a, 'b> {
-    pub(super) machine: &'a mut Fenced,
-    pub(super) state: &'a mut Transaction<'b>,
-    pub(super) entry: EntryId,
-    /// The member that has signed it, in a PBFT group.
-    pub(super) by: Option<NodeId>,
-}
-
 impl Restore {
     /// Whether the data is not whole, so that the state machine is not called.
     pub(super) fn is_closed(&self) -> bool {
@@ -85,7 +71,7 @@ impl Restore {
         }
     }
 
-    const fn has_begun(&self) -> bool {
+    pub(super) const fn has_begun(&self) -> bool {
         self.last.is_some() || self.replacement.run > 0
     }
 
@@ -319,34 +305,6 @@ impl Restore {
     }
 }
 
-/// Deletes a bounded number of items, starting at `from`, and passes them to `taken`. Returns where
-/// to continue, unless they were the last.
-pub(super) fn take_items(
-    from: &[u8],
-    bytes_max: usize,
-    at: &mut Place<'_, '_>,
-    mut taken: impl FnMut(Bytes, Bytes),
-) -> Result<Option<Vec<u8>>, Failure> {
-    let (mut keys, mut next, mut bytes) = (Vec::new(), None, 0);
-    let mut keys_left = batch_size(2, CLEARED_KEYS_MAX);
-    let scanned = at.state.scan(from..&[], &mut |key, value| {
-        if keys_left == 0 || bytes >= bytes_max {
-            next = Some(key.to_vec());
-            return Ok(ControlFlow::Break(()));
-        }
-        (keys_left, bytes) = (keys_left - 1, bytes + key.len() + value.len());
-        if !at.machine.outlasts_restore(key) {
-            let key = Bytes::copy_from_slice(key);
-            keys.push(key.clone());
-            taken(key, value);
-        }
-        Ok(ControlFlow::Continue(()))
-    });
-    scanned.map_err(unreadable)?;
-    keys.into_iter().for_each(|key| at.state.delete(key));
-    Ok(next)
-}
-
 fn store(
     mut continues: bool,
     items: Vec<(Bytes, Bytes)>,
@@ -367,10 +325,6 @@ fn store(
     Ok(())
 }
 
-fn unreadable(error: StateMachineError) -> Failure {
-    Failure::Unreadable(error.to_string())
-}
-
 impl Applier {
     /// Tells the shard if a group has been closed or opened.
     pub(super) fn report_restore(&mut self, local: Local) {
@@ -380,30 +334,4 @@ impl Applier {
             self.answer(key, Outcome::Closure(closure));
         }
     }
-}
-
-/// What a backup must know of a group beside its keys and values.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Standing {
-    /// The last entry that the data includes.
-    pub applied: Index,
-    /// Whether the group is being restored.
-    pub is_closed: bool,
-    /// Whether any restore has ever begun in it.
-    pub has_begun: bool,
-    /// What it has taken over from a backup.
-    pub origin: Option<Origin>,
-}
-
-/// How a group stands in this view of the state database.
-pub fn standing(view: &dyn Read, local: Local, epoch: StateEpoch) -> Result<Standing, Failure> {
-    let (applied, restore) =
-        (data::applied(view, local, epoch)?.index, Executed::read(view, local, epoch)?.restore);
-    Ok(Standing {
-        applied,
-        is_closed: restore.is_closed(),
-        has_begun: restore.has_begun(),
-        origin: restore.origin,
-    })
 }

@@ -1,13 +1,19 @@
 //! Applies a run of entries in one transaction: picks the commands to execute, collects answers.
 
-use super::{
-    executed::Executed, failure::Failure, machine::Fenced, restore::Place, transaction::Transaction,
+use crate::{
+    executed::{Executed, changed_records},
+    external::machine::stopped,
+    failure::Failure,
+    machine::Fenced,
+    place::Place,
+    transaction::Transaction,
 };
 use bytes::Bytes;
 use roadstead_base::{
     answer::{Answer, Withheld, charge},
     flow::Account,
-    restore,
+    nuraft::{Action, Step},
+    restore::{self, Message},
     state_machine::Command,
 };
 use roadstead_spec::{
@@ -107,6 +113,29 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A NuRaft snapshot may begin in the batch of earlier commands. They are committed with their
+    /// records first, or a crash during its restore would have them applied a second time.
+    fn commit_before_snapshot(&mut self, message: &[u8], through: EntryId) -> Result<(), Failure> {
+        let is_snapshot = || {
+            matches!(
+                Message::decode(message),
+                Some(Message::NuRaft(Step { action: Action::Piece(..) | Action::Install(_), .. }))
+            )
+        };
+        if !self.machine.as_database().is_some_and(|it| it.is_in_transaction) || !is_snapshot() {
+            return Ok(());
+        }
+        self.executed.change_all();
+        let records = changed_records(self.executed, through);
+        self.machine.database("commit", self.applied, |it| {
+            // The end of the batch still has to delete the image of an earlier snapshot.
+            let has_restored = it.has_restored;
+            it.commit(records, through).map_err(stopped)?;
+            it.has_restored = has_restored;
+            Ok(())
+        })
     }
 
     fn answer(&mut self, is_awaited: bool, answer: Answer) {

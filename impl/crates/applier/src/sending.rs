@@ -1,23 +1,23 @@
 //! Read views of the snapshots that are being sent. A view keeps old data from being reclaimed, so
 //! their number and idle time are bounded.
 
+use crate::{
+    RESUME_CHUNKS_MAX, VIEW_IDLE_MAX, VIEWS_MAX,
+    chunk::{Chunk, ITEM_HEADER_BYTES, encode_item},
+    external::{Image, Stream},
+    ids::{GroupKey, TransferId},
+    recent::Recent,
+    transaction::Keys,
+    transfer_error::{Gone, ReadError},
+};
+use roadstead_base::engine::{Cursor, Read, Space, cursor};
 use roadstead_spec::{EntryId, NodeId};
+use roadstead_store::prefix::Local;
 use std::{
     collections::{BTreeMap, VecDeque},
     iter::Peekable,
     time::Duration,
 };
-
-use super::{
-    RESUME_CHUNKS_MAX, VIEW_IDLE_MAX, VIEWS_MAX,
-    chunk::{Chunk, ITEM_HEADER_BYTES, encode_item},
-    database::{Image, Stream},
-    job::{Gone, GroupKey, TransferId},
-    recent::Recent,
-    transaction::Keys,
-};
-use roadstead_base::engine::{Cursor, Read, Space, cursor};
-use roadstead_store::prefix::Local;
 
 /// All views, over all groups.
 #[derive(Default)]
@@ -65,13 +65,6 @@ struct Stored {
     head: Vec<u8>,
     chunk_bytes: usize,
     recent: Recent,
-}
-
-/// Why a chunk could not be read.
-pub(super) enum ReadError {
-    Gone(Gone),
-    Engine(String),
-    Database(String),
 }
 
 impl Source {

@@ -1,43 +1,27 @@
 //! The applier's snapshot jobs: read a snapshot for sending, stage a received one, install it.
 
-use roadstead_spec::{EntryId, NodeId};
-
-use super::{
-    CHUNK_BYTES_MAX, SWEEPS_PER_GROUP_MAX,
+use crate::{
+    SWEEPS_PER_GROUP_MAX,
     chunk::{Chunk, encode_executed},
     data,
-    database::{Call, Image},
+    external::Image,
     failure::Failure,
     host::Applier,
-    job::{Gone, GroupKey, JobName, Outcome, Refusal, StateEpoch, TransferId},
-    sending::{ReadError, Source},
+    ids::{GroupKey, StateEpoch, TransferId},
+    job::{JobName, Outcome},
+    sending::Source,
     staging::{Stage, Staging, Step},
     sync::Waiter,
+    transfer_error::{Gone, ReadError, Refusal},
 };
-use roadstead_base::engine::EngineError;
+use roadstead_base::settings::CHUNK_BYTES_MAX;
+use roadstead_spec::{EntryId, NodeId};
 use std::time::Duration;
 
 /// How long an applier without threads waits for a database to write a chunk.
 const STREAM_WAIT: Duration = Duration::from_secs(10);
 
 impl Applier {
-    pub(super) fn snapshot_open(
-        &mut self,
-        key: GroupKey,
-        transfer: TransferId,
-        to: NodeId,
-        chunk_bytes: usize,
-    ) -> Result<(), EngineError> {
-        // A view shows what is committed: so everything that was asked to be applied before is
-        // committed now.
-        self.settle(key.local)?;
-        if self.groups.get(&key.local).is_some_and(|it| it.key == key && it.is_in_database()) {
-            return self.call(key.local, Call::Snapshot { transfer, to, chunk_bytes });
-        }
-        self.open_view(key, transfer, to, chunk_bytes, None);
-        Ok(())
-    }
-
     /// Of this image of the group's database, or else of the state database.
     pub(super) fn open_view(
         &mut self,
@@ -211,50 +195,6 @@ impl Applier {
         }
     }
 
-    /// After the log database's commit. Whatever was queued for the old data is applied to it
-    /// first, so that its answers are right.
-    pub(super) fn install(&mut self, key: GroupKey, epoch: StateEpoch) -> Result<(), EngineError> {
-        self.settle(key.local)?;
-        let read = self.engine.clone();
-        let group = match self.running(key, JobName::Install) {
-            Ok(group) => group,
-            Err(failed) => {
-                self.done.push(failed);
-                return Ok(());
-            }
-        };
-        let staged = group
-            .staging
-            .as_ref()
-            .filter(|staging| staging.stage == Stage::Ready && staging.epoch == epoch);
-        let replaced = group.epoch;
-        match staged.map(|staging| staging.at) {
-            Some(at) => group.install(epoch, at, &*read),
-            None => group.fail(Failure::NotStaged(epoch)),
-        }
-        if group.has_database() {
-            let at = group.applied.index;
-            return self.call(key.local, Call::Install { at, replaced });
-        }
-        self.installed(key, replaced);
-        Ok(())
-    }
-
-    pub(super) fn installed(&mut self, key: GroupKey, replaced: StateEpoch) {
-        let Some(group) = self.groups.get(&key.local) else { return };
-        let (outcome, installed) = match group.failure() {
-            None => (Outcome::Installed { epoch: group.epoch, applied: group.applied }, true),
-            Some(reason) => {
-                (Outcome::Failed { reason: reason.clone(), of: JobName::Install }, false)
-            }
-        };
-        self.after_call(key.local);
-        if installed {
-            self.sweep_epoch(key, replaced);
-        }
-        self.answer(key, outcome);
-    }
-
     fn throw_away(&mut self, key: GroupKey, transfer: TransferId) {
         let Some(group) = self.groups.get_mut(&key.local).filter(|group| group.key == key) else {
             return;
@@ -266,7 +206,7 @@ impl Applier {
 
     /// Nothing is written under this epoch any more. (What this turn still holds is committed
     /// before the sweeper looks.)
-    fn sweep_epoch(&mut self, key: GroupKey, epoch: StateEpoch) {
+    pub(super) fn sweep_epoch(&mut self, key: GroupKey, epoch: StateEpoch) {
         self.sweeper.add(key.local, data::epochs(key.local, epoch.0, epoch.0), None);
     }
 }

@@ -1,18 +1,17 @@
 //! Receiving a snapshot: chunks are written beside the data in use, under an epoch of their own,
 //! until all are there and durable.
 
-use roadstead_spec::EntryId;
-
-use super::{
+use crate::{
     chunk::Chunk,
-    data::Encoder,
+    data::{Encoder, is_page},
     executed::Executed,
-    job::{GroupKey, Refusal, StateEpoch, TransferId},
-    kept::is_page,
+    ids::{GroupKey, StateEpoch, TransferId},
     overlay::Overlay,
     transaction::fits,
+    transfer_error::Refusal,
 };
 use roadstead_base::engine::Batch;
+use roadstead_spec::EntryId;
 use roadstead_store::prefix;
 
 /// A reception of one group.

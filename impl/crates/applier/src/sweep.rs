@@ -1,13 +1,14 @@
 //! Garbage collection: deletes obsolete state data in small batches with pauses, so that the
 //! applies of other groups never wait long.
 
+use crate::{SWEEP_KEYS_MAX, SWEEP_PAUSE, data::KeyRange, ids::GroupKey};
 use bytes::{BufMut, Bytes, BytesMut};
-use roadstead_base::env::batch_size;
-use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
-
-use super::{SWEEP_KEYS_MAX, SWEEP_PAUSE, data::KeyRange, job::GroupKey};
-use roadstead_base::engine::{Batch, Change, Durability, Engine, EngineError, Space};
+use roadstead_base::{
+    engine::{Batch, Change, Durability, Engine, EngineError, Space},
+    env::batch_size,
+};
 use roadstead_store::prefix::Local;
+use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 
 /// What is still to be deleted, in order.
 #[derive(Default)]

@@ -1,11 +1,10 @@
 //! Tracks the jobs that wait for a sync of the state database. The sync itself runs elsewhere,
 //! perhaps on another thread: applies go on meanwhile.
 
+use crate::ids::{GroupKey, StateEpoch, TransferId};
+use roadstead_base::engine::{Engine, EngineError};
 use roadstead_spec::EntryId;
 use std::sync::Arc;
-
-use super::job::{GroupKey, StateEpoch, TransferId};
-use roadstead_base::engine::{Engine, EngineError};
 
 /// A sync that should be done. Everything committed before the ticket was made will be durable.
 #[derive(Debug)]

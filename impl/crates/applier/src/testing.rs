@@ -38,23 +38,25 @@
 //! # Ok::<(), roadstead::applier::testing::HarnessError>(())
 //! ```
 
-use bytes::Bytes;
-use roadstead_spec::{EntryId, Incarnation, Index, NodeId, Term};
-use std::{fmt, ops::ControlFlow, sync::Arc, time::Duration};
-
-use super::{
-    Applier, Done, Failure, GroupKey, Job, Outcome, QueryId, StateEpoch, TransferId, Work, data,
+use crate::{
+    data,
+    failure::Failure,
+    host::Applier,
+    ids::{GroupKey, QueryId, StateEpoch, TransferId},
+    job::{Done, Job, Outcome, Work},
 };
+use bytes::Bytes;
 use roadstead_base::{
     engine::{EngineError, Read, Space},
     state_machine::StateMachine,
 };
+use roadstead_spec::{EntryId, Incarnation, Index, NodeId, Term};
 use roadstead_store::{
     entry::{Entry, EntryKind},
     memory::MemoryEngine,
-    prefix,
-    prefix::Local,
+    prefix::{self, Local},
 };
+use std::{fmt, ops::ControlFlow, sync::Arc, time::Duration};
 
 /// Small, so that a test's snapshot has several chunks.
 const CHUNK_BYTES: usize = 64;

@@ -1,6 +1,17 @@
 //! The applier on a thread of its own, with a second one that syncs, so that applies go on while
 //! the disk works, and more for [background jobs](super::background) and for digests.
 
+use crate::{
+    SLOW_THREADS,
+    background::{BackgroundJob, Pool, READER_THREADS, Returned, SLICE},
+    database_threads::Threads,
+    external::Watchdog,
+    fatal::Fatal,
+    host::Applier,
+    job::{Done, Job},
+    reading::Reading,
+    sync::{SyncTicket, Synced},
+};
 use roadstead_base::{
     engine::EngineError,
     env::{
@@ -12,17 +23,6 @@ use roadstead_base::{
     memory::APPLIER_ANSWERS_BYTES_MAX,
 };
 use std::{io, time::Duration};
-
-use super::{
-    SLOW_THREADS,
-    background::{BackgroundJob, Pool, READER_THREADS, Returned, SLICE},
-    database::{self, Watchdog},
-    digest::Reading,
-    fatal::Fatal,
-    host::Applier,
-    job::{Done, Job},
-    sync::{SyncTicket, Synced},
-};
 
 /// Messages that wait for the applier; each holds the jobs of one turn of a shard. A full queue
 /// refuses more: the shard keeps count of its jobs in flight and stops taking writes long before.
@@ -124,7 +124,7 @@ impl ApplierThread {
         let applier = applier.lending(machine_threads);
         let returned = inbox.clone();
         let databases =
-            database::Threads::new(move |job| drop(returned.send(Input::Returned(Box::new(job)))));
+            Threads::new(move |job| drop(returned.send(Input::Returned(Box::new(job)))));
         let mut main = Main {
             databases,
             applier,
@@ -219,7 +219,7 @@ struct Main {
     to_reader: Sender<BackgroundJob>,
     to_slow: Sender<BackgroundJob>,
     to_machines: Sender<BackgroundJob>,
-    databases: database::Threads,
+    databases: Threads,
     to_digests: Sender<Reading>,
     started: Instant,
     /// Bytes of answers that nobody has taken.

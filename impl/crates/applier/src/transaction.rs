@@ -4,13 +4,8 @@
 //! Costs per written key: one copy into the arena (a full key, prefix included), one insert into
 //! the overlay, one move into the engine's batch. Values are moved, never copied.
 
+use crate::{data, overlay::Overlay};
 use bytes::Bytes;
-use std::{
-    iter::Peekable,
-    ops::{ControlFlow, Range},
-};
-
-use super::overlay::Overlay;
 use roadstead_base::{
     engine::{EngineError, Read, Space},
     state_machine::{
@@ -18,6 +13,10 @@ use roadstead_base::{
     },
 };
 use roadstead_store::prefix::Prefix;
+use std::{
+    iter::Peekable,
+    ops::{ControlFlow, Range},
+};
 
 /// A point read builds a full key of up to this size on the stack.
 const SHORT_KEY_BYTES: usize = 96;
@@ -117,7 +116,7 @@ fn visit_relative(
     outcome: &mut Result<(), StateMachineError>,
 ) -> ControlFlow<()> {
     let key = key.get(prefix_bytes..).unwrap_or_default();
-    if super::kept::is_page(key) {
+    if data::is_page(key) {
         return ControlFlow::Break(());
     }
     match visit(key, value) {

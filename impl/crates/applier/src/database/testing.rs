@@ -2,8 +2,14 @@
 
 #![expect(clippy::disallowed_methods, reason = "these are the files of the embedder's database")]
 
-use super::{Database, DatabaseError, DatabaseMachine, Place, Records, Snapshot, machine::Setup};
-use crate::{Applier, Chunk, Done, GroupKey, Job, Outcome, QueryId, StateEpoch, TransferId, Work};
+use super::DatabaseMachine;
+use crate::{
+    chunk::Chunk,
+    external::{Database, DatabaseError, Place, Records, Snapshot, machine::Setup},
+    host::Applier,
+    ids::{GroupKey, QueryId, StateEpoch, TransferId},
+    job::{Done, Job, Outcome, Work},
+};
 use bytes::Bytes;
 use roadstead_base::state_machine::Command;
 use roadstead_spec::{EntryId, GroupId, Incarnation, Index, NodeId, Term};

@@ -1,15 +1,25 @@
 //! A database under the applier: syncs, restarts, snapshots, and calls that hang.
 
-use super::{machine::Setup, testing::check_crashes, *};
+use super::{testing::check_crashes, *};
 use crate::{
     Applier, ApplierThread, Done, Gone, GroupKey, Job, Outcome, QueryId, RESUME_CHUNKS_MAX,
     StateEpoch, TransferId, Work,
 };
+use crate::{
+    database_threads::Threads,
+    external::{
+        Export, Image, Stream,
+        machine::{self, Setup},
+    },
+};
+use bytes::Bytes;
+use roadstead_base::state_machine::Command;
 use roadstead_base::{
     engine::{Read, Space},
     nuraft::{Action, Answer, Step},
     restore::Message,
 };
+use roadstead_spec::GroupId;
 use roadstead_spec::{
     EntryId, Incarnation, Index, NodeId, Term, nuraft::Position, wire::body::DigestRequest,
 };
@@ -21,6 +31,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, mpsc::channel},
 };
+use std::{io::BufRead, time::Duration};
 use tempfile::{TempDir, tempdir};
 
 const KEY: GroupKey = GroupKey { local: Local(3), incarnation: Incarnation(1) };
@@ -421,7 +432,7 @@ fn a_stream_keeps_16_mib_to_send_again() {
     let mut stream = Stream::begin(TRANSFER, Vec::new(), snapshot, bytes).unwrap();
     let mut read = |wanted| match stream.read(wanted, Duration::from_secs(60)).unwrap() {
         Ok(chunk) => Ok((chunk.sequence, chunk.done)),
-        Err(crate::sending::ReadError::Gone(Gone::OutOfReach { next, .. })) => Err(next),
+        Err(crate::transfer_error::ReadError::Gone(Gone::OutOfReach { next, .. })) => Err(next),
         Err(_) => panic!("chunk {wanted}"),
     };
     assert_eq!(read(1), Err(0));

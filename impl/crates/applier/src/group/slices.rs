@@ -3,8 +3,8 @@
 //! A slice may end within a job, but nothing is committed there: after a restart nobody would know
 //! the bundle that the next command belongs to. So the changes stay with the group meanwhile.
 
-use super::{Buffers, Group, Taken};
-use crate::{Done, Failure, TURN_COST_MAX, queries::Query, run::Run};
+use super::{Buffers, Group, Query, Taken};
+use crate::{TURN_COST_MAX, failure::Failure, job::Done, run::Run};
 use roadstead_base::{
     engine::{Batch, Read},
     env::{Instant, batch_size},

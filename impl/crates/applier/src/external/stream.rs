@@ -4,9 +4,9 @@
 use super::Image;
 use crate::{
     chunk::{Chunk, encode_item},
-    job::{Gone, TransferId},
+    ids::TransferId,
     recent::Recent,
-    sending::ReadError,
+    transfer_error::{Gone, ReadError},
 };
 use roadstead_base::env::{
     Worker,

@@ -1,13 +1,8 @@
-//! The threads on which databases are called, and the watchdog that gives up a call which hangs.
+//! The watchdog that gives up a call to a database which hangs.
 //!
 //! Nothing can end such a call. Its group stops, and a new thread takes the place of its own.
 
-use crate::background::{BackgroundJob, Returned, SLICE};
-use roadstead_base::env::{
-    Instant, Worker,
-    channel::{self, Receiver, Sender},
-    worker::sleep,
-};
+use roadstead_base::env::{Instant, worker::sleep};
 use std::{
     sync::{
         Arc,
@@ -16,8 +11,6 @@ use std::{
     time::Duration,
 };
 
-/// Databases that are called at once. They may wait for a disk, so there are more than cores.
-pub(crate) const THREADS: usize = 8;
 /// Time between two looks at a call. A longer gap counts as this much: the process was paused.
 const LOOK: Duration = Duration::from_millis(100);
 /// How long a node that stops waits for the calls that run.
@@ -37,7 +30,7 @@ impl Pulse {
         self.beats.fetch_add(1, SeqCst);
     }
 
-    fn claim(&self) -> bool {
+    pub(crate) fn claim(&self) -> bool {
         !self.is_claimed.swap(true, SeqCst)
     }
 }
@@ -83,45 +76,6 @@ impl Watchdog {
         while all.iter().any(|it| Arc::strong_count(&it.pulse) > 1) && begun.elapsed() < STOP_MAX {
             sleep(Duration::from_millis(1));
         }
-    }
-}
-
-type Report = Arc<dyn Fn(Returned) + Send + Sync>;
-
-/// They are started when they are needed, and end when this is dropped.
-pub(crate) struct Threads {
-    sender: Sender<BackgroundJob>,
-    jobs: Receiver<BackgroundJob>,
-    report: Report,
-    started: usize,
-}
-
-impl Threads {
-    pub(crate) fn new(report: impl Fn(Returned) + Send + Sync + 'static) -> Self {
-        let (sender, jobs) = channel::unbounded();
-        Self { sender, jobs, report: Arc::new(report), started: 0 }
-    }
-
-    /// `needed`: the jobs that run or wait, this one included, and all that were ever given up.
-    pub(crate) fn run(&mut self, job: BackgroundJob, needed: usize) {
-        if self.started < needed {
-            let (jobs, report) = (self.jobs.clone(), Arc::clone(&self.report));
-            match Worker::spawn("databases", move || work(jobs, &report)) {
-                Ok(_) => self.started += 1,
-                Err(error) => tracing::warn!(%error, "failed to spawn a database worker thread"),
-            }
-        }
-        let _ = self.sender.send(job); // `jobs` keeps the receiver
-    }
-}
-
-fn work(jobs: Receiver<BackgroundJob>, report: &Report) {
-    for job in jobs {
-        let (pulse, returned) = (job.pulse(), job.run(SLICE));
-        if !pulse.is_some_and(|it| it.claim()) {
-            return;
-        }
-        report(returned);
     }
 }
 

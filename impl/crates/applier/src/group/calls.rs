@@ -4,37 +4,27 @@
 //! The database holds the group's records, and the state database nothing but an
 //! [image] for as long as that is newer ([`roadstead_spec::database`]).
 
-use super::{
-    DatabaseError, DatabaseMachine, Export,
-    image::{self, Image},
-    machine::{WRONG_DATABASE, stopped},
-};
+use super::{Group, Machine};
 use crate::{
     data,
-    executed::Executed,
+    executed::{EPOCH, Executed, LOCAL, changed_records},
+    external::{
+        DatabaseError, DatabaseMachine, Export, Image, image,
+        machine::{WRONG_DATABASE, stopped},
+    },
     failure::Failure,
-    group::{Group, Machine},
-    host::Applier,
-    job::{JobName, OnExport, Outcome, StateEpoch, TransferId},
-    run::Run,
+    ids::{StateEpoch, TransferId},
+    job::OnExport,
     transaction::View,
 };
 use bytes::Bytes;
-use roadstead_base::{
-    engine::{Batch, Durability, Engine, EngineError, Read, Space},
-    nuraft::{Action, Step},
-    restore::Message,
-};
+use roadstead_base::engine::{Batch, Durability, Engine, EngineError, Read, Space};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     database::{Found, Resume, resume},
 };
-use roadstead_store::{RESET, memory::MemoryEngine, prefix::Local};
+use roadstead_store::{RESET, memory::MemoryEngine};
 use std::ops::ControlFlow;
-
-/// Records have the keys that they would have in the state database, under these numbers.
-const LOCAL: Local = Local(0);
-const EPOCH: StateEpoch = StateEpoch(0);
 
 pub(crate) enum Call {
     Open { log_base: Index },
@@ -63,42 +53,6 @@ pub(crate) enum Called {
 
 fn unreadable(error: EngineError) -> Failure {
     Failure::Unreadable(error.to_string())
-}
-
-fn changed_records(executed: &mut Executed, applied: EntryId) -> Batch {
-    let (mut records, mut encoder) = (Batch::default(), data::Encoder::default());
-    executed.put(&mut encoder, &mut records, LOCAL, EPOCH);
-    encoder.put_applied(&mut records, LOCAL, EPOCH, applied);
-    records
-}
-
-impl Run<'_> {
-    /// A NuRaft snapshot may begin in the batch of earlier commands. They are committed with their
-    /// records first, or a crash during its restore would have them applied a second time.
-    pub(crate) fn commit_before_snapshot(
-        &mut self,
-        message: &[u8],
-        through: EntryId,
-    ) -> Result<(), Failure> {
-        let is_snapshot = || {
-            matches!(
-                Message::decode(message),
-                Some(Message::NuRaft(Step { action: Action::Piece(..) | Action::Install(_), .. }))
-            )
-        };
-        if !self.machine.as_database().is_some_and(|it| it.is_in_transaction) || !is_snapshot() {
-            return Ok(());
-        }
-        self.executed.change_all();
-        let records = changed_records(self.executed, through);
-        self.machine.database("commit", self.applied, |it| {
-            // The end of the batch still has to delete the image of an earlier snapshot.
-            let has_restored = it.has_restored;
-            it.commit(records, through).map_err(stopped)?;
-            it.has_restored = has_restored;
-            Ok(())
-        })
-    }
 }
 
 impl Group {
@@ -247,44 +201,5 @@ impl Group {
             let is_canonical = it.database.has_canonical_snapshots();
             Ok(Export { applied: applied.index, origin, is_canonical, image: it.image()? })
         })
-    }
-}
-
-impl Applier {
-    /// Makes a call, on another thread if there are any. The group has nothing left to apply.
-    pub(crate) fn call(&mut self, local: Local, call: Call) -> Result<(), EngineError> {
-        // An image that was staged in this turn is read from the engine.
-        self.settle(local)?;
-        let Some(group) = self.groups.get_mut(&local) else { return Ok(()) };
-        if self.background.has_threads {
-            group.call = Some(Box::new(call));
-            self.background.wake(group);
-            return Ok(());
-        }
-        let called = group.call(call, &*self.engine, &mut self.batch);
-        self.called(local, called);
-        self.commit()
-    }
-
-    pub(crate) fn called(&mut self, local: Local, called: Called) {
-        let Some(group) = self.groups.get(&local) else { return };
-        let key = group.key;
-        match called {
-            Called::Open => self.opened(key),
-            Called::Install { replaced } => self.installed(key, replaced),
-            Called::Snapshot { transfer, to, chunk_bytes, image } => {
-                self.open_view(key, transfer, to, chunk_bytes, image)
-            }
-            Called::Export(reply, export) => {
-                if let Err(reason) = &export {
-                    self.answer(
-                        key,
-                        Outcome::Failed { reason: reason.clone(), of: JobName::Apply },
-                    );
-                }
-                reply(export.map(Some));
-            }
-            Called::Close => {}
-        }
     }
 }

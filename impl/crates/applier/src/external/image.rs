@@ -4,7 +4,7 @@
 //! the same form. The others have the snapshot's bytes, in order. This is a stored format.
 
 use super::{DatabaseError, Pulse, Snapshot};
-use crate::{digest::hash_item, machine::panic_text};
+use crate::{digest::hash_item, failure::panic_text};
 use bytes::{Buf, Bytes};
 use roadstead_base::{
     env::batch_size,
@@ -23,19 +23,19 @@ use std::{
 const PIECE_BYTES: usize = 256 << 10;
 
 /// Takes a key, its value, and whether it is the last.
-pub(super) type Emit<'a> = &'a mut dyn FnMut(u64, &[u8], bool) -> io::Result<()>;
+pub(crate) type Emit<'a> = &'a mut dyn FnMut(u64, &[u8], bool) -> io::Result<()>;
 
 /// An image that is still to be written.
 pub(crate) struct Image {
-    pub(super) commands: u64,
-    pub(super) snapshot: Snapshot,
+    pub(crate) commands: u64,
+    pub(crate) snapshot: Snapshot,
     /// Counts the snapshots that have not ended.
-    pub(super) open: Arc<()>,
+    pub(crate) open: Arc<()>,
 }
 
 impl Image {
     /// The outer error is that of `emit`, the inner one the database's.
-    pub(super) fn write(
+    pub(crate) fn write(
         self,
         piece_bytes: usize,
         emit: Emit<'_>,
@@ -86,7 +86,7 @@ impl Write for Pieces<'_> {
 }
 
 /// Reads the snapshot in a stored image.
-pub(super) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     state: &'a dyn StateRead,
     pulse: &'a Pulse,
     next: u64,
@@ -94,13 +94,13 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(state: &'a dyn StateRead, pulse: &'a Pulse) -> Self {
+    pub(crate) fn new(state: &'a dyn StateRead, pulse: &'a Pulse) -> Self {
         Self { state, pulse, next: 1, piece: Bytes::new() }
     }
 }
 
 /// The count of commands in a stored image; `None` if there is no image.
-pub(super) fn commands(state: &dyn StateRead) -> Result<Option<u64>, DatabaseError> {
+pub(crate) fn commands(state: &dyn StateRead) -> Result<Option<u64>, DatabaseError> {
     let count = state.get(&0_u64.to_be_bytes())?;
     Ok(count.and_then(|it| it[..].try_into().ok()).map(u64::from_be_bytes))
 }
@@ -152,7 +152,7 @@ pub struct Export {
     pub origin: Option<Origin>,
     /// See [`super::Database::has_canonical_snapshots`].
     pub is_canonical: bool,
-    pub(super) image: Image,
+    pub(crate) image: Image,
 }
 
 impl Export {

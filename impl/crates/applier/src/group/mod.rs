@@ -1,24 +1,28 @@
 //! The applier's state for one group: its state machine, last applied entry and queued entries.
 
+mod calls;
+mod query;
 mod slices;
 
-use bytes::Bytes;
-use roadstead_spec::{EntryId, Index, trace::Content};
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+pub(super) use self::{
+    calls::{Call, Called},
+    query::{Query, answer},
+};
 
-use super::{
+use crate::{
     data,
-    database::{Call, Pulse},
     executed::Executed,
+    external::Pulse,
     failure::Failure,
-    job::{Done, GroupKey, JobName, Outcome, StateEpoch},
+    ids::{GroupKey, StateEpoch},
+    job::{Done, JobName, Outcome},
     machine::Fenced,
     overlay::Overlay,
-    queries::Query,
     run::{Run, Scratch},
     staging::Staging,
     transaction::{Keys, Transaction, View},
 };
+use bytes::Bytes;
 use roadstead_base::{
     answer::{Answer, Withheld},
     engine::{Batch, EngineError, Read},
@@ -26,7 +30,9 @@ use roadstead_base::{
     restore,
     state_machine::StateMachine,
 };
+use roadstead_spec::{EntryId, Index, trace::Content};
 use roadstead_store::{entry::Entry, pool::Pool, prefix};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 /// A group that was opened.
 pub(super) struct Group {

@@ -1,8 +1,8 @@
 //! A [`Database`] in the shape of a state machine, and its records.
 
 use super::{
-    Database, DatabaseError, Place, Pulse, Records,
-    image::{self, Image, Reader},
+    Database, DatabaseError, Image, Place, Pulse, Records,
+    image::{self, Reader},
 };
 use bytes::Bytes;
 use roadstead_base::{
@@ -26,23 +26,23 @@ const ENTRY_COST: usize = 1 << 10;
 const SNAPSHOTS_MAX: usize = 32;
 
 /// Comes before the advice to repair the member.
-pub(super) const WRONG_DATABASE: &str = "restore the correct database files, or";
+pub(crate) const WRONG_DATABASE: &str = "restore the correct database files, or";
 
 /// The state machine that runs a [`Database`].
 pub struct DatabaseMachine {
-    pub(super) database: Box<dyn Database>,
+    pub(crate) database: Box<dyn Database>,
     /// `None` until a node has taken the machine.
-    pub(super) setup: Option<Setup>,
+    pub(crate) setup: Option<Setup>,
     /// As the database holds them.
-    pub(super) records: Records,
+    pub(crate) records: Records,
     commands: u64,
     unsynced_cost: usize,
     /// The last entry that is durable in the database.
     pub(crate) synced: EntryId,
     /// The database has got a backup, and has not committed since.
-    pub(super) has_restored: bool,
+    pub(crate) has_restored: bool,
     /// The database has applied commands, and not committed them.
-    pub(super) is_in_transaction: bool,
+    pub(crate) is_in_transaction: bool,
     snapshots: Arc<()>,
     pub(crate) timeout: Duration,
     /// Behind `database`, so it is dropped later.
@@ -50,11 +50,11 @@ pub struct DatabaseMachine {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Setup {
-    pub(super) place: Place,
-    pub(super) generation: u64,
-    pub(super) log_last: Index,
-    pub(super) is_pbft: bool,
+pub(crate) struct Setup {
+    pub(crate) place: Place,
+    pub(crate) generation: u64,
+    pub(crate) log_last: Index,
+    pub(crate) is_pbft: bool,
 }
 
 impl Setup {
@@ -89,7 +89,7 @@ impl DatabaseMachine {
         }
     }
 
-    pub(super) fn with(self, setup: Setup) -> Self {
+    pub(crate) fn with(self, setup: Setup) -> Self {
         Self { setup: Some(setup), ..self }
     }
 
@@ -98,7 +98,7 @@ impl DatabaseMachine {
     }
 
     /// Returns the last entry of the log.
-    pub(super) fn open_database(&mut self) -> Result<Index, DatabaseError> {
+    pub(crate) fn open_database(&mut self) -> Result<Index, DatabaseError> {
         let setup = self.setup.ok_or(
             "a `DatabaseMachine` runs only on a node; to test a `Database`, use \
              `database::testing::check_crashes`",
@@ -122,7 +122,7 @@ impl DatabaseMachine {
     }
 
     /// Commits with these changes of the records, and syncs if that is due.
-    pub(super) fn commit(&mut self, batch: Batch, through: EntryId) -> Result<(), DatabaseError> {
+    pub(crate) fn commit(&mut self, batch: Batch, through: EntryId) -> Result<(), DatabaseError> {
         let count = (COMMANDS, Some(Bytes::copy_from_slice(&self.commands.to_be_bytes())));
         let owner = self.setup.filter(|_| !self.records.contains_key(&OWNER));
         let owner = owner.map(|it| (OWNER, Some(it.owner())));
@@ -142,7 +142,7 @@ impl DatabaseMachine {
         if is_due { self.sync(through) } else { Ok(()) }
     }
 
-    pub(super) fn sync(&mut self, applied: EntryId) -> Result<(), DatabaseError> {
+    pub(crate) fn sync(&mut self, applied: EntryId) -> Result<(), DatabaseError> {
         self.pulse.beat();
         self.database.sync()?;
         (self.synced, self.unsynced_cost) = (applied, 0);
@@ -150,7 +150,7 @@ impl DatabaseMachine {
     }
 
     /// Replaces the database by a received image. `batch` has all records.
-    pub(super) fn install(
+    pub(crate) fn install(
         &mut self,
         image: &dyn StateRead,
         batch: Batch,
@@ -171,7 +171,7 @@ impl DatabaseMachine {
         self.database.restore(&mut Reader::new(image, &self.pulse), &self.records)
     }
 
-    pub(super) fn image(&mut self) -> Result<Image, DatabaseError> {
+    pub(crate) fn image(&mut self) -> Result<Image, DatabaseError> {
         if Arc::strong_count(&self.snapshots) > SNAPSHOTS_MAX {
             return Err(format!(
                 "cannot start a snapshot, because {SNAPSHOTS_MAX} earlier ones are still being \
@@ -192,7 +192,7 @@ fn split(change: Change) -> (Bytes, Option<Bytes>) {
     }
 }
 
-pub(super) fn stopped(error: DatabaseError) -> StateMachineError {
+pub(crate) fn stopped(error: DatabaseError) -> StateMachineError {
     StateMachineError::Corrupt(error.to_string())
 }
 

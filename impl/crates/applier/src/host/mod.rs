@@ -4,20 +4,19 @@
 //! Scheduling is fair: groups with little work are served in every turn; those with much work are
 //! served round robin, one slice at a time.
 
-use roadstead_spec::Index;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+mod jobs;
+mod lending;
 
-use super::{
+use crate::{
     TURN_COST_MAX,
     background::Background,
     clock::Clock,
-    data,
-    database::Call,
-    digest::Reading,
     failure::Failure,
-    group::{Buffers, Group},
-    job::{Done, GroupKey, Job, JobName, OnExport, Outcome, StateEpoch, Work},
-    queries::{Queries, Query},
+    group::{Buffers, Call, Group, Query},
+    ids::GroupKey,
+    job::{Done, Job, JobName, Outcome, Work},
+    queries::Queries,
+    reading::Reading,
     sending::Views,
     sweep::Sweeper,
     sync::{SyncTicket, Synced, Syncs, Waiter},
@@ -27,35 +26,36 @@ use roadstead_base::{
     env::batch_size,
     flow::AtomicQuota,
     memory::WRITE_ANSWERS_BYTES_MAX,
-    state_machine::StateMachine,
 };
+use roadstead_spec::Index;
 use roadstead_store::prefix::Local;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// A group with less than this to apply has little to do: another thread would not pay.
 const LITTLE_COST: usize = TURN_COST_MAX / 16;
 
 /// Owns the state database and all machines. See the [module](super).
 pub struct Applier {
-    pub(super) engine: Arc<dyn Engine>,
+    pub(crate) engine: Arc<dyn Engine>,
     /// Boxed, since the nodes of a tree that grows in order stay half empty.
-    pub(super) groups: BTreeMap<Local, Box<Group>>,
-    pub(super) views: Views,
-    pub(super) sweeper: Sweeper,
-    pub(super) syncs: Syncs,
-    pub(super) buffers: Buffers,
+    pub(crate) groups: BTreeMap<Local, Box<Group>>,
+    pub(crate) views: Views,
+    pub(crate) sweeper: Sweeper,
+    pub(crate) syncs: Syncs,
+    pub(crate) buffers: Buffers,
     /// Changes of this turn that are not committed yet.
-    pub(super) batch: Batch,
-    pub(super) done: Vec<Done>,
-    pub(super) now: Duration,
+    pub(crate) batch: Batch,
+    pub(crate) done: Vec<Done>,
+    pub(crate) now: Duration,
     /// Groups with queued entries, in the order of their turn.
-    pub(super) busy: Vec<Local>,
-    pub(super) queries: Queries,
-    pub(super) background: Background,
+    pub(crate) busy: Vec<Local>,
+    pub(crate) queries: Queries,
+    pub(crate) background: Background,
     /// For another thread, if there are threads.
-    pub(super) readings: Vec<Reading>,
+    pub(crate) readings: Vec<Reading>,
     checkpoints: usize,
-    pub(super) clock: Clock,
-    pub(super) answer_quota: AtomicQuota,
+    pub(crate) clock: Clock,
+    pub(crate) answer_quota: AtomicQuota,
 }
 
 impl std::fmt::Debug for Applier {
@@ -170,7 +170,7 @@ impl Applier {
     }
 
     /// Does, queues or holds a job that the applier got at `since`.
-    pub(super) fn start(
+    pub(crate) fn start(
         &mut self,
         key: GroupKey,
         work: Work,
@@ -279,7 +279,7 @@ impl Applier {
     }
 
     /// Applies everything that is queued for a group, and commits.
-    pub(super) fn settle(&mut self, local: Local) -> Result<(), EngineError> {
+    pub(crate) fn settle(&mut self, local: Local) -> Result<(), EngineError> {
         if let Some(group) = self.groups.get_mut(&local)
             && group.is_busy()
         {
@@ -296,77 +296,11 @@ impl Applier {
         self.commit()
     }
 
-    pub(super) fn commit(&mut self) -> Result<(), EngineError> {
+    pub(crate) fn commit(&mut self) -> Result<(), EngineError> {
         if self.batch.changes.is_empty() {
             return Ok(());
         }
         self.engine.commit(std::mem::take(&mut self.batch), Durability::Buffered)
-    }
-
-    fn open(
-        &mut self,
-        key: GroupKey,
-        machine: Box<dyn StateMachine>,
-        epoch: StateEpoch,
-        log_base: Index,
-    ) -> Result<(), EngineError> {
-        self.close(key)?;
-        let group =
-            Group::open(key, epoch, machine, log_base, &*self.engine, self.answer_quota.account());
-        let has_database = group.has_database();
-        self.groups.insert(key.local, Box::new(group));
-        if has_database {
-            return self.call(key.local, Call::Open { log_base });
-        }
-        self.opened(key);
-        Ok(())
-    }
-
-    pub(super) fn opened(&mut self, key: GroupKey) {
-        let Some(group) = self.groups.get(&key.local) else { return };
-        let outcome = match (group.corrupt_at, group.failure()) {
-            (Some(at), _) => Outcome::Corrupt { at },
-            (None, None) => {
-                sweep_other_epochs(&mut self.sweeper, group);
-                Outcome::Opened { applied: group.applied }
-            }
-            (None, Some(reason)) => Outcome::Failed { reason: reason.clone(), of: JobName::Open },
-        };
-        self.after_call(key.local);
-        self.answer(key, outcome);
-    }
-
-    fn export(&mut self, key: GroupKey, reply: OnExport) -> Result<(), EngineError> {
-        self.settle(key.local)?;
-        match self.groups.get(&key.local).filter(|group| group.key == key) {
-            Some(group) if group.is_in_database() => {
-                return self.call(key.local, Call::Export(reply));
-            }
-            Some(group) => reply(group.failure().cloned().map_or(Ok(None), Err)),
-            None => reply(Err(Failure::NotOpen)),
-        }
-        Ok(())
-    }
-
-    /// Forgets a group, if it is open, after everything asked of it was answered.
-    fn close(&mut self, key: GroupKey) -> Result<(), EngineError> {
-        self.settle(key.local)?;
-        self.queries.take_of(key.local).into_iter().for_each(|query| self.ask(&query));
-        self.views.close_group(key.local);
-        if let Some(group) = self.groups.remove(&key.local) {
-            group.close();
-        }
-        Ok(())
-    }
-
-    fn destroy(&mut self, key: GroupKey) -> Result<(), EngineError> {
-        if self.groups.get(&key.local).is_some_and(|group| group.key != key) {
-            self.answer(key, Outcome::Failed { reason: Failure::NotOpen, of: JobName::Destroy });
-            return Ok(());
-        }
-        self.close(key)?;
-        self.sweeper.add(key.local, data::epochs(key.local, 0, u64::MAX), Some(key));
-        Ok(())
     }
 
     /// Everything applied until now will be durable after a sync that begins now; groups that have
@@ -404,12 +338,12 @@ impl Applier {
         })
     }
 
-    pub(super) fn answer(&mut self, key: GroupKey, outcome: Outcome) {
+    pub(crate) fn answer(&mut self, key: GroupKey, outcome: Outcome) {
         self.done.push(Done::Group(key, outcome));
     }
 
     /// The group, if it is open and has not failed; else the answer.
-    pub(super) fn running(&mut self, key: GroupKey, of: JobName) -> Result<&mut Group, Done> {
+    pub(crate) fn running(&mut self, key: GroupKey, of: JobName) -> Result<&mut Group, Done> {
         let failed = |reason| Done::Group(key, Outcome::Failed { reason, of });
         let group = self
             .groups
@@ -420,18 +354,5 @@ impl Applier {
             None => Ok(group),
             Some(failure) => Err(failed(failure.clone())),
         }
-    }
-}
-
-/// The log database is the authority: what lies under another epoch than the one it names was never
-/// installed, or was replaced.
-fn sweep_other_epochs(sweeper: &mut Sweeper, group: &Group) {
-    let local = group.key.local;
-    let (used, max) = (group.epoch.0, group.epoch_max.0);
-    if used > 0 && group.has_older_epochs {
-        sweeper.add(local, data::epochs(local, 0, used - 1), None);
-    }
-    if max > used {
-        sweeper.add(local, data::epochs(local, used + 1, max), None);
     }
 }
