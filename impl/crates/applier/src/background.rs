@@ -10,8 +10,9 @@ mod tests;
 use crate::{
     SLOW_THREADS, TURN_COST_MAX,
     external::{Pulse, Watchdog},
-    group::{Buffers, Called, Group, Query, answer},
-    host::Applier,
+    failure::Failure,
+    group::{Buffers, Called, Group, Query, is_expired},
+    groups::Groups,
     ids::{GroupKey, StateEpoch, TransferId},
     job::{Done, Outcome, Work},
 };
@@ -34,9 +35,7 @@ const QUERIES_MAX: usize = 16;
 /// command that has begun runs to its end.
 pub(super) const SLICE: Duration = Duration::from_millis(10);
 /// Queries that wait in a slow group, and again among its held jobs; further ones are refused.
-const WAITING_QUERIES_MAX: usize = 1024;
-/// A query that has waited so long for a thread is refused: its client has probably gone.
-const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
+pub(super) const WAITING_QUERIES_MAX: usize = 1024;
 
 /// The threads that a group is lent to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,33 +48,44 @@ pub(super) enum Pool {
     Databases,
 }
 
+/// What a background job gets from the turn that starts it.
+#[derive(Clone, Copy)]
+pub(super) struct Terms<'a> {
+    pub(super) engine: &'a Arc<dyn Engine>,
+    pub(super) now: Duration,
+    pub(super) traced: bool,
+    /// Whether there is room for answers to queries.
+    pub(super) may_answer: bool,
+}
+
+/// Which groups are on other threads, and what waits for those groups or for a thread.
 #[derive(Default)]
 pub(super) struct Background {
-    /// Whether anybody calls [`Applier::background_job`]. If not, the applier does all work.
+    /// Whether anybody calls [`Background::next_job`]. If not, the applier does all work.
     pub(super) has_threads: bool,
     /// Threads of [`Pool::Machines`]. Without any, the applier does their work.
     pub(super) machine_threads: usize,
     /// Threads of [`Pool::LongQueries`].
-    pub(super) reader_threads: usize,
+    reader_threads: usize,
     pub(super) away: BTreeMap<Local, Away>,
     /// Jobs that wait until their group comes back the next time.
-    pub(super) held: BTreeMap<Local, Held>,
+    held: BTreeMap<Local, Held>,
     /// Slow groups that have something to do.
     waiting: FairQueue<Local>,
     /// The same for groups with databases.
     databases: FairQueue<Local>,
     /// Jobs of databases that were given up. Each has kept its thread.
-    pub(super) hanging: usize,
+    hanging: usize,
     /// Other groups that have much to apply.
     pub(super) loaded: FairQueue<Local>,
     /// To be picked up.
-    pub(super) ready: Vec<BackgroundJob>,
+    ready: Vec<BackgroundJob>,
 }
 
 #[derive(Default)]
-pub(super) struct Held {
+struct Held {
     /// Each with the time at which the applier got it.
-    pub(super) jobs: Vec<(GroupKey, Work, Duration)>,
+    jobs: Vec<(GroupKey, Work, Duration)>,
     /// How many of them are queries of a slow group.
     queries: usize,
 }
@@ -90,10 +100,17 @@ pub(super) struct Away {
     pub(super) staged: Vec<(GroupKey, TransferId, StateEpoch)>,
     pool: Pool,
     /// For a group with a database.
-    pub(super) watchdog: Option<Watchdog>,
+    watchdog: Option<Watchdog>,
 }
 
 impl Background {
+    /// From now on there are threads, and this many of them for [`Pool::Machines`].
+    pub(super) fn start_lending(&mut self, machine_threads: usize) {
+        self.has_threads = true;
+        self.machine_threads = machine_threads;
+        self.reader_threads = READER_THREADS;
+    }
+
     /// A slow group has something to do.
     pub(super) fn wake(&mut self, group: &Group) {
         let pool = if group.pulse.is_some() { Pool::Databases } else { Pool::SlowMachines };
@@ -141,6 +158,136 @@ impl Background {
     fn lent_to(&self, pool: Pool) -> usize {
         self.away.values().filter(|away| away.pool == pool).count()
     }
+
+    /// Whether a job must wait: behind others, for its group, or for what a slow group has left to
+    /// do, which the job would otherwise have done here.
+    pub(super) fn must_wait(&self, groups: &Groups, local: Local, work: &Work) -> bool {
+        let held = self.held.get(&local);
+        let slow = || groups.get(local).filter(|group| self.takes(group));
+        match work {
+            // A view that is open needs nothing of its group.
+            Work::SnapshotRead { transfer: view, .. } | Work::SnapshotClose { transfer: view } => {
+                let mut jobs = held.into_iter().flat_map(|held| &held.jobs);
+                jobs.any(
+                    |it| matches!(it.1, Work::SnapshotOpen { transfer, .. } if transfer == *view),
+                )
+            }
+            _ if held.is_some() || self.away.contains_key(&local) => true,
+            _ if slow().is_some_and(|group| group.call.is_some()) => true,
+            Work::SnapshotOpen { .. }
+            | Work::Export(_)
+            | Work::Install { .. }
+            | Work::Digest(_)
+            | Work::MarkCorrupt { .. } => slow().is_some_and(|group| group.is_busy()),
+            Work::Open { .. } | Work::Close | Work::Destroy => {
+                slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
+            }
+            _ => false,
+        }
+    }
+
+    /// Keeps a job until its group comes back the next time, or returns the refusal of a query.
+    pub(super) fn hold(
+        &mut self,
+        groups: &Groups,
+        key: GroupKey,
+        work: Work,
+        since: Duration,
+        now: Duration,
+    ) -> Option<Done> {
+        let away = self.away.get(&key.local);
+        let away =
+            away.map(|it| (matches!(it.pool, Pool::SlowMachines | Pool::Databases), it.applied));
+        let group = away.or_else(|| groups.get(key.local).map(|it| (it.is_slow, it.applied)));
+        let held = self.held.entry(key.local).or_default();
+        if let (&Work::Query { id, .. }, Some((true, applied))) = (&work, group) {
+            if is_expired(since, now) || held.queries >= WAITING_QUERIES_MAX {
+                return Some(Done::Group(key, Outcome::Behind { id, applied }));
+            }
+            held.queries += 1;
+        }
+        held.jobs.push((key, work, since));
+        None
+    }
+
+    /// Starts background jobs for slow groups, round robin, while threads are free.
+    pub(super) fn lend_slow(&mut self, groups: &mut Groups, terms: Terms<'_>) {
+        self.lend_to(Pool::SlowMachines, SLOW_THREADS, groups, terms);
+        self.lend_to(Pool::Databases, DATABASE_THREADS, groups, terms);
+    }
+
+    fn lend_to(&mut self, pool: Pool, threads: usize, groups: &mut Groups, terms: Terms<'_>) {
+        for _ in 0..self.queue(pool).order().len() {
+            if self.lent_to(pool) >= threads {
+                return;
+            }
+            let Some(local) = self.queue(pool).pop() else { return };
+            let Some(group) = groups.get(local) else { continue };
+            let may_ask = !group.queries.is_empty() && terms.may_answer;
+            if group.is_busy() || group.call.is_some() || may_ask {
+                self.lend(groups, local, pool, None, terms);
+            } else if !group.queries.is_empty() {
+                self.wake(group);
+            }
+        }
+    }
+
+    /// The same for other groups that have much to apply.
+    pub(super) fn lend_loaded(&mut self, groups: &mut Groups, terms: Terms<'_>) {
+        while self.lent_to(Pool::Machines) < self.machine_threads
+            && let Some(local) = self.loaded.pop()
+        {
+            if groups.get(local).is_some_and(|group| group.is_busy() && !group.is_slow) {
+                self.lend(groups, local, Pool::Machines, None, terms);
+            }
+        }
+    }
+
+    /// Moves a group that is here into a background job. All that it has applied must be committed.
+    pub(super) fn lend(
+        &mut self,
+        groups: &mut Groups,
+        local: Local,
+        pool: Pool,
+        long: Option<Query>,
+        terms: Terms<'_>,
+    ) {
+        let Some(mut group) = groups.lend(local) else { return };
+        let Group { key, applied, reported, .. } = *group;
+        let (durable, staged) = (group.durable(), Vec::new());
+        let watchdog = group.pulse.clone().map(|pulse| Watchdog::new(pulse, terms.now));
+        self.away.insert(local, Away { key, applied, durable, reported, staged, pool, watchdog });
+        let room = if terms.may_answer { QUERIES_MAX } else { 0 };
+        let (engine, traced) = (terms.engine.clone(), terms.traced);
+        self.ready.push(BackgroundJob { pool, group, long, room, engine, traced });
+    }
+
+    /// Something to be run on another thread.
+    pub(super) fn next_job(&mut self) -> Option<BackgroundJob> {
+        self.ready.pop()
+    }
+
+    /// The jobs that have waited for a group, each with the time at which the applier got it.
+    pub(super) fn take_held(&mut self, local: Local) -> Vec<(GroupKey, Work, Duration)> {
+        self.held.remove(&local).unwrap_or_default().jobs
+    }
+
+    /// Gives up the calls to databases that hang. Returns their groups, and why those fail.
+    pub(super) fn give_up_hanging(&mut self, now: Duration) -> Vec<(GroupKey, Failure)> {
+        let mut hanging = Vec::new();
+        for Away { key, applied, watchdog, .. } in self.away.values_mut() {
+            if let Some(watchdog) = watchdog
+                && watchdog.gives_up(now)
+            {
+                self.hanging += 1;
+                let text =
+                    format!("a `Database` call exceeded its timeout of {:?}", watchdog.timeout);
+                hanging
+                    .push((*key, Failure::Machine { doing: "respond", applied: *applied, text }));
+            }
+        }
+        hanging
+    }
 }
 
 /// A group with what it has to do.
@@ -173,12 +320,12 @@ impl BackgroundJob {
         let Self { mut group, long, room, engine, traced, pool } = self;
         let mut batch = Batch::default();
         let called = group.call.take().map(|call| group.call(*call, &*engine, &mut batch));
-        let mut done = Vec::from_iter(long.map(|it| answer(&mut group, &it, &*engine)));
+        let mut done = Vec::from_iter(long.map(|it| group.answer(&it, &*engine)));
         let until = Instant::now() + slice;
         while done.len() < room
             && let Some(query) = group.next_query()
         {
-            done.push(answer(&mut group, &query, &*engine));
+            done.push(group.answer(&query, &*engine));
             if Instant::now() >= until {
                 break;
             }
@@ -197,128 +344,5 @@ impl BackgroundJob {
             );
         }
         Returned { group, called, batch, done }
-    }
-}
-
-impl Applier {
-    /// Whether a query has waited for too long.
-    pub(super) fn is_expired(&self, since: Duration) -> bool {
-        self.now >= since + QUERY_AGE_MAX
-    }
-
-    /// Whether a job must wait: behind others, for its group, or for what a slow group has left to
-    /// do, which the job would otherwise have done here.
-    pub(super) fn must_wait(&self, local: Local, work: &Work) -> bool {
-        let held = self.background.held.get(&local);
-        let slow = || self.groups.get(&local).filter(|group| self.background.takes(group));
-        match work {
-            // A view that is open needs nothing of its group.
-            Work::SnapshotRead { transfer: view, .. } | Work::SnapshotClose { transfer: view } => {
-                let mut jobs = held.into_iter().flat_map(|held| &held.jobs);
-                jobs.any(
-                    |it| matches!(it.1, Work::SnapshotOpen { transfer, .. } if transfer == *view),
-                )
-            }
-            _ if held.is_some() || self.background.away.contains_key(&local) => true,
-            _ if slow().is_some_and(|group| group.call.is_some()) => true,
-            Work::SnapshotOpen { .. }
-            | Work::Export(_)
-            | Work::Install { .. }
-            | Work::Digest(_)
-            | Work::MarkCorrupt { .. } => slow().is_some_and(|group| group.is_busy()),
-            Work::Open { .. } | Work::Close | Work::Destroy => {
-                slow().is_some_and(|group| group.is_busy() || !group.queries.is_empty())
-            }
-            _ => false,
-        }
-    }
-
-    /// Keeps a job until its group comes back the next time.
-    pub(super) fn hold(&mut self, key: GroupKey, work: Work, since: Duration) {
-        let away = self.background.away.get(&key.local);
-        let away =
-            away.map(|it| (matches!(it.pool, Pool::SlowMachines | Pool::Databases), it.applied));
-        let group = away.or_else(|| self.groups.get(&key.local).map(|it| (it.is_slow, it.applied)));
-        let is_expired = self.is_expired(since);
-        let held = self.background.held.entry(key.local).or_default();
-        if let (&Work::Query { id, .. }, Some((true, applied))) = (&work, group) {
-            if is_expired || held.queries >= WAITING_QUERIES_MAX {
-                return self.answer(key, Outcome::Behind { id, applied });
-            }
-            held.queries += 1;
-        }
-        held.jobs.push((key, work, since));
-    }
-
-    /// Queues a query. A slow group keeps its own, so that none is ever answered on this thread.
-    pub(super) fn queue_query(&mut self, query: Query) {
-        let (key, is_expired) = (query.group, self.is_expired(query.since));
-        match self
-            .groups
-            .get_mut(&key.local)
-            .filter(|it| it.key == key && self.background.takes(it))
-        {
-            None => self.queries.push(query),
-            Some(group) if is_expired || group.queries.len() >= WAITING_QUERIES_MAX => {
-                let applied = group.applied;
-                self.answer(key, Outcome::Behind { id: query.id, applied });
-            }
-            Some(group) => {
-                group.queries.push_back(query);
-                self.background.wake(group);
-            }
-        }
-    }
-
-    /// Starts background jobs for slow groups, round robin, while threads are free.
-    pub(super) fn lend_slow(&mut self) {
-        self.lend_to(Pool::SlowMachines, SLOW_THREADS);
-        self.lend_to(Pool::Databases, DATABASE_THREADS);
-    }
-
-    fn lend_to(&mut self, pool: Pool, threads: usize) {
-        for _ in 0..self.background.queue(pool).order().len() {
-            if self.background.lent_to(pool) >= threads {
-                return;
-            }
-            let Some(local) = self.background.queue(pool).pop() else { return };
-            let Some(group) = self.groups.get(&local) else { continue };
-            let may_ask = !group.queries.is_empty() && self.queries.answer_room > 0;
-            if group.is_busy() || group.call.is_some() || may_ask {
-                self.lend(local, pool, None);
-            } else if !group.queries.is_empty() {
-                self.background.wake(group);
-            }
-        }
-    }
-
-    /// The same for other groups that have much to apply.
-    pub(super) fn lend_loaded(&mut self) {
-        while self.background.lent_to(Pool::Machines) < self.background.machine_threads
-            && let Some(local) = self.background.loaded.pop()
-        {
-            if self.groups.get(&local).is_some_and(|group| group.is_busy() && !group.is_slow) {
-                self.lend(local, Pool::Machines, None);
-            }
-        }
-    }
-
-    /// Moves a group into a background job. All that it has applied must be committed.
-    pub(super) fn lend(&mut self, local: Local, pool: Pool, long: Option<Query>) {
-        // If it is not here any more, that is the answer.
-        let Some(mut group) = self.groups.remove(&local) else {
-            return long.iter().for_each(|query| self.ask(query));
-        };
-        // Its return lists it again. Listed twice, it would apply two slices before one commit, and
-        // the second would not see the writes of the first.
-        self.busy.retain(|busy| *busy != local);
-        let Group { key, applied, reported, .. } = *group;
-        let (durable, staged) = (group.durable(), Vec::new());
-        let watchdog = group.pulse.clone().map(|pulse| Watchdog::new(pulse, self.now));
-        let away = Away { key, applied, durable, reported, staged, pool, watchdog };
-        self.background.away.insert(local, away);
-        let room = if self.queries.answer_room == 0 { 0 } else { QUERIES_MAX };
-        let (engine, traced) = (self.engine.clone(), self.buffers.traced);
-        self.background.ready.push(BackgroundJob { pool, group, long, room, engine, traced });
     }
 }

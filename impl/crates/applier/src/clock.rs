@@ -1,14 +1,13 @@
 //! Periodically passes the time to the state machines that ask for it.
 
-use std::{collections::BTreeMap, time::Duration};
-
-use roadstead_spec::Term;
-
-use super::{
-    host::Applier,
+use crate::{
+    group::Group,
+    groups::Groups,
     job::{Done, JobName, Outcome},
 };
+use roadstead_spec::Term;
 use roadstead_store::prefix::Local;
+use std::{collections::BTreeMap, time::Duration};
 
 /// How often.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -35,56 +34,52 @@ impl Clock {
     pub(super) fn note_outage(&mut self, local: Local) {
         self.told.entry(local).and_modify(|(_, term)| *term = None);
     }
-}
 
-impl Applier {
-    /// A group's machine was called. It may have begun or ceased to wait for time, and a restore
-    /// may have closed or opened it.
-    pub(super) fn after_call(&mut self, local: Local) {
-        self.report_restore(local);
-        if let Some(group) = self.groups.get(&local).filter(|group| group.waits_for_time()) {
-            let told = self.clock.told.entry(local).or_insert((self.now, Some(group.applied.term)));
+    /// A group may have begun or ceased to wait for time. It is `None` if it is not here.
+    pub(super) fn watch(&mut self, local: Local, group: Option<&Group>, now: Duration) {
+        if let Some(group) = group.filter(|group| group.waits_for_time()) {
+            let told = self.told.entry(local).or_insert((now, Some(group.applied.term)));
             // It was away when the others were told, and may soon be again.
-            self.clock.next = self.clock.next.min(told.0 + INTERVAL);
+            self.next = self.next.min(told.0 + INTERVAL);
             if group.has_background_work() {
-                self.clock.next_work.get_or_insert(self.now + WORK_INTERVAL);
+                self.next_work.get_or_insert(now + WORK_INTERVAL);
             }
         } else {
-            self.clock.told.remove(&local);
+            self.told.remove(&local);
         }
     }
 
     /// Tells all who wait, if it is time.
-    pub(super) fn tell_time(&mut self) {
-        if self.clock.due().is_none_or(|due| self.now < due) {
+    pub(super) fn tell(&mut self, groups: &mut Groups, now: Duration, done: &mut Vec<Done>) {
+        if self.due().is_none_or(|due| now < due) {
             return;
         }
-        let tells_all = self.now >= self.clock.next;
+        let tells_all = now >= self.next;
         if tells_all {
-            self.clock.next = self.now + INTERVAL;
+            self.next = now + INTERVAL;
         }
-        self.clock.next_work = None;
-        for (local, told) in &mut self.clock.told {
+        self.next_work = None;
+        for (local, told) in &mut self.told {
             // A group that is lent out is told later.
-            let Some(group) = self.groups.get_mut(local) else { continue };
+            let Some(group) = groups.get_mut(*local) else { continue };
             if group.has_background_work() {
-                self.clock.next_work = Some(self.now + WORK_INTERVAL);
+                self.next_work = Some(now + WORK_INTERVAL);
             } else if !tells_all {
                 continue;
             }
             let term = group.applied.term;
-            let (then, term_then) = std::mem::replace(told, (self.now, Some(term)));
+            let (then, term_then) = std::mem::replace(told, (now, Some(term)));
             // A pause of the process is an outage, and its time must not count.
             let most = if term_then.is_none() { INTERVAL } else { Duration::MAX };
-            let elapsed = self.now.saturating_sub(then).min(most);
+            let elapsed = now.saturating_sub(then).min(most);
             match group.time_passed(elapsed, Some(term) != term_then) {
                 Ok(commands) if commands.is_empty() => {}
                 Ok(commands) => {
-                    self.done.push(Done::Group(group.key, Outcome::Proposes { commands, term }))
+                    done.push(Done::Group(group.key, Outcome::Proposes { commands, term }))
                 }
                 Err(reason) => {
                     let failed = Outcome::Failed { reason, of: JobName::Apply };
-                    self.done.push(Done::Group(group.key, failed));
+                    done.push(Done::Group(group.key, failed));
                 }
             }
         }

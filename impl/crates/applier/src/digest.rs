@@ -6,7 +6,7 @@
 
 use crate::{data, failure::Failure, ids::StateEpoch};
 use roadstead_base::{
-    engine::{Durability, EngineError, Read, Space, cursor},
+    engine::{EngineError, Read, Space, cursor},
     sha256::Sha256,
 };
 use roadstead_spec::Index;
@@ -83,7 +83,7 @@ pub(super) fn slice(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roadstead_base::engine::{Batch, Engine};
+    use roadstead_base::engine::{Batch, Durability, Engine};
     use roadstead_store::memory::MemoryEngine;
 
     /// Goal: no key falls between two slices. Method: the first member cuts; the second has one key

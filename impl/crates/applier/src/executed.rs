@@ -68,7 +68,8 @@ const RESTORE: &[u8] = b"restore";
 const REPLACEMENT: &[u8] = b"replacement";
 const SESSION: u8 = b's';
 
-/// In a group's own database, records have the keys that they would have in the state database, under these numbers.
+/// In a group's own database, records have the keys that they would have in the state
+/// database, under these numbers.
 pub(super) const LOCAL: Local = Local(0);
 pub(super) const EPOCH: StateEpoch = StateEpoch(0);
 

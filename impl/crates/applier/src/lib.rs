@@ -15,6 +15,18 @@
 //!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it,
 //!   and so do large applies where there are threads for them.
 //!
+//! The modules form layers. Each imports only from its own and from earlier ones:
+//!
+//! 1. Names, errors and formats: `ids`, `failure`, `transfer_error`, `chunk`, `recent`.
+//! 2. Stored data: `arena`, `overlay`, `data`, `transaction`, `kept`, `digest`.
+//! 3. Calls to a state machine: `external`, `machine`, `place`, `nuraft`, `replacement`, `restore`,
+//!    `executed`, `run`.
+//! 4. One group and its jobs: `job`, `reading`, `staging`, `group`.
+//! 5. What all groups share, in parts that borrow only what they use: `groups`, `clock`, `sweep`,
+//!    `sync`, `background`, `query_time`, `queries`, `sending`, `snapshots`.
+//! 6. The turn, its threads and its test kits: `host`, `fatal`, `database_threads`, `thread`,
+//!    `database`, `testing`.
+//!
 //! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]).
 //! An epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
@@ -41,6 +53,7 @@ mod external;
 mod failure;
 mod fatal;
 mod group;
+mod groups;
 mod host;
 mod ids;
 mod job;

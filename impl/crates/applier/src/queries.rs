@@ -2,15 +2,15 @@
 //! [background jobs](super::background), by [the time that each group has used](super::query_time).
 
 use crate::{
-    background::Pool,
-    group::{Group, Query, answer},
-    host::Applier,
-    job::{JobName, Outcome},
+    background::{Background, Pool, Terms, WAITING_QUERIES_MAX},
+    group::{Group, Query, is_expired},
+    groups::Groups,
+    job::{Done, JobName, Outcome},
     query_time::QueryTime,
 };
-use roadstead_base::{env::batch_size, flow::FairQueue};
+use roadstead_base::{engine::Engine, env::batch_size, flow::FairQueue};
 use roadstead_store::prefix::Local;
-use std::{mem::take, time::Duration};
+use std::{mem::take, sync::Arc, time::Duration};
 
 /// Queries without room for their answers are looked at again so soon.
 const WAIT: Duration = Duration::from_millis(1);
@@ -39,22 +39,47 @@ impl Default for Queries {
 }
 
 impl Queries {
-    pub(super) fn push(&mut self, query: Query) {
-        self.waiting.push(query.group.local, query);
-    }
-
-    /// Takes out a group's queries.
-    pub(super) fn take_of(&mut self, local: Local) -> Vec<Query> {
-        self.waiting.remove(local).into_iter().chain(self.long.remove(local)).collect()
+    /// When to look again.
+    pub(super) fn due(&self, background: &Background, now: Duration) -> Option<Duration> {
+        let may_lend = !self.long.is_empty() && background.is_reader_free();
+        (!self.waiting.is_empty() || may_lend || background.has_waiting()).then(|| now + WAIT)
     }
 }
 
-impl Applier {
-    /// When to look again.
-    pub(super) fn queries_due(&self) -> Option<Duration> {
-        let Queries { waiting, long, .. } = &self.queries;
-        let may_lend = !long.is_empty() && self.background.is_reader_free();
-        (!waiting.is_empty() || may_lend || self.background.has_waiting()).then(|| self.now + WAIT)
+/// Queues and answers queries, and lends groups to other threads. A query may fail its group, but
+/// writes nothing.
+pub(super) struct QueryHandler<'a> {
+    pub(super) queries: &'a mut Queries,
+    pub(super) groups: &'a mut Groups,
+    pub(super) background: &'a mut Background,
+    pub(super) done: &'a mut Vec<Done>,
+    pub(super) engine: &'a Arc<dyn Engine>,
+    pub(super) now: Duration,
+    pub(super) traced: bool,
+}
+
+impl<'a> QueryHandler<'a> {
+    /// Queues a query. A slow group keeps its own, so that none is ever answered on this thread.
+    pub(super) fn queue(&mut self, query: Query) {
+        let (key, is_expired) = (query.group, is_expired(query.since, self.now));
+        match self.groups.exact_mut(key).filter(|it| self.background.takes(it)) {
+            None => self.queries.waiting.push(key.local, query),
+            Some(group) if is_expired || group.queries.len() >= WAITING_QUERIES_MAX => {
+                let applied = group.applied;
+                self.done.push(Done::Group(key, Outcome::Behind { id: query.id, applied }));
+            }
+            Some(group) => {
+                group.queries.push_back(query);
+                self.background.wake(group);
+            }
+        }
+    }
+
+    /// Answers all queries of a group here and now.
+    pub(super) fn ask_all_of(&mut self, local: Local) {
+        let Queries { waiting, long, .. } = self.queries;
+        let all = Vec::from_iter(waiting.remove(local).into_iter().chain(long.remove(local)));
+        all.iter().for_each(|query| self.ask(query));
     }
 
     /// Asks the queries whose entries are applied, as far as there is room for answers.
@@ -74,21 +99,26 @@ impl Applier {
         waiting.resume();
         self.queries.waiting = waiting;
         self.lend_readers();
-        self.lend_slow();
-        self.lend_loaded();
+        self.background.lend_slow(self.groups, self.terms());
+        self.background.lend_loaded(self.groups, self.terms());
+    }
+
+    fn terms(&self) -> Terms<'a> {
+        let may_answer = self.queries.answer_room > 0;
+        Terms { engine: self.engine, now: self.now, traced: self.traced, may_answer }
     }
 
     fn is_ready(&self, query: &Query) -> bool {
         let local = query.group.local;
         !self.background.away.contains_key(&local)
-            && self.groups.get(&local).is_none_or(|group| {
+            && self.groups.get(local).is_none_or(|group| {
                 group.failure().is_some() || group.applied.index >= query.behind
             })
     }
 
     fn takes_long(&self, query: &Query) -> bool {
-        let group = self.groups.get(&query.group.local).filter(|group| group.key == query.group);
-        group.is_some_and(|group| group.takes_long(&query.query, &*self.engine))
+        let group = self.groups.exact(query.group);
+        group.is_some_and(|group| group.takes_long(&query.query, &**self.engine))
     }
 
     /// Starts long queries while threads are free.
@@ -99,11 +129,20 @@ impl Applier {
             && let Some(query) = self.next_long()
         {
             let Query { group: key, id, since, .. } = query;
-            match self.groups.get(&key.local).filter(|_| self.is_expired(since)) {
-                Some(group) => self.answer(key, Outcome::Behind { id, applied: group.applied }),
+            match self.groups.get(key.local) {
+                Some(group) if is_expired(since, self.now) => {
+                    let behind = Outcome::Behind { id, applied: group.applied };
+                    self.done.push(Done::Group(key, behind));
+                }
+                Some(_) => {
+                    self.queries.time.begin(key.local, self.now);
+                    let (pool, terms) = (Pool::LongQueries, self.terms());
+                    self.background.lend(self.groups, key.local, pool, Some(query), terms);
+                }
+                // If it is not here any more, that is the answer.
                 None => {
                     self.queries.time.begin(key.local, self.now);
-                    self.lend(key.local, Pool::LongQueries, Some(query));
+                    self.ask(&query);
                 }
             }
         }
@@ -117,10 +156,9 @@ impl Applier {
         let may_leave = |group: &Group| {
             (!group.is_busy() || background.machine_threads > 0) && group.staging.is_none()
         };
-        let Queries { long, time, .. } = &mut self.queries;
+        let Queries { long, time, .. } = self.queries;
         let waiting = long.order().iter().copied().filter(|&local| {
-            !background.away.contains_key(&local)
-                && self.groups.get(&local).is_none_or(|group| may_leave(group))
+            !background.away.contains_key(&local) && self.groups.get(local).is_none_or(may_leave)
         });
         let next = waiting.min_by_key(|local| time.start_of(*local))?;
         let query = long.pop_if(|query| query.group.local == next);
@@ -129,10 +167,9 @@ impl Applier {
     }
 
     /// Answers a query here and now.
-    pub(super) fn ask(&mut self, query: &Query) {
-        let read = self.engine.clone();
-        let done = match self.running(query.group, JobName::Query(query.id)) {
-            Ok(group) => answer(group, query, &*read),
+    fn ask(&mut self, query: &Query) {
+        let done = match self.groups.running_mut(query.group, JobName::Query(query.id)) {
+            Ok(group) => group.answer(query, &**self.engine),
             Err(failed) => failed,
         };
         self.queries.answer_room = self.queries.answer_room.saturating_sub(done.answer_bytes());

@@ -5,8 +5,6 @@
 
 use crate::{
     failure::Failure,
-    host::Applier,
-    job::Outcome,
     machine::Fenced,
     place::{Place, take_items, unreadable},
     replacement::Replacement,
@@ -23,7 +21,6 @@ use roadstead_spec::{
     EntryId, NodeId,
     restore::{self as stages, Event},
 };
-use roadstead_store::prefix::Local;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -323,15 +320,4 @@ fn store(
         at.state.put(key, value);
     }
     Ok(())
-}
-
-impl Applier {
-    /// Tells the shard if a group has been closed or opened.
-    pub(super) fn report_restore(&mut self, local: Local) {
-        let Some(group) = self.groups.get_mut(&local) else { return };
-        let (key, closure) = (group.key, group.executed.restore.closure());
-        if std::mem::replace(&mut group.reported_closure, closure) != closure {
-            self.answer(key, Outcome::Closure(closure));
-        }
-    }
 }

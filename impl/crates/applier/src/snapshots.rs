@@ -1,29 +1,44 @@
-//! The applier's snapshot jobs: read a snapshot for sending, stage a received one, install it.
+//! The applier's snapshot jobs: read a snapshot for sending, and stage a received one.
 
 use crate::{
     SWEEPS_PER_GROUP_MAX,
+    background::Background,
     chunk::{Chunk, encode_executed},
-    data,
     external::Image,
     failure::Failure,
-    host::Applier,
+    groups::Groups,
     ids::{GroupKey, StateEpoch, TransferId},
-    job::{JobName, Outcome},
-    sending::Source,
+    job::{Done, JobName, Outcome},
+    overlay::Overlay,
+    sending::{Source, Views},
     staging::{Stage, Staging, Step},
-    sync::Waiter,
+    sweep::Sweeper,
+    sync::{Syncs, Waiter},
     transfer_error::{Gone, ReadError, Refusal},
 };
-use roadstead_base::settings::CHUNK_BYTES_MAX;
+use roadstead_base::{
+    engine::{Batch, Engine},
+    settings::CHUNK_BYTES_MAX,
+};
 use roadstead_spec::{EntryId, NodeId};
 use std::time::Duration;
 
 /// How long an applier without threads waits for a database to write a chunk.
 const STREAM_WAIT: Duration = Duration::from_secs(10);
 
-impl Applier {
+/// Opens, reads and closes the views of snapshots. It changes no group.
+pub(super) struct SendHandler<'a> {
+    pub(super) views: &'a mut Views,
+    pub(super) done: &'a mut Vec<Done>,
+    pub(super) groups: &'a Groups,
+    pub(super) background: &'a Background,
+    pub(super) engine: &'a dyn Engine,
+    pub(super) now: Duration,
+}
+
+impl SendHandler<'_> {
     /// Of this image of the group's database, or else of the state database.
-    pub(super) fn open_view(
+    pub(super) fn open(
         &mut self,
         key: GroupKey,
         transfer: TransferId,
@@ -31,7 +46,7 @@ impl Applier {
         chunk_bytes: usize,
         image: Option<Image>,
     ) {
-        let (keys, at, executed) = match self.running(key, JobName::Snapshot(transfer)) {
+        let (keys, at, executed) = match self.groups.running(key, JobName::Snapshot(transfer)) {
             Ok(group) => (group.keys().clone(), group.applied, group.executed.to_bytes()),
             Err(failed) => return self.done.push(failed),
         };
@@ -45,12 +60,12 @@ impl Applier {
             Ok(()) => Outcome::SnapshotOpened { transfer, at },
             Err(why) => Outcome::SnapshotGone { transfer, why },
         };
-        self.answer(key, outcome);
+        self.done.push(Done::Group(key, outcome));
     }
 
-    pub(super) fn snapshot_read(&mut self, key: GroupKey, transfer: TransferId, sequence: u64) {
+    pub(super) fn read(&mut self, key: GroupKey, transfer: TransferId, sequence: u64) {
         let is_away = self.background.away.get(&key.local).is_some_and(|away| away.key == key);
-        if !is_away && let Err(failed) = self.running(key, JobName::Snapshot(transfer)) {
+        if !is_away && let Err(failed) = self.groups.running(key, JobName::Snapshot(transfer)) {
             self.done.push(failed);
             return;
         }
@@ -67,7 +82,8 @@ impl Applier {
             match chunk {
                 Err(ReadError::Database(text)) => {
                     let reason = Failure::Machine { doing: "write a snapshot", applied: at, text };
-                    self.answer(key, Outcome::Failed { reason, of: JobName::Snapshot(transfer) });
+                    let failed = Outcome::Failed { reason, of: JobName::Snapshot(transfer) };
+                    self.done.push(Done::Group(key, failed));
                 }
                 chunk => self.answer_read(key, transfer, chunk),
             }
@@ -94,17 +110,30 @@ impl Applier {
                 Outcome::SnapshotGone { transfer, why: Gone::Unreadable }
             }
         };
-        self.answer(key, outcome);
+        self.done.push(Done::Group(key, outcome));
     }
 
-    pub(super) fn snapshot_close(&mut self, key: GroupKey, transfer: TransferId) {
+    pub(super) fn close(&mut self, key: GroupKey, transfer: TransferId) {
         self.views.close((key.local, transfer));
-        self.answer(key, Outcome::SnapshotGone { transfer, why: Gone::Closed });
+        self.done.push(Done::Group(key, Outcome::SnapshotGone { transfer, why: Gone::Closed }));
     }
+}
 
-    pub(super) fn stage_begin(&mut self, key: GroupKey, transfer: TransferId, at: EntryId) {
+/// Writes received snapshots beside the data in use, and has abandoned ones deleted.
+pub(super) struct StageHandler<'a> {
+    pub(super) groups: &'a mut Groups,
+    pub(super) sweeper: &'a mut Sweeper,
+    pub(super) syncs: &'a mut Syncs,
+    pub(super) overlay: &'a mut Overlay,
+    pub(super) batch: &'a mut Batch,
+    pub(super) done: &'a mut Vec<Done>,
+    pub(super) engine: &'a dyn Engine,
+}
+
+impl StageHandler<'_> {
+    pub(super) fn begin(&mut self, key: GroupKey, transfer: TransferId, at: EntryId) {
         let pending = self.sweeper.pending(key.local);
-        let group = match self.running(key, JobName::Stage(transfer)) {
+        let group = match self.groups.running_mut(key, JobName::Stage(transfer)) {
             Ok(group) => group,
             Err(failed) => return self.done.push(failed),
         };
@@ -134,79 +163,50 @@ impl Applier {
                 group.epoch_max = epoch;
                 group.staging = Some(Staging::new(transfer, at, epoch));
                 if let Some(abandoned) = abandoned {
-                    self.sweep_epoch(key, abandoned.epoch);
+                    self.sweeper.add_epoch(key.local, abandoned.epoch);
                 }
                 Outcome::StageWants { transfer, sequence: 0 }
             }
         };
-        self.answer(key, outcome);
+        self.done.push(Done::Group(key, outcome));
     }
 
-    pub(super) fn stage_chunk(&mut self, key: GroupKey, transfer: TransferId, chunk: &Chunk) {
-        if let Err(failed) = self.running(key, JobName::Stage(transfer)) {
-            return self.done.push(failed);
-        }
-        let group = self.groups.get_mut(&key.local);
-        if group.as_ref().is_some_and(|group| group.has_database()) {
+    pub(super) fn take_chunk(&mut self, key: GroupKey, transfer: TransferId, chunk: &Chunk) {
+        let group = match self.groups.running_mut(key, JobName::Stage(transfer)) {
+            Ok(group) => group,
+            Err(failed) => return self.done.push(failed),
+        };
+        if group.has_database() {
             self.engine.flush_early();
         }
-        let Some(staging) = group
-            .and_then(|group| group.staging.as_mut())
-            .filter(|staging| staging.transfer == transfer)
-        else {
-            return self.answer(key, Outcome::StageRefused { transfer, why: Refusal::Unknown });
+        let outcome = match group.staging.as_mut().filter(|staging| staging.transfer == transfer) {
+            None => Outcome::StageRefused { transfer, why: Refusal::Unknown },
+            Some(staging) => match staging.take(key, chunk, self.overlay, self.batch) {
+                Ok(Step::Wants(sequence)) => Outcome::StageWants { transfer, sequence },
+                Ok(Step::Ready) => {
+                    Outcome::Staged { transfer, at: staging.at, epoch: staging.epoch }
+                }
+                Ok(Step::AwaitSync) => {
+                    return self.syncs.wait(Waiter::Staged(key, transfer, staging.epoch));
+                }
+                Err(why) => {
+                    self.throw_away(key, transfer);
+                    Outcome::StageRefused { transfer, why }
+                }
+            },
         };
-        match staging.take(key, chunk, &mut self.buffers.overlay, &mut self.batch) {
-            Ok(Step::Wants(sequence)) => {
-                self.answer(key, Outcome::StageWants { transfer, sequence })
-            }
-            Ok(Step::Ready) => {
-                let (at, epoch) = (staging.at, staging.epoch);
-                self.answer(key, Outcome::Staged { transfer, at, epoch });
-            }
-            Ok(Step::AwaitSync) => self.syncs.wait(Waiter::Staged(key, transfer, staging.epoch)),
-            Err(why) => {
-                self.throw_away(key, transfer);
-                self.answer(key, Outcome::StageRefused { transfer, why });
-            }
-        }
+        self.done.push(Done::Group(key, outcome));
     }
 
-    pub(super) fn stage_abort(&mut self, key: GroupKey, transfer: TransferId) {
+    pub(super) fn abort(&mut self, key: GroupKey, transfer: TransferId) {
         self.throw_away(key, transfer);
-        self.answer(key, Outcome::StageRefused { transfer, why: Refusal::Aborted });
-    }
-
-    /// What a sync means for the reception that waited for it, unless that was thrown away
-    /// meanwhile.
-    pub(super) fn staged(
-        &mut self,
-        key: GroupKey,
-        transfer: TransferId,
-        epoch: StateEpoch,
-    ) -> Outcome {
-        let group = self.groups.get_mut(&key.local).filter(|group| group.key == key);
-        match group.and_then(|group| group.staging.as_mut()) {
-            Some(staging) if staging.epoch == epoch => {
-                staging.stage = Stage::Ready;
-                Outcome::Staged { transfer, at: staging.at, epoch }
-            }
-            _ => Outcome::StageRefused { transfer, why: Refusal::Aborted },
-        }
+        self.done.push(Done::Group(key, Outcome::StageRefused { transfer, why: Refusal::Aborted }));
     }
 
     fn throw_away(&mut self, key: GroupKey, transfer: TransferId) {
-        let Some(group) = self.groups.get_mut(&key.local).filter(|group| group.key == key) else {
-            return;
-        };
+        let Some(group) = self.groups.exact_mut(key) else { return };
         if let Some(staging) = group.staging.take_if(|staging| staging.transfer == transfer) {
-            self.sweep_epoch(key, staging.epoch);
+            self.sweeper.add_epoch(key.local, staging.epoch);
         }
-    }
-
-    /// Nothing is written under this epoch any more. (What this turn still holds is committed
-    /// before the sweeper looks.)
-    pub(super) fn sweep_epoch(&mut self, key: GroupKey, epoch: StateEpoch) {
-        self.sweeper.add(key.local, data::epochs(key.local, epoch.0, epoch.0), None);
     }
 }

@@ -1,7 +1,11 @@
 //! Garbage collection: deletes obsolete state data in small batches with pauses, so that the
 //! applies of other groups never wait long.
 
-use crate::{SWEEP_KEYS_MAX, SWEEP_PAUSE, data::KeyRange, ids::GroupKey};
+use crate::{
+    SWEEP_KEYS_MAX, SWEEP_PAUSE,
+    data::{self, KeyRange},
+    ids::{GroupKey, StateEpoch},
+};
 use bytes::{BufMut, Bytes, BytesMut};
 use roadstead_base::{
     engine::{Batch, Change, Durability, Engine, EngineError, Space},
@@ -38,6 +42,12 @@ impl Sweeper {
             let destroys = destroys.filter(|_| place + 1 == N);
             self.ranges.push_back(Range { local, start, end, destroys });
         }
+    }
+
+    /// Nothing is written under this epoch any more. (What this turn still holds is committed
+    /// before the sweeper looks.)
+    pub(super) fn add_epoch(&mut self, local: Local, epoch: StateEpoch) {
+        self.add(local, data::epochs(local, epoch.0, epoch.0), None);
     }
 
     /// How many ranges of this group are waiting.

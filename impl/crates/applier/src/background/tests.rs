@@ -2,7 +2,7 @@
 //! length, so a background job is one query and one entry at most.
 
 use super::*;
-use crate::{Job, QueryId};
+use crate::{Applier, Job, QueryId, StateEpoch, group::query::QUERY_AGE_MAX};
 use bytes::Bytes;
 use roadstead_base::state_machine::{
     Command, StateMachine, StateMachineError, StateRead, StateWrite,

@@ -1,5 +1,5 @@
-//! State machines whose data is outside the state database: the [`Database`] trait, the machine that
-//! runs one, its snapshots, and the watchdog of its calls. [`crate::database`] has the public names.
+//! State machines whose data is outside the state database: the [`Database`] trait, the machine
+//! that runs one, its snapshots, and the watchdog of its calls. [`crate::database`] exports them.
 
 pub(crate) mod image;
 pub(crate) mod machine;

@@ -1,14 +1,13 @@
 //! The applier's state for one group: its state machine, last applied entry and queued entries.
 
 mod calls;
-mod query;
+pub(super) mod query;
 mod slices;
 
 pub(super) use self::{
     calls::{Call, Called},
-    query::{Query, answer},
+    query::{Query, is_expired},
 };
-
 use crate::{
     data,
     executed::Executed,
@@ -47,7 +46,7 @@ pub(super) struct Group {
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
     /// What had closed it at the last report.
-    pub(super) reported_closure: Option<restore::Closure>,
+    reported_closure: Option<restore::Closure>,
     pub(super) machine: Machine,
     /// After which entry the data was found to differ from that of a quorum.
     pub(super) corrupt_at: Option<Index>,
@@ -237,6 +236,13 @@ impl Group {
             Machine::Running(_) => None,
             Machine::Failed(failure) => Some(failure),
         }
+    }
+
+    /// What tells the shard that a restore has closed or opened the group since the last report.
+    pub(super) fn report_closure(&mut self) -> Option<Done> {
+        let closure = self.executed.restore.closure();
+        (std::mem::replace(&mut self.reported_closure, closure) != closure)
+            .then_some(Done::Group(self.key, Outcome::Closure(closure)))
     }
 
     /// Notes that the data is marked as corrupt; what the group is to fail with.

@@ -10,6 +10,9 @@ use roadstead_base::engine::Read;
 use roadstead_spec::Index;
 use std::time::Duration;
 
+/// A query that has waited so long for a thread is refused: its client has probably gone.
+pub(crate) const QUERY_AGE_MAX: Duration = Duration::from_secs(10);
+
 /// A query that has no answer yet.
 pub(crate) struct Query {
     pub(crate) group: GroupKey,
@@ -23,17 +26,24 @@ pub(crate) struct Query {
     pub(crate) since: Duration,
 }
 
-/// Asks a group that runs; its data must be committed.
-pub(crate) fn answer(group: &mut Group, query: &Query, read: &dyn Read) -> Done {
-    let (key, id) = (query.group, query.id);
-    if group.applied.index < query.min_applied {
-        return Done::Group(key, Outcome::Behind { id, applied: group.applied });
-    }
-    match group.query(&query.query, query.bytes_max, read) {
-        Ok(answer) => Done::Group(key, Outcome::Answered { id, answer, applied: group.applied }),
-        Err(reason) => {
-            group.fail(reason.clone());
-            Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) })
+impl Group {
+    /// Asks a group that runs; its data must be committed.
+    pub(crate) fn answer(&mut self, query: &Query, read: &dyn Read) -> Done {
+        let (key, id) = (query.group, query.id);
+        if self.applied.index < query.min_applied {
+            return Done::Group(key, Outcome::Behind { id, applied: self.applied });
+        }
+        match self.query(&query.query, query.bytes_max, read) {
+            Ok(answer) => Done::Group(key, Outcome::Answered { id, answer, applied: self.applied }),
+            Err(reason) => {
+                self.fail(reason.clone());
+                Done::Group(key, Outcome::Failed { reason, of: JobName::Query(id) })
+            }
         }
     }
+}
+
+/// Whether a query that the applier got at `since` has waited for too long.
+pub(crate) fn is_expired(since: Duration, now: Duration) -> bool {
+    now >= since + QUERY_AGE_MAX
 }

@@ -31,7 +31,7 @@ impl Applier {
         let group =
             Group::open(key, epoch, machine, log_base, &*self.engine, self.answer_quota.account());
         let has_database = group.has_database();
-        self.groups.insert(key.local, Box::new(group));
+        self.groups.insert(Box::new(group));
         if has_database {
             return self.call(key.local, Call::Open { log_base });
         }
@@ -40,7 +40,7 @@ impl Applier {
     }
 
     pub(super) fn opened(&mut self, key: GroupKey) {
-        let Some(group) = self.groups.get(&key.local) else { return };
+        let Some(group) = self.groups.get(key.local) else { return };
         let outcome = match (group.corrupt_at, group.failure()) {
             (Some(at), _) => Outcome::Corrupt { at },
             (None, None) => {
@@ -55,7 +55,7 @@ impl Applier {
 
     pub(super) fn export(&mut self, key: GroupKey, reply: OnExport) -> Result<(), EngineError> {
         self.settle(key.local)?;
-        match self.groups.get(&key.local).filter(|group| group.key == key) {
+        match self.groups.exact(key) {
             Some(group) if group.is_in_database() => {
                 return self.call(key.local, Call::Export(reply));
             }
@@ -68,16 +68,16 @@ impl Applier {
     /// Forgets a group, if it is open, after everything asked of it was answered.
     pub(super) fn close(&mut self, key: GroupKey) -> Result<(), EngineError> {
         self.settle(key.local)?;
-        self.queries.take_of(key.local).into_iter().for_each(|query| self.ask(&query));
+        self.query_handler().ask_all_of(key.local);
         self.views.close_group(key.local);
-        if let Some(group) = self.groups.remove(&key.local) {
+        if let Some(group) = self.groups.remove(key.local) {
             group.close();
         }
         Ok(())
     }
 
     pub(super) fn destroy(&mut self, key: GroupKey) -> Result<(), EngineError> {
-        if self.groups.get(&key.local).is_some_and(|group| group.key != key) {
+        if self.groups.get(key.local).is_some_and(|group| group.key != key) {
             self.answer(key, Outcome::Failed { reason: Failure::NotOpen, of: JobName::Destroy });
             return Ok(());
         }
@@ -90,7 +90,7 @@ impl Applier {
     pub(super) fn call(&mut self, local: Local, call: Call) -> Result<(), EngineError> {
         // An image that was staged in this turn is read from the engine.
         self.settle(local)?;
-        let Some(group) = self.groups.get_mut(&local) else { return Ok(()) };
+        let Some(group) = self.groups.get_mut(local) else { return Ok(()) };
         if self.background.has_threads {
             group.call = Some(Box::new(call));
             self.background.wake(group);
@@ -102,13 +102,13 @@ impl Applier {
     }
 
     pub(super) fn called(&mut self, local: Local, called: Called) {
-        let Some(group) = self.groups.get(&local) else { return };
+        let Some(group) = self.groups.get(local) else { return };
         let key = group.key;
         match called {
             Called::Open => self.opened(key),
             Called::Install { replaced } => self.installed(key, replaced),
             Called::Snapshot { transfer, to, chunk_bytes, image } => {
-                self.open_view(key, transfer, to, chunk_bytes, image)
+                self.send_handler().open(key, transfer, to, chunk_bytes, image)
             }
             Called::Export(reply, export) => {
                 if let Err(reason) = &export {
@@ -133,10 +133,10 @@ impl Applier {
         // A view shows what is committed: so everything that was asked to be applied before is
         // committed now.
         self.settle(key.local)?;
-        if self.groups.get(&key.local).is_some_and(|it| it.key == key && it.is_in_database()) {
+        if self.groups.exact(key).is_some_and(Group::is_in_database) {
             return self.call(key.local, Call::Snapshot { transfer, to, chunk_bytes });
         }
-        self.open_view(key, transfer, to, chunk_bytes, None);
+        self.send_handler().open(key, transfer, to, chunk_bytes, None);
         Ok(())
     }
 
@@ -144,8 +144,7 @@ impl Applier {
     /// first, so that its answers are right.
     pub(super) fn install(&mut self, key: GroupKey, epoch: StateEpoch) -> Result<(), EngineError> {
         self.settle(key.local)?;
-        let read = self.engine.clone();
-        let group = match self.running(key, JobName::Install) {
+        let group = match self.groups.running_mut(key, JobName::Install) {
             Ok(group) => group,
             Err(failed) => {
                 self.done.push(failed);
@@ -158,7 +157,7 @@ impl Applier {
             .filter(|staging| staging.stage == Stage::Ready && staging.epoch == epoch);
         let replaced = group.epoch;
         match staged.map(|staging| staging.at) {
-            Some(at) => group.install(epoch, at, &*read),
+            Some(at) => group.install(epoch, at, &*self.engine),
             None => group.fail(Failure::NotStaged(epoch)),
         }
         if group.has_database() {
@@ -170,7 +169,7 @@ impl Applier {
     }
 
     pub(super) fn installed(&mut self, key: GroupKey, replaced: StateEpoch) {
-        let Some(group) = self.groups.get(&key.local) else { return };
+        let Some(group) = self.groups.get(key.local) else { return };
         let (outcome, installed) = match group.failure() {
             None => (Outcome::Installed { epoch: group.epoch, applied: group.applied }, true),
             Some(reason) => {
@@ -179,7 +178,7 @@ impl Applier {
         };
         self.after_call(key.local);
         if installed {
-            self.sweep_epoch(key, replaced);
+            self.sweeper.add_epoch(key.local, replaced);
         }
         self.answer(key, outcome);
     }
@@ -192,7 +191,7 @@ impl Applier {
     ) -> Result<(), EngineError> {
         self.settle(key.local)?;
         let is_possible = request.from.len() <= KEY_BYTES_MAX + 1;
-        let group = self.running(key, JobName::Digest).ok();
+        let group = self.groups.running(key, JobName::Digest).ok();
         let group = group.filter(|group| is_possible && group.applied.index == request.at);
         // A staged image may hold remains of an earlier one, depending on how entries were batched.
         let group = group.filter(|group| !group.has_database() || group.is_in_database());
@@ -213,7 +212,7 @@ impl Applier {
     pub(super) fn mark_corrupt(&mut self, key: GroupKey, at: Index) -> Result<(), EngineError> {
         self.settle(key.local)?;
         let mut outcome = Outcome::Failed { reason: Failure::NotOpen, of: JobName::Digest };
-        if let Some(group) = self.groups.get_mut(&key.local).filter(|group| group.key == key) {
+        if let Some(group) = self.groups.exact_mut(key) {
             let mark = data::corruption_mark(key.local, group.epoch, at);
             self.engine.commit(mark, Durability::Synced)?;
             let failure = group.corrupt(at);

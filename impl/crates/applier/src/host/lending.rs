@@ -2,9 +2,8 @@
 
 use super::Applier;
 use crate::{
-    background::{Away, BackgroundJob, READER_THREADS, Returned},
-    failure::Failure,
-    group::{Group, Machine},
+    background::{BackgroundJob, Returned},
+    group::{Group, Machine, is_expired},
     ids::StateEpoch,
     job::{Done, JobName, Outcome},
 };
@@ -13,15 +12,13 @@ use roadstead_base::engine::{Batch, EngineError};
 impl Applier {
     /// From now on the caller runs each [`Applier::background_job`], after each turn.
     pub(crate) fn lending(mut self, machine_threads: usize) -> Self {
-        self.background.has_threads = true;
-        self.background.machine_threads = machine_threads;
-        self.background.reader_threads = READER_THREADS;
+        self.background.start_lending(machine_threads);
         self
     }
 
     /// Something to be run on another thread and then given to [`Applier::returned`].
     pub(crate) fn background_job(&mut self) -> Option<BackgroundJob> {
-        self.background.ready.pop()
+        self.background.next_job()
     }
 
     /// The group is back: its jobs go on, and their answers come with the next turn.
@@ -33,41 +30,29 @@ impl Applier {
         self.batch.changes.extend(batch.changes);
         self.commit()?;
         self.done.extend(done);
-        while let Some(old) = group.queries.pop_front_if(|it| self.is_expired(it.since)) {
+        while let Some(old) = group.queries.pop_front_if(|it| is_expired(it.since, self.now)) {
             self.answer(old.group, Outcome::Behind { id: old.id, applied: group.applied });
         }
         if group.is_busy() {
-            self.busy.push(local);
+            self.groups.busy.push(local);
         }
         if !group.queries.is_empty() {
             self.background.wake(&group);
         }
-        self.groups.insert(local, group);
+        self.groups.insert(group);
         called.into_iter().for_each(|called| self.called(local, called));
         self.after_call(local);
         for (key, transfer, epoch) in away.into_iter().flat_map(|away| away.staged) {
-            let outcome = self.staged(key, transfer, epoch);
+            let outcome = self.groups.staged(key, transfer, epoch);
             self.answer(key, outcome);
         }
-        let held = self.background.held.remove(&local).unwrap_or_default();
-        held.jobs.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
+        let held = self.background.take_held(local);
+        held.into_iter().try_for_each(|(key, work, since)| self.start(key, work, since))
     }
 
     /// Stops the groups whose databases hang.
-    pub(crate) fn give_up_hanging(&mut self) -> Result<(), EngineError> {
-        let mut hanging = Vec::new();
-        for Away { key, applied, watchdog, .. } in self.background.away.values_mut() {
-            if let Some(watchdog) = watchdog
-                && watchdog.gives_up(self.now)
-            {
-                let text =
-                    format!("a `Database` call exceeded its timeout of {:?}", watchdog.timeout);
-                hanging
-                    .push((*key, Failure::Machine { doing: "respond", applied: *applied, text }));
-            }
-        }
-        hanging.into_iter().try_for_each(|(key, reason)| {
-            self.background.hanging += 1;
+    pub(super) fn give_up_hanging(&mut self) -> Result<(), EngineError> {
+        self.background.give_up_hanging(self.now).into_iter().try_for_each(|(key, reason)| {
             let (failed, account) = (Machine::Failed(reason.clone()), self.answer_quota.account());
             let mut group = Group::new(key, StateEpoch::default(), failed, account);
             // Checkpoints are to report nothing new of it.

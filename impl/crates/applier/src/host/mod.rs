@@ -11,13 +11,14 @@ use crate::{
     TURN_COST_MAX,
     background::Background,
     clock::Clock,
-    failure::Failure,
     group::{Buffers, Call, Group, Query},
+    groups::Groups,
     ids::GroupKey,
     job::{Done, Job, JobName, Outcome, Work},
-    queries::Queries,
+    queries::{Queries, QueryHandler},
     reading::Reading,
     sending::Views,
+    snapshots::{SendHandler, StageHandler},
     sweep::Sweeper,
     sync::{SyncTicket, Synced, Syncs, Waiter},
 };
@@ -29,33 +30,30 @@ use roadstead_base::{
 };
 use roadstead_spec::Index;
 use roadstead_store::prefix::Local;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 /// A group with less than this to apply has little to do: another thread would not pay.
 const LITTLE_COST: usize = TURN_COST_MAX / 16;
 
-/// Owns the state database and all machines. See the [module](super).
+/// Owns the state database and all machines. See the [module](crate).
 pub struct Applier {
-    pub(crate) engine: Arc<dyn Engine>,
-    /// Boxed, since the nodes of a tree that grows in order stay half empty.
-    pub(crate) groups: BTreeMap<Local, Box<Group>>,
-    pub(crate) views: Views,
-    pub(crate) sweeper: Sweeper,
-    pub(crate) syncs: Syncs,
+    engine: Arc<dyn Engine>,
+    groups: Groups,
+    views: Views,
+    sweeper: Sweeper,
+    syncs: Syncs,
     pub(crate) buffers: Buffers,
     /// Changes of this turn that are not committed yet.
-    pub(crate) batch: Batch,
-    pub(crate) done: Vec<Done>,
+    batch: Batch,
+    done: Vec<Done>,
     pub(crate) now: Duration,
-    /// Groups with queued entries, in the order of their turn.
-    pub(crate) busy: Vec<Local>,
-    pub(crate) queries: Queries,
+    queries: Queries,
     pub(crate) background: Background,
     /// For another thread, if there are threads.
     pub(crate) readings: Vec<Reading>,
     checkpoints: usize,
-    pub(crate) clock: Clock,
-    pub(crate) answer_quota: AtomicQuota,
+    clock: Clock,
+    answer_quota: AtomicQuota,
 }
 
 impl std::fmt::Debug for Applier {
@@ -72,7 +70,7 @@ impl Applier {
     pub fn new(engine: Arc<dyn Engine>) -> Self {
         Self {
             engine,
-            groups: BTreeMap::new(),
+            groups: Groups::default(),
             views: Views::default(),
             sweeper: Sweeper::default(),
             syncs: Syncs::default(),
@@ -80,7 +78,6 @@ impl Applier {
             batch: Batch::default(),
             done: Vec::new(),
             now: Duration::ZERO,
-            busy: Vec::new(),
             queries: Queries::default(),
             background: Background::default(),
             readings: Vec::new(),
@@ -130,10 +127,10 @@ impl Applier {
         }
         self.give_up_hanging()?;
         self.apply_in_turn();
-        self.read_streams();
-        self.tell_time();
+        self.send_handler().read_streams();
+        self.clock.tell(&mut self.groups, now, &mut self.done);
         self.commit()?;
-        self.ask_in_turn();
+        self.query_handler().ask_in_turn();
         self.capture_checkpoints();
         self.views.expire(now);
         if let Some(group) = self.sweeper.piece(now, &*self.engine)? {
@@ -157,8 +154,8 @@ impl Applier {
     /// When to call [`Applier::turn`] again even without jobs: entries wait for their turn, data to
     /// be deleted, a view to be given back, or queries for room.
     pub fn background_due(&self) -> Option<Duration> {
-        let applies = (!self.busy.is_empty()).then_some(self.now);
-        let (queries, clock) = (self.queries_due(), self.clock.due());
+        let applies = (!self.groups.busy.is_empty()).then_some(self.now);
+        let (queries, clock) = (self.queries.due(&self.background, self.now), self.clock.due());
         let (views, calls) = (self.views.due(self.now), self.background.watchdog_due());
         [self.sweeper.due(), views, calls, queries, applies, clock].into_iter().flatten().min()
     }
@@ -170,18 +167,13 @@ impl Applier {
     }
 
     /// Does, queues or holds a job that the applier got at `since`.
-    pub(crate) fn start(
-        &mut self,
-        key: GroupKey,
-        work: Work,
-        since: Duration,
-    ) -> Result<(), EngineError> {
-        if self.must_wait(key.local, &work) {
-            self.hold(key, work, since);
+    fn start(&mut self, key: GroupKey, work: Work, since: Duration) -> Result<(), EngineError> {
+        if self.background.must_wait(&self.groups, key.local, &work) {
+            self.done.extend(self.background.hold(&self.groups, key, work, since, self.now));
             return Ok(());
         }
         if matches!(work, Work::Open { .. } | Work::Close | Work::Destroy)
-            && let Some(group) = self.groups.get(&key.local).filter(|it| it.has_database())
+            && let Some(group) = self.groups.get(key.local).filter(|it| it.has_database())
         {
             let destroys = matches!(work, Work::Destroy) && group.key == key;
             self.call(key.local, Call::Close { destroys })?;
@@ -189,18 +181,19 @@ impl Applier {
         }
         match work {
             Work::Open { machine, epoch, log_base } => self.open(key, machine, epoch, log_base)?,
-            Work::Apply { first, entries, answers_from } => match self.running(key, JobName::Apply)
-            {
-                Ok(group) => {
-                    if group.queue(first, entries, answers_from) {
-                        self.busy.push(key.local);
+            Work::Apply { first, entries, answers_from } => {
+                match self.groups.running_mut(key, JobName::Apply) {
+                    Ok(group) => {
+                        if group.queue(first, entries, answers_from) {
+                            self.groups.busy.push(key.local);
+                        }
                     }
+                    Err(failed) => self.done.push(failed),
                 }
-                Err(failed) => self.done.push(failed),
-            },
+            }
             Work::Query { id, min_applied, query, bytes_max } => {
-                let behind = self.groups.get(&key.local).map_or(Index(0), |it| it.queued_through());
-                self.queue_query(Query {
+                let behind = self.groups.get(key.local).map_or(Index(0), |it| it.queued_through());
+                self.query_handler().queue(Query {
                     group: key,
                     id,
                     min_applied,
@@ -214,12 +207,14 @@ impl Applier {
                 self.snapshot_open(key, transfer, to, chunk_bytes)?
             }
             Work::SnapshotRead { transfer, sequence } => {
-                self.snapshot_read(key, transfer, sequence)
+                self.send_handler().read(key, transfer, sequence)
             }
-            Work::SnapshotClose { transfer } => self.snapshot_close(key, transfer),
-            Work::StageBegin { transfer, at } => self.stage_begin(key, transfer, at),
-            Work::StageChunk { transfer, chunk } => self.stage_chunk(key, transfer, &chunk),
-            Work::StageAbort { transfer } => self.stage_abort(key, transfer),
+            Work::SnapshotClose { transfer } => self.send_handler().close(key, transfer),
+            Work::StageBegin { transfer, at } => self.stage_handler().begin(key, transfer, at),
+            Work::StageChunk { transfer, chunk } => {
+                self.stage_handler().take_chunk(key, transfer, &chunk)
+            }
+            Work::StageAbort { transfer } => self.stage_handler().abort(key, transfer),
             Work::Install { epoch } => self.install(key, epoch)?,
             Work::Digest(request) => self.digest(key, request)?,
             Work::MarkCorrupt { at } => self.mark_corrupt(key, at)?,
@@ -242,12 +237,12 @@ impl Applier {
     fn apply_in_turn(&mut self) {
         let little_cost = batch_size(2048, LITTLE_COST);
         let (mut left_out, mut go_on, mut spent) = (Vec::new(), Vec::new(), 0);
-        let mut busy = std::mem::take(&mut self.busy);
+        let mut busy = std::mem::take(&mut self.groups.busy);
         // Each group has an answer, and typically a value, a session and its applied entry.
         self.done.reserve(busy.len());
         self.batch.changes.reserve(3 * busy.len());
         for local in busy.drain(..) {
-            let Some(group) = self.groups.get_mut(&local) else { continue };
+            let Some(group) = self.groups.get_mut(local) else { continue };
             if self.background.takes(group) {
                 self.background.wake(group);
                 continue;
@@ -275,12 +270,12 @@ impl Applier {
             self.after_call(local);
         }
         busy.extend(left_out.into_iter().chain(go_on));
-        self.busy = busy;
+        self.groups.busy = busy;
     }
 
     /// Applies everything that is queued for a group, and commits.
-    pub(crate) fn settle(&mut self, local: Local) -> Result<(), EngineError> {
-        if let Some(group) = self.groups.get_mut(&local)
+    fn settle(&mut self, local: Local) -> Result<(), EngineError> {
+        if let Some(group) = self.groups.get_mut(local)
             && group.is_busy()
         {
             group.apply(
@@ -290,13 +285,13 @@ impl Applier {
                 &mut self.batch,
                 &mut self.done,
             );
-            self.busy.retain(|busy| *busy != local);
+            self.groups.busy.retain(|busy| *busy != local);
             self.after_call(local);
         }
         self.commit()
     }
 
-    pub(crate) fn commit(&mut self) -> Result<(), EngineError> {
+    fn commit(&mut self) -> Result<(), EngineError> {
         if self.batch.changes.is_empty() {
             return Ok(());
         }
@@ -310,7 +305,7 @@ impl Applier {
         if asked == 0 {
             return;
         }
-        let here = self.groups.values_mut().map(|it| (it.key, it.durable(), &mut it.reported));
+        let here = self.groups.iter_mut().map(|it| (it.key, it.durable(), &mut it.reported));
         let away =
             self.background.away.values_mut().map(|it| (it.key, it.durable, &mut it.reported));
         let durable: Vec<_> = here
@@ -333,26 +328,37 @@ impl Applier {
                     away.staged.push((key, transfer, epoch));
                     return None;
                 }
-                Done::Group(key, self.staged(key, transfer, epoch))
+                Done::Group(key, self.groups.staged(key, transfer, epoch))
             }
         })
     }
 
-    pub(crate) fn answer(&mut self, key: GroupKey, outcome: Outcome) {
+    fn answer(&mut self, key: GroupKey, outcome: Outcome) {
         self.done.push(Done::Group(key, outcome));
     }
 
-    /// The group, if it is open and has not failed; else the answer.
-    pub(crate) fn running(&mut self, key: GroupKey, of: JobName) -> Result<&mut Group, Done> {
-        let failed = |reason| Done::Group(key, Outcome::Failed { reason, of });
-        let group = self
-            .groups
-            .get_mut(&key.local)
-            .filter(|group| group.key == key)
-            .ok_or_else(|| failed(Failure::NotOpen))?;
-        match group.failure() {
-            None => Ok(group),
-            Some(failure) => Err(failed(failure.clone())),
-        }
+    /// A group's machine was called. It may have begun or ceased to wait for time, and a restore
+    /// may have closed or opened it.
+    fn after_call(&mut self, local: Local) {
+        let mut group = self.groups.get_mut(local);
+        self.done.extend(group.as_deref_mut().and_then(Group::report_closure));
+        self.clock.watch(local, group.as_deref(), self.now);
+    }
+
+    fn query_handler(&mut self) -> QueryHandler<'_> {
+        let (now, traced) = (self.now, self.buffers.traced);
+        let Self { queries, groups, background, done, engine, .. } = self;
+        QueryHandler { queries, groups, background, done, engine, now, traced }
+    }
+
+    fn send_handler(&mut self) -> SendHandler<'_> {
+        let Self { views, done, groups, background, engine, now, .. } = self;
+        SendHandler { views, done, groups, background, engine: &**engine, now: *now }
+    }
+
+    fn stage_handler(&mut self) -> StageHandler<'_> {
+        let Self { groups, sweeper, syncs, buffers, batch, done, engine, .. } = self;
+        let (overlay, engine) = (&mut buffers.overlay, &**engine);
+        StageHandler { groups, sweeper, syncs, overlay, batch, done, engine }
     }
 }
