@@ -61,30 +61,29 @@ impl Encoder {
 /// applied.
 pub fn applied(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<EntryId, Failure> {
     let key = prefix::state_applied(local, epoch.0);
-    let record = read
-        .get(Space::State, key.as_slice())
-        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+    let record = read.get(Space::State, key.as_slice()).map_err(Failure::unreadable)?;
     record.map_or(Ok(EntryId::default()), |record| {
-        decode_applied(&record).map_err(|what| Failure::AppliedRecord { epoch, what })
+        decode_applied(&record).map_err(|it| Failure::AppliedRecord { epoch, what: it.to_string() })
     })
 }
 
-fn decode_applied(record: &Bytes) -> Result<EntryId, String> {
-    let Ok(record) = <[u8; APPLIED_BYTES]>::try_from(&record[..]) else {
-        return Err(format!("expected {APPLIED_BYTES} bytes, found {}", record.len()));
-    };
-    let ([term, index], crc) = split(record);
-    if crc32fast::hash(&record[..16]) != crc {
-        return Err("checksum mismatch".to_owned());
-    }
-    Ok(EntryId { term: Term(term), index: Index(index) })
+/// What is wrong with the record of the applied entry.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum Damage {
+    #[error("expected {APPLIED_BYTES} bytes, found {0}")]
+    Length(usize),
+    #[error("checksum mismatch")]
+    Checksum,
 }
 
-fn split(record: [u8; APPLIED_BYTES]) -> ([u64; 2], u32) {
-    let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t] = record;
-    let term = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-    let index = u64::from_be_bytes([i, j, k, l, m, n, o, p]);
-    ([term, index], u32::from_be_bytes([q, r, s, t]))
+fn decode_applied(record: &Bytes) -> Result<EntryId, Damage> {
+    let (id @ &[term, index], &[a, b, c, d]) = record.as_chunks() else {
+        return Err(Damage::Length(record.len()));
+    };
+    if crc32fast::hash(id.as_flattened()) != u32::from_be_bytes([a, b, c, d]) {
+        return Err(Damage::Checksum);
+    }
+    Ok(EntryId { term: Term(u64::from_be_bytes(term)), index: Index(u64::from_be_bytes(index)) })
 }
 
 /// Behind the key of the applied entry, so it goes with its epoch, and with no snapshot.

@@ -41,7 +41,7 @@ pub fn digest(
     let (applied, mut hash) = (data::applied(&*view, local, epoch)?.index, Sha256::new());
     let prefix = prefix::state_data(local, epoch.0);
     for item in cursor(view, Space::State, prefix.as_slice()..&data::data_end(prefix)) {
-        let (key, value) = item.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        let (key, value) = item.map_err(Failure::unreadable)?;
         hash_item(&mut hash, prefix.strip(&key).unwrap_or(&key), &value);
     }
     Ok((applied, hash.finish()))

@@ -98,8 +98,8 @@ impl Executed {
             taken = take(key, &value);
             if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })
-        .map_err(|error| Failure::Unreadable(error.to_string()))?;
-        taken.map_err(|error| Failure::Unreadable(error.to_string()))?;
+        .map_err(Failure::unreadable)?;
+        taken.map_err(Failure::unreadable)?;
         restore.replacement = replacement;
         Ok(Self { bundles, clients: Table::new(horizon, sessions), restore, ..Self::default() })
     }

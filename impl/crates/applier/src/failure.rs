@@ -119,6 +119,12 @@ pub enum Failure {
     NotStaged(StateEpoch),
 }
 
+impl Failure {
+    pub(super) fn unreadable(error: impl ToString) -> Self {
+        Self::Unreadable(error.to_string())
+    }
+}
+
 /// What a panic says.
 pub fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

@@ -49,8 +49,7 @@ impl Pages {
     pub(super) fn delete_front(&mut self, state: &mut Transaction<'_>) -> Result<Vec<u8>, Failure> {
         let mut page = Vec::new();
         for key in (0..u32::MAX).map(|part| page_key(self.front, part)) {
-            let part =
-                state.get_unchecked(&key).map_err(|it| Failure::Unreadable(it.to_string()))?;
+            let part = state.get_unchecked(&key).map_err(Failure::unreadable)?;
             let Some(part) = part else { break };
             page.extend_from_slice(&part);
             state.set_unchecked(&key, None);

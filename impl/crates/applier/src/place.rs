@@ -4,7 +4,7 @@ use crate::{failure::Failure, machine::Fenced, transaction::Transaction};
 use bytes::Bytes;
 use roadstead_base::{
     env::batch_size,
-    state_machine::{StateMachineError, StateRead, StateWrite},
+    state_machine::{StateRead, StateWrite},
 };
 use roadstead_spec::{EntryId, NodeId};
 use std::ops::ControlFlow;
@@ -44,11 +44,7 @@ pub(super) fn take_items(
         }
         Ok(ControlFlow::Continue(()))
     });
-    scanned.map_err(unreadable)?;
+    scanned.map_err(Failure::unreadable)?;
     keys.into_iter().for_each(|key| at.state.delete(key));
     Ok(next)
-}
-
-pub(super) fn unreadable(error: StateMachineError) -> Failure {
-    Failure::Unreadable(error.to_string())
 }

@@ -6,7 +6,7 @@
 use crate::{
     failure::Failure,
     machine::Fenced,
-    place::{Place, take_items, unreadable},
+    place::{Place, take_items},
     replacement::Replacement,
     transaction::fits,
 };
@@ -280,7 +280,7 @@ impl Restore {
                 let mut value = Vec::new();
                 for part in parts {
                     value.extend_from_slice(
-                        &at.state.get(&part).map_err(unreadable)?.unwrap_or_default(),
+                        &at.state.get(&part).map_err(Failure::unreadable)?.unwrap_or_default(),
                     );
                     at.state.delete(part);
                 }
@@ -309,7 +309,7 @@ fn store(
 ) -> Result<(), Failure> {
     for (key, mut value) in items {
         if std::mem::take(&mut continues) {
-            value = [at.state.get(&key).map_err(unreadable)?.unwrap_or_default(), value]
+            value = [at.state.get(&key).map_err(Failure::unreadable)?.unwrap_or_default(), value]
                 .concat()
                 .into();
         }

@@ -77,8 +77,7 @@ impl Run<'_> {
                 }
                 EntryKind::Noop | EntryKind::Config | EntryKind::Batch | EntryKind::Checkpoint => {}
                 EntryKind::Bundle => {
-                    let bundle = Bundle::from_payload(&payload)
-                        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+                    let bundle = Bundle::from_payload(&payload).map_err(Failure::unreadable)?;
                     *passed_over = if self.executed.admits(&bundle) { 0 } else { bundle.count };
                     self.scratch.signer = Some(bundle.by);
                 }

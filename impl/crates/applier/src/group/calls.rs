@@ -18,7 +18,7 @@ use crate::{
     transaction::View,
 };
 use bytes::Bytes;
-use roadstead_base::engine::{Batch, Durability, Engine, EngineError, Read, Space};
+use roadstead_base::engine::{Batch, Durability, Engine, Read, Space};
 use roadstead_spec::{
     EntryId, Index, NodeId,
     database::{Found, Resume, resume},
@@ -49,10 +49,6 @@ pub(crate) enum Called {
     /// Answered behind the group's return, so that the next checkpoint knows of the sync.
     Export(OnExport, Result<Export, Failure>),
     Close,
-}
-
-fn unreadable(error: EngineError) -> Failure {
-    Failure::Unreadable(error.to_string())
 }
 
 impl Group {
@@ -118,7 +114,7 @@ impl Group {
         for (key, value) in self.ask(doing, |it| Ok(it.records.clone()))? {
             all.put(Space::State, key, value);
         }
-        records.commit(all, Durability::Buffered).map_err(unreadable)?;
+        records.commit(all, Durability::Buffered).map_err(Failure::unreadable)?;
         let in_database = data::applied(&records, LOCAL, EPOCH)?;
         let in_image = data::applied(read, self.key.local, self.epoch)?;
         let lost = |what: String| {
@@ -191,7 +187,7 @@ impl Group {
             ControlFlow::Continue(())
         };
         let keys = self.keys();
-        read.scan(Space::State, keys.prefix()..keys.end(), &mut delete).map_err(unreadable)
+        read.scan(Space::State, keys.prefix()..keys.end(), &mut delete).map_err(Failure::unreadable)
     }
 
     fn export(&mut self) -> Result<Export, Failure> {

@@ -24,7 +24,7 @@ use crate::{
 use bytes::Bytes;
 use roadstead_base::{
     answer::{Answer, Withheld},
-    engine::{Batch, EngineError, Read},
+    engine::{Batch, Read},
     flow::Account,
     restore,
     state_machine::StateMachine,
@@ -187,14 +187,17 @@ impl Group {
     }
 
     fn try_open(&mut self, log_base: Index, read: &dyn Read) -> Result<(), Failure> {
-        let unreadable = |error: EngineError| Failure::Unreadable(error.to_string());
         let local = self.key.local;
-        if let Some((lowest, highest)) = data::epochs_in_use(read, local).map_err(unreadable)? {
+        if let Some((lowest, highest)) =
+            data::epochs_in_use(read, local).map_err(Failure::unreadable)?
+        {
             self.has_older_epochs = lowest < self.epoch.0;
             self.epoch_max = self.epoch_max.max(StateEpoch(highest));
         }
         self.applied = data::applied(read, local, self.epoch)?;
-        if let Some(at) = data::marked_corrupt(read, local, self.epoch).map_err(unreadable)? {
+        if let Some(at) =
+            data::marked_corrupt(read, local, self.epoch).map_err(Failure::unreadable)?
+        {
             return Err(self.corrupt(at));
         }
         if self.has_database() {
