@@ -36,6 +36,5 @@ pub(super) const TXN_OPS_RAISED_MAX: usize = COMMAND_KEYS_MAX as usize;
 /// The minimum lease TTL in seconds. Shorter TTLs are rounded up. Source: etcd's minimum with
 /// default timers.
 pub const LEASE_TTL_MIN: i64 = 2;
-
 /// The maximum lease TTL in seconds. Source: etcd's `MaxLeaseTTL`.
 pub const LEASE_TTL_MAX: i64 = 9_000_000_000;

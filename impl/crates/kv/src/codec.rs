@@ -99,7 +99,7 @@ pub(super) fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 }
 
 /// Deserializes a list of a transaction. Of one that is too long it keeps just enough for
-/// [`Request::check`](crate::Request::check) to refuse it: four bytes of input take a hundred when decoded.
+/// [`crate::Request::check`] to refuse it: four bytes of input take a hundred when decoded.
 pub(super) fn operations<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     from: D,
 ) -> Result<Vec<T>, D::Error> {

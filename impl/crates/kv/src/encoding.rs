@@ -12,12 +12,27 @@ use roadstead_base::call::Call;
 use roadstead_spec::tenant::Caller;
 use serde::{Serialize, Serializer};
 
+/// First byte of a command or query that says who asks: the same, behind an [`Asker`].
+const FORMAT_ASKED: u8 = 2;
+/// First byte of a [`crate::message::node::NodeRequest`].
+pub(super) const FORMAT_NODE: u8 = 3;
+/// Stands right before a request that is counted [exactly](Counting::Exact). No request has this
+/// number.
+const EXACT: u8 = 0x7f;
+/// Precedes an encoded request that a node has admitted under [raised limits](crate::limits).
+/// It begins like a node's request, so clients may not send it.
+pub(super) const RAISED: [u8; 2] = [FORMAT_NODE, 0x7f];
+/// Precedes the caller of a [tenant's request](crate::tenant).
+pub(super) const ENVELOPE: [u8; 2] = [FORMAT_NODE, 0x7e];
+/// First byte of a [`Refusal`](crate::envelope::Refusal).
+pub(super) const FORMAT_REFUSAL: u8 = 4;
+
 /// How the keys of a request are counted. A command says so itself: all members must agree on
 /// whether it is refused, also when they replay old logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Counting {
-    /// For a command without a mark: finding a key, reading it and writing it are paid one by one, so a
-    /// command deletes 94,117 keys at most. A full lease refuses even the keys that it has.
+    /// For a command without a mark: finding a key, reading it and writing it are paid one by one,
+    /// so a command deletes 94,117 keys at most. A full lease refuses even the keys that it has.
     Unmarked,
     /// As [`COMMAND_KEYS_MAX`](crate::COMMAND_KEYS_MAX) says.
     Exact,
@@ -87,26 +102,6 @@ impl Response {
         codec::encode(answer)
     }
 }
-
-/// First byte of a command or query that says who asks: the same, behind an [`Asker`].
-const FORMAT_ASKED: u8 = 2;
-
-/// First byte of a [`crate::message::node::NodeRequest`].
-pub(super) const FORMAT_NODE: u8 = 3;
-
-/// Stands right before a request that is counted [exactly](Counting::Exact). No request has this
-/// number.
-const EXACT: u8 = 0x7f;
-
-/// Precedes an encoded request that a node has admitted under [raised limits](crate::RequestLimits). It
-/// begins like a node's request, so clients may not send it.
-pub(super) const RAISED: [u8; 2] = [FORMAT_NODE, 0x7f];
-
-/// Precedes the caller of a [tenant's request](crate::tenant).
-pub(super) const ENVELOPE: [u8; 2] = [FORMAT_NODE, 0x7e];
-
-/// First byte of a [`Refusal`](crate::envelope::Refusal).
-pub(super) const FORMAT_REFUSAL: u8 = 4;
 
 /// Encodes a request and who asks.
 fn encode_asked<T: Serialize>(asker: &Asker, request: &T) -> Bytes {

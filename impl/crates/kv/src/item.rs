@@ -11,7 +11,7 @@
 
 use crate::{error::corrupt, message::KeyValue};
 use bytes::Bytes;
-use roadstead_base::state_machine::StateMachineError;
+use roadstead_base::state_machine::{StateMachineError, StateRead};
 use serde::{Deserialize, Serialize};
 
 /// First byte of the keys of all items; meta data lies below.
@@ -28,6 +28,16 @@ pub(super) const ITEMS_START: &[u8] = &[ITEMS];
 
 /// Where the space of items ends.
 pub(super) const ITEMS_END: &[u8] = &[ITEMS + 1];
+
+/// Revision of a store to which nothing was ever written. Source: etcd.
+pub(super) const FIRST_REVISION: i64 = 1;
+/// Where the revision is stored that a restore has raised the group to, without an item that has
+/// it. It sorts before all items.
+pub(super) const REVISION: &[u8] = b"\0revision";
+/// Far from where counting ends.
+pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+/// What a tombstone takes beside its key; generous.
+pub(super) const TOMBSTONE_BYTES: u64 = 64;
 
 /// A change's place in the history: all changes of a command have its main revision, and are
 /// numbered within it.
@@ -137,15 +147,11 @@ pub(super) fn key_value(
     }))
 }
 
-/// What a tombstone takes beside its key; generous.
-pub(super) const TOMBSTONE_BYTES: u64 = 64;
-
-/// Where the revision is stored that a restore has raised the group to, without an item that has
-/// it. It sorts before all items.
-pub(super) const REVISION: &[u8] = b"\0revision";
-
-/// Far from where counting ends.
-pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+/// The revision of a store before its items are read: what a restore has raised it to, if any has.
+pub(super) fn base_revision(state: &dyn StateRead) -> Result<i64, StateMachineError> {
+    let raised = state.get(REVISION)?.and_then(|it| it.first_chunk().copied());
+    Ok(raised.map_or(FIRST_REVISION, i64::from_be_bytes))
+}
 
 /// Whether a stored key is that of a change to a client's key.
 pub fn is_item(key: &[u8]) -> bool {

@@ -107,9 +107,7 @@ impl<'a> Writer<'a> {
         let deleted = signed((self.changes - before) as usize);
         Ok(DeleteRangeResponse { revision: self.revision(), deleted, prev_kvs })
     }
-}
 
-impl Writer<'_> {
     /// Ends a lease and deletes its keys; whether it was there.
     pub(super) fn end_lease(&mut self, id: i64) -> Result<bool, StateMachineError> {
         let Some(keys) = self.leases.remove(id, self.state) else { return Ok(false) };

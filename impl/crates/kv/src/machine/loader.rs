@@ -1,6 +1,6 @@
 //! The state machine of an offline restore.
 
-use super::{FIRST_REVISION, Kv, done, node_answer};
+use super::{Kv, done, node_answer};
 use crate::{
     auth::Auth,
     compaction::Compaction,
@@ -21,8 +21,7 @@ pub struct Loader(Kv);
 
 impl StateMachine for Loader {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
-        let raised = state.get(item::REVISION)?.and_then(|it| it.first_chunk().copied());
-        let mut current = raised.map_or(FIRST_REVISION, i64::from_be_bytes);
+        let mut current = item::base_revision(state)?;
         state.scan(ITEMS_START..ITEMS_END, &mut |key, value| {
             Item::decode(&value)?;
             current = current.max(Revision::of_key(key)?.main);

@@ -21,7 +21,7 @@ use crate::{
     estimate,
     gaps::Gaps,
     index::{Generation, Index},
-    item::{self, Change, ITEMS_END, ITEMS_START, Item, Revision},
+    item::{self, Change, FIRST_REVISION, ITEMS_END, ITEMS_START, Item, Revision},
     leases::Leases,
     limits::RequestLimits,
     message::{Answer, NodeRequest, Request, Response},
@@ -40,9 +40,6 @@ use roadstead_base::{
     },
 };
 use std::{ops::ControlFlow, time::Duration};
-
-/// Revision of a store to which nothing was ever written. Source: etcd.
-const FIRST_REVISION: i64 = 1;
 
 /// A key-value store with the semantics of etcd v3. See the [module](super).
 #[derive(Debug)]
@@ -87,9 +84,8 @@ impl Default for Kv {
 
 impl StateMachine for Kv {
     fn open(&mut self, state: &dyn StateRead) -> Result<(), StateMachineError> {
-        let raised = state.get(item::REVISION)?.and_then(|it| it.first_chunk().copied());
         *self = Self {
-            current: raised.map_or(FIRST_REVISION, i64::from_be_bytes),
+            current: item::base_revision(state)?,
             compaction: Compaction::load(state)?,
             gaps: Gaps::load(state)?,
             leases: Leases::load(state)?,
