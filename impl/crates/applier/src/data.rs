@@ -1,18 +1,19 @@
 //! One group's keys in the state database: its data and the record of the last applied entry, both
 //! under a state epoch.
 
+use crate::{arena::Arena, failure::Failure, ids::StateEpoch};
 use bytes::Bytes;
+use roadstead_base::{
+    engine::{Batch, EngineError, Read, Space},
+    state_machine::KEY_BYTES_MAX,
+};
 use roadstead_spec::{EntryId, Index, Term};
-use serde::Serialize;
-use std::{mem::take, ops::ControlFlow};
-
-use super::{arena::Arena, failure::Failure, job::StateEpoch};
-use roadstead_base::engine::{Batch, EngineError, Read, Space};
 use roadstead_store::{
-    prefix,
-    prefix::{Local, Prefix},
+    prefix::{self, Local, Prefix},
     record,
 };
+use serde::Serialize;
+use std::{mem::take, ops::ControlFlow};
 
 /// Term u64, index u64, CRC-32 of both u32; big-endian.
 const APPLIED_BYTES: usize = 20;
@@ -60,30 +61,29 @@ impl Encoder {
 /// applied.
 pub fn applied(read: &dyn Read, local: Local, epoch: StateEpoch) -> Result<EntryId, Failure> {
     let key = prefix::state_applied(local, epoch.0);
-    let record = read
-        .get(Space::State, key.as_slice())
-        .map_err(|error| Failure::Unreadable(error.to_string()))?;
+    let record = read.get(Space::State, key.as_slice()).map_err(Failure::unreadable)?;
     record.map_or(Ok(EntryId::default()), |record| {
-        decode_applied(&record).map_err(|what| Failure::AppliedRecord { epoch, what })
+        decode_applied(&record).map_err(|it| Failure::AppliedRecord { epoch, what: it.to_string() })
     })
 }
 
-fn decode_applied(record: &Bytes) -> Result<EntryId, String> {
-    let Ok(record) = <[u8; APPLIED_BYTES]>::try_from(&record[..]) else {
-        return Err(format!("expected {APPLIED_BYTES} bytes, found {}", record.len()));
-    };
-    let ([term, index], crc) = split(record);
-    if crc32fast::hash(&record[..16]) != crc {
-        return Err("checksum mismatch".to_owned());
-    }
-    Ok(EntryId { term: Term(term), index: Index(index) })
+/// What is wrong with the record of the applied entry.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum Damage {
+    #[error("expected {APPLIED_BYTES} bytes, found {0}")]
+    Length(usize),
+    #[error("checksum mismatch")]
+    Checksum,
 }
 
-fn split(record: [u8; APPLIED_BYTES]) -> ([u64; 2], u32) {
-    let [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t] = record;
-    let term = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-    let index = u64::from_be_bytes([i, j, k, l, m, n, o, p]);
-    ([term, index], u32::from_be_bytes([q, r, s, t]))
+fn decode_applied(record: &Bytes) -> Result<EntryId, Damage> {
+    let (id @ &[term, index], &[a, b, c, d]) = record.as_chunks() else {
+        return Err(Damage::Length(record.len()));
+    };
+    if crc32fast::hash(id.as_flattened()) != u32::from_be_bytes([a, b, c, d]) {
+        return Err(Damage::Checksum);
+    }
+    Ok(EntryId { term: Term(u64::from_be_bytes(term)), index: Index(u64::from_be_bytes(index)) })
 }
 
 /// Behind the key of the applied entry, so it goes with its epoch, and with no snapshot.
@@ -133,6 +133,22 @@ pub(super) fn epochs_in_use(
         read.scan_back(Space::State, &start..&end, &mut note)?;
     }
     Ok(found)
+}
+
+/// The key of a part of a [kept page](crate::kept).
+pub(super) fn page_key(page: u64, part: u32) -> Vec<u8> {
+    [&vec![u8::MAX; KEY_BYTES_MAX][..], &[1], &page.to_be_bytes(), &part.to_be_bytes()].concat()
+}
+
+/// Whether a key, without its group's prefix, belongs to a page.
+pub(super) fn is_page(key: &[u8]) -> bool {
+    matches!(key.split_at_checked(KEY_BYTES_MAX), Some((head, [1, numbers @ ..]))
+        if numbers.len() == 12 && head.iter().all(|it| *it == u8::MAX))
+}
+
+/// The end of the state machine's own keys under a prefix of state data.
+pub fn data_end(prefix: Prefix) -> Bytes {
+    prefix.key(&page_key(0, 0))
 }
 
 #[cfg(test)]

@@ -15,6 +15,18 @@
 //!   deleted and chunks read in pieces; syncs, long queries and slow machines run beside all of it,
 //!   and so do large applies where there are threads for them.
 //!
+//! The modules form layers. Each imports only from its own and from earlier ones:
+//!
+//! 1. Names, errors and formats: `ids`, `failure`, `transfer_error`, `chunk`, `recent`.
+//! 2. Stored data: `arena`, `overlay`, `data`, `transaction`, `kept`, `digest`.
+//! 3. Calls to a state machine: `external`, `machine`, `place`, `nuraft`, `replacement`, `restore`,
+//!    `executed`, `run`.
+//! 4. One group and its jobs: `job`, `reading`, `staging`, `group`.
+//! 5. What all groups share, in parts that borrow only what they use: `groups`, `clock`, `sweep`,
+//!    `sync`, `background`, `query_time`, `queries`, `sending`, `snapshots`.
+//! 6. The turn, its threads and its test kits: `host`, `fatal`, `database_threads`, `thread`,
+//!    `database`, `testing`.
+//!
 //! Keys: purpose ++ local number ++ state epoch ++ the machine's key ([`roadstead_store::prefix`]).
 //! An epoch is one generation of a group's data; a snapshot is received under a fresh one, the log
 //! database's commit switches to it, and the old one is then deleted.
@@ -34,19 +46,25 @@ mod chunk;
 mod clock;
 mod data;
 pub mod database;
+mod database_threads;
 mod digest;
 mod executed;
+mod external;
 mod failure;
 mod fatal;
 mod group;
+mod groups;
 mod host;
+mod ids;
 mod job;
 mod kept;
 mod machine;
 mod nuraft;
 mod overlay;
+mod place;
 mod queries;
 mod query_time;
+mod reading;
 mod recent;
 mod replacement;
 mod restore;
@@ -59,26 +77,24 @@ mod sync;
 pub mod testing;
 mod thread;
 mod transaction;
+mod transfer_error;
 
 use std::time::Duration;
 
 pub use chunk::Chunk;
-pub use data::applied;
-pub use database::{image::Export, machine::prepare};
-pub use digest::SliceDigest;
-pub use digest::digest;
-pub use failure::Failure;
+pub use data::{applied, data_end};
+pub use digest::{SliceDigest, digest};
+pub use executed::{Standing, standing};
+pub use external::{Export, machine::prepare};
+pub use failure::{Failure, panic_text};
 pub use host::Applier;
-pub use job::{
-    Done, Gone, GroupKey, Job, JobName, Outcome, QueryId, Refusal, StateEpoch, TransferId, Work,
-};
-pub use kept::data_end;
-pub use machine::panic_text;
-pub use restore::{Standing, standing};
+pub use ids::{GroupKey, QueryId, StateEpoch, TransferId};
+pub use job::{Done, Job, JobName, Outcome, Work};
 pub use roadstead_base::env::worker::lower_priority;
 pub use roadstead_base::memory::APPLIER_ANSWERS_BYTES_MAX as ANSWER_BYTES_MAX;
 pub use sync::{SyncTicket, Synced};
 pub use thread::{ApplierSender, ApplierThread, NotSent, QUEUED_BATCHES_MAX, TURN_JOBS_MAX};
+pub use transfer_error::{Gone, Refusal};
 
 /// What one turn applies, in bytes, beside the groups that have little to do: some milliseconds.
 /// One job may exceed it.

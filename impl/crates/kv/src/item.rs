@@ -9,11 +9,10 @@
 //! ```
 //! The idea is etcd's (`server/storage/mvcc/revision.go`).
 
+use crate::{error::corrupt, message::KeyValue};
 use bytes::Bytes;
+use roadstead_base::state_machine::{StateMachineError, StateRead};
 use serde::{Deserialize, Serialize};
-
-use super::response::KeyValue;
-use roadstead_base::state_machine::StateMachineError;
 
 /// First byte of the keys of all items; meta data lies below.
 const ITEMS: u8 = 1;
@@ -29,6 +28,16 @@ pub(super) const ITEMS_START: &[u8] = &[ITEMS];
 
 /// Where the space of items ends.
 pub(super) const ITEMS_END: &[u8] = &[ITEMS + 1];
+
+/// Revision of a store to which nothing was ever written. Source: etcd.
+pub(super) const FIRST_REVISION: i64 = 1;
+/// Where the revision is stored that a restore has raised the group to, without an item that has
+/// it. It sorts before all items.
+pub(super) const REVISION: &[u8] = b"\0revision";
+/// Far from where counting ends.
+pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+/// What a tombstone takes beside its key; generous.
+pub(super) const TOMBSTONE_BYTES: u64 = 64;
 
 /// A change's place in the history: all changes of a command have its main revision, and are
 /// numbered within it.
@@ -138,13 +147,27 @@ pub(super) fn key_value(
     }))
 }
 
-/// The store's content contradicts itself.
-pub(super) fn corrupt(what: std::fmt::Arguments<'_>) -> StateMachineError {
-    StateMachineError::Corrupt(format!(
-        "the group's key-value data is damaged: {what}; stop the node, remove this group's data \
-         with `roadstead repair DATA --group N --yes`, and restart the node to rebuild the \
-         replica from the other members"
-    ))
+/// The revision of a store before its items are read: what a restore has raised it to, if any has.
+pub(super) fn base_revision(state: &dyn StateRead) -> Result<i64, StateMachineError> {
+    let raised = state.get(REVISION)?.and_then(|it| it.first_chunk().copied());
+    Ok(raised.map_or(FIRST_REVISION, i64::from_be_bytes))
+}
+
+/// Whether a stored key is that of a change to a client's key.
+pub fn is_item(key: &[u8]) -> bool {
+    key.starts_with(ITEMS_START)
+}
+
+/// The revision and the item, if they are such as a group may have.
+pub(super) fn sound<'a>(key: &[u8], value: &'a [u8]) -> Option<(Revision, Item<'a>)> {
+    let (revision, item) = (Revision::of_key(key).ok()?, Item::decode(value).ok()?);
+    let is_sound = match item.change {
+        Change::Put { create, version, .. } => {
+            (1..=revision.main).contains(&create) && (1..=revision.main).contains(&version)
+        }
+        Change::Tombstone => true,
+    };
+    (is_sound && !item.key.is_empty() && revision.main < REVISION_MAX).then_some((revision, item))
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! The write path: applies all changes of one command under one main revision.
 
-use super::{
-    command::{DeleteRangeRequest, PutRequest, RangeRequest},
+use crate::{
     gaps::Gaps,
     index::{Generation, Index, Span},
     item::{Change, Item, Revision},
     leases::Leases,
-    response::{DeleteRangeResponse, PutResponse, RangeResponse},
+    message::{
+        DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
+        RangeResponse,
+    },
     view::{View, signed},
 };
 use roadstead_base::state_machine::{StateMachineError, StateWrite};
@@ -105,9 +107,7 @@ impl<'a> Writer<'a> {
         let deleted = signed((self.changes - before) as usize);
         Ok(DeleteRangeResponse { revision: self.revision(), deleted, prev_kvs })
     }
-}
 
-impl Writer<'_> {
     /// Ends a lease and deletes its keys; whether it was there.
     pub(super) fn end_lease(&mut self, id: i64) -> Result<bool, StateMachineError> {
         let Some(keys) = self.leases.remove(id, self.state) else { return Ok(false) };

@@ -1,32 +1,37 @@
 //! The applier's state for one group: its state machine, last applied entry and queued entries.
 
+mod calls;
+pub(super) mod query;
 mod slices;
 
-use bytes::Bytes;
-use roadstead_spec::{EntryId, Index, trace::Content};
-use std::{collections::VecDeque, sync::Arc, time::Duration};
-
-use super::{
+pub(super) use self::{
+    calls::{Call, Called},
+    query::{Query, is_expired},
+};
+use crate::{
     data,
-    database::{Call, Pulse},
     executed::Executed,
+    external::Pulse,
     failure::Failure,
-    job::{Done, GroupKey, JobName, Outcome, StateEpoch},
+    ids::{GroupKey, StateEpoch},
+    job::{Done, JobName, Outcome},
     machine::Fenced,
     overlay::Overlay,
-    queries::Query,
     run::{Run, Scratch},
     staging::Staging,
     transaction::{Keys, Transaction, View},
 };
+use bytes::Bytes;
 use roadstead_base::{
     answer::{Answer, Withheld},
-    engine::{Batch, EngineError, Read},
+    engine::{Batch, Read},
     flow::Account,
     restore,
     state_machine::StateMachine,
 };
+use roadstead_spec::{EntryId, Index, trace::Content};
 use roadstead_store::{entry::Entry, pool::Pool, prefix};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 /// A group that was opened.
 pub(super) struct Group {
@@ -41,7 +46,7 @@ pub(super) struct Group {
     /// `applied` when a checkpoint last reported it.
     pub(super) reported: EntryId,
     /// What had closed it at the last report.
-    pub(super) reported_closure: Option<restore::Closure>,
+    reported_closure: Option<restore::Closure>,
     pub(super) machine: Machine,
     /// After which entry the data was found to differ from that of a quorum.
     pub(super) corrupt_at: Option<Index>,
@@ -182,14 +187,17 @@ impl Group {
     }
 
     fn try_open(&mut self, log_base: Index, read: &dyn Read) -> Result<(), Failure> {
-        let unreadable = |error: EngineError| Failure::Unreadable(error.to_string());
         let local = self.key.local;
-        if let Some((lowest, highest)) = data::epochs_in_use(read, local).map_err(unreadable)? {
+        if let Some((lowest, highest)) =
+            data::epochs_in_use(read, local).map_err(Failure::unreadable)?
+        {
             self.has_older_epochs = lowest < self.epoch.0;
             self.epoch_max = self.epoch_max.max(StateEpoch(highest));
         }
         self.applied = data::applied(read, local, self.epoch)?;
-        if let Some(at) = data::marked_corrupt(read, local, self.epoch).map_err(unreadable)? {
+        if let Some(at) =
+            data::marked_corrupt(read, local, self.epoch).map_err(Failure::unreadable)?
+        {
             return Err(self.corrupt(at));
         }
         if self.has_database() {
@@ -231,6 +239,13 @@ impl Group {
             Machine::Running(_) => None,
             Machine::Failed(failure) => Some(failure),
         }
+    }
+
+    /// What tells the shard that a restore has closed or opened the group since the last report.
+    pub(super) fn report_closure(&mut self) -> Option<Done> {
+        let closure = self.executed.restore.closure();
+        (std::mem::replace(&mut self.reported_closure, closure) != closure)
+            .then_some(Done::Group(self.key, Outcome::Closure(closure)))
     }
 
     /// Notes that the data is marked as corrupt; what the group is to fail with.
