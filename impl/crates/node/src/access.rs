@@ -1,7 +1,6 @@
 //! Collects the inputs of [the access rule](roadstead_spec::access), and applies it to native clients.
 
 mod authentication;
-mod tokens;
 
 use crate::{Handle, Internal, NodeOptions};
 use roadstead_base::catalog::{Catalog, Head};

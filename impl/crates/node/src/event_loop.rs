@@ -1,16 +1,21 @@
-//! A node's event loop: gathers [inputs](super::inputs), runs one turn of the shard, and carries
-//! out the [outputs](super::outputs).
+//! A node's event loop: gathers [inputs], runs one turn of the shard, and carries
+//! out the [outputs].
 
+mod control;
+mod dumps;
 mod handlers;
+mod inputs;
+mod outputs;
+mod tokens;
 
-use super::{
+use crate::{
+    Fatal,
     callers::Callers,
     calls::Calls,
-    census::Census,
     clean_stop::CleanStop,
     conditions::{NotApplying, Published},
     data_dir::DataDir,
-    fence::Told,
+    fence::{Told, census::Census},
     handle::Command,
     nuraft::Link,
     open::millis,
@@ -23,7 +28,6 @@ use super::{
     waiting::Waiting,
     workers::Workers,
 };
-use crate::Fatal;
 use roadstead_applier::{Done, GroupKey, Job};
 use roadstead_base::{
     env::{batch_size, clock},

@@ -1,13 +1,15 @@
 //! Handles a peer's report that this node has lost data: fences its groups as
 //! [`roadstead_spec::fence`] decides.
 
-use super::{
-    census::Census,
+pub(crate) mod census;
+
+use crate::{
     open::millis,
     options::NodeOptions,
     waiting::{Change, Waiting},
     workers::Workers,
 };
+use census::Census;
 use roadstead_base::env::random;
 use roadstead_net::port::Port;
 use roadstead_rt::time::Instant;

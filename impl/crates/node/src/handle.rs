@@ -1,5 +1,8 @@
 //! `Handle`: calls a node from any thread. Commands go over a bounded channel, answers come back.
 
+mod changes;
+mod exclusion;
+
 use super::{
     allowance::Allowance,
     backup::{Backups, View},
@@ -168,7 +171,7 @@ pub(crate) enum Command {
         reply: oneshot::Sender<roadstead_spec::priority::Priorities>,
     },
     Remembered {
-        reply: oneshot::Sender<super::members::Remembered>,
+        reply: oneshot::Sender<super::lifecycle::members::Remembered>,
     },
     Follow {
         group: GroupId,
@@ -177,7 +180,7 @@ pub(crate) enum Command {
     Relay(super::relay::RelayCommand),
     NuRaft(super::nuraft::LinkCommand),
     Cluster(super::cluster::ClusterCommand),
-    Census(super::census::CensusCommand),
+    Census(super::fence::census::CensusCommand),
     Founding(super::founding::Round),
     Survey {
         question: super::survey::Question,

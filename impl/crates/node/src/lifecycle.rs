@@ -1,5 +1,7 @@
 //! Opens, adds and removes this node's groups, and runs an operator's commands on them.
 
+pub(crate) mod members;
+
 use super::{
     callers::Callers,
     nuraft::{self, Link},

@@ -1,12 +1,12 @@
 //! Opens a node: data folder, threads, groups. Everything is validated and opened before the port
 //! accepts anything.
 
-use super::{
+use crate::{
     alarms::FlushWatch,
-    census,
     data_dir::DataDir,
     event_loop::{EventLoop, Internal, PortInboxes},
     events::Kind,
+    fence::census,
     files,
     handle::{COMMANDS_MAX, Handle},
     nuraft::{Link, NuRaft},
@@ -16,9 +16,11 @@ use super::{
     readers::Readers,
     set_aside,
     survey::Surveyed,
-    threads::{Background, LogReads, Signatures},
-    watermarks::Saver,
-    workers::{Applying, Durability, Workers},
+    workers::{
+        Applying, Durability, Workers,
+        threads::{Background, LogReads, Signatures},
+        watermarks::Saver,
+    },
 };
 use roadstead_applier::{Applier, StateEpoch};
 use roadstead_base::{
@@ -32,8 +34,8 @@ use roadstead_net::port::{
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
-    Millis, OpenGroup, Shard, ShardOptions, trace,
-    trace::{Dumps, TraceFile},
+    Millis, OpenGroup, Shard, ShardOptions,
+    trace::{self, Dumps, TraceFile},
 };
 use roadstead_spec::{
     Incarnation, Index, NodeId,

@@ -1,9 +1,12 @@
 //! Reads the databases on background threads, because the event loop must not wait for a disk.
 
-use super::{
+mod inspect;
+mod stored_users;
+
+use crate::{
     event_loop::Internal,
     options::{Data, GroupError, NodeOptions},
-    threads::Background,
+    workers::threads::Background,
 };
 use roadstead_applier::StateEpoch;
 use roadstead_base::{

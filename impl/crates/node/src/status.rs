@@ -1,12 +1,12 @@
 //! Reports the node's status, for the API and for metrics.
 
-use super::{
+use crate::{
     NodeOptions,
     conditions::NotApplying,
     data_dir::DataDir,
     handle::{Handle, Observation},
     introductions::Introductions,
-    members::Remembered,
+    lifecycle::members::Remembered,
     nuraft::{self, Link},
     peers::Peers,
     survey::Surveyed,

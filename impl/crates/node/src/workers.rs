@@ -4,11 +4,10 @@
 //! Waking a thread costs more than anything that the two do in memory, and memory never makes the
 //! loop wait.
 
-use super::{
-    event_loop::Internal,
-    threads::{LogReads, Signatures},
-    watermarks::Saver,
-};
+pub(crate) mod threads;
+pub(crate) mod watermarks;
+
+use crate::event_loop::Internal;
 use roadstead_applier::{
     ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, Job, NotSent, Work,
 };
@@ -21,7 +20,9 @@ use roadstead_store::{
     stats::StorageStats,
 };
 use std::{io, sync::Arc, time::Duration};
+use threads::{LogReads, Signatures};
 use tokio::sync::mpsc;
+use watermarks::Saver;
 
 /// Registry changes are numbered apart from the tickets of groups' outboxes.
 pub(super) const REGISTRY_TICKETS: u64 = 1 << 63;

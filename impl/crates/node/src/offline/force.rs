@@ -1,7 +1,7 @@
 //! etcd's `--force-new-cluster`: a forced recovery of all groups, before the node starts.
 
 use super::{Error, group_write, registry_write, stopped::is_catching_up};
-use crate::{Data, GroupError, NodeOptions, members::after_lost_writes};
+use crate::{Data, GroupError, NodeOptions, lifecycle::members::after_lost_writes};
 use roadstead_base::env::random;
 use roadstead_spec::{
     Incarnation, Index, NodeId,

@@ -1,7 +1,7 @@
 //! Tracks which groups have files in `set-aside/`, and deletes those of purged tenants.
 
 use super::{Alarms, DIRECTORY};
-use crate::{options::Data, threads::Background};
+use crate::{options::Data, workers::threads::Background};
 use roadstead_base::env::fs;
 use roadstead_spec::GroupId;
 use std::{

@@ -80,7 +80,7 @@ fn a_purge_deletes_all_files_and_alarms_of_its_group() {
         names.iter().for_each(|it| fs::write(root.join(it), "secret").unwrap());
         let alarms = Alarms::load(&data).unwrap();
         let copies = Copies::load(&data, alarms.clone()).unwrap();
-        let writer = crate::threads::Background::start("digests").unwrap();
+        let writer = crate::workers::threads::Background::start("digests").unwrap();
         copies.delete(id(5), &writer);
         crate::tests::until(async || copies.groups() == [id(55)]).await;
         assert_eq!(names.map(|it| fs::exists(root.join(it)).unwrap()), [false, false, false, true]);

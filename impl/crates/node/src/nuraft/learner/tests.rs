@@ -1,9 +1,9 @@
 //! The test plays NuRaft's leader, on a connection to the node's port.
 
-use super::{NuRaftError, Report, SILENCE, SILENT};
+use super::{Report, SILENCE, SILENT};
 use crate::{
     Handle, NodeOptions,
-    nuraft::{Adapter, NuRaft, Object, Unchanged},
+    nuraft::{Adapter, NuRaft, NuRaftError, Object, Unchanged},
     tests::{assert_says, id, member, options, raft, reserved, run, try_open, until},
 };
 use roadstead_applier::database::DatabaseError;

@@ -1,7 +1,8 @@
 //! Lets an operator inspect a group of any service and protocol: its log entries, and the digest of
 //! its state.
 
-use super::{options::GroupError, readers::ReadHandler};
+use super::ReadHandler;
+use crate::options::GroupError;
 use roadstead_applier as applier;
 use roadstead_applier::Export;
 use roadstead_base::{
@@ -27,7 +28,7 @@ use tokio::sync::oneshot;
 const LOG_PAGE_BYTES_MAX: usize = 16 << 20;
 
 impl ReadHandler<'_> {
-    pub(super) fn log(
+    pub(crate) fn log(
         &self,
         group: GroupId,
         from: Index,
@@ -82,7 +83,7 @@ impl ReadHandler<'_> {
         });
     }
 
-    pub(super) fn digest(
+    pub(crate) fn digest(
         &self,
         group: GroupId,
         export: Option<Box<Export>>,

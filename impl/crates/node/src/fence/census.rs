@@ -1,7 +1,7 @@
 //! Takes the [census](roadstead_spec::census) after a loss of data, and responds to that of a peer.
 
-use super::{
-    fence::FenceHandler,
+use super::FenceHandler;
+use crate::{
     handle::{Command, Handle},
     open,
     status::StatusView,
@@ -31,11 +31,11 @@ pub(crate) struct Census {
     /// Counts fences. Reports from before the last one are void.
     round: u64,
     /// Notified when a census may have become necessary or possible.
-    pub(super) due: Arc<Notify>,
+    pub(crate) due: Arc<Notify>,
 }
 
 impl Census {
-    pub(super) fn restart(&mut self) {
+    pub(crate) fn restart(&mut self) {
         self.round += 1;
         self.due.notify_one();
     }
@@ -51,7 +51,7 @@ pub(crate) enum CensusCommand {
 }
 
 /// Runs beside the event loop, for as long as that does.
-pub(super) async fn run(handle: Handle, node: NodeId, due: Arc<Notify>) {
+pub(crate) async fn run(handle: Handle, node: NodeId, due: Arc<Notify>) {
     let mut pause = PAUSE_MIN;
     while let Some(begun) = handle.ask(|it| Command::Census(CensusCommand::Begin(it))).await {
         let Some((round, peers)) = begun else {
@@ -86,7 +86,7 @@ async fn fetch(handle: &Handle, founder: NodeId, peer: NodeId) -> Option<Report>
 }
 
 impl FenceHandler<'_> {
-    pub(super) fn take_census(&mut self, command: CensusCommand) {
+    pub(crate) fn take_census(&mut self, command: CensusCommand) {
         let (options, registry) = (self.options, &self.registry);
         let peers = options.peers.keys().copied().collect();
         match command {
@@ -117,7 +117,7 @@ impl FenceHandler<'_> {
 
 impl StatusView<'_> {
     /// One page of this node's report, and the id with which the next one begins.
-    pub(super) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
+    pub(crate) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
         let row = |record: &GroupRecord| {
             // A group that is not open here says nothing about its members.
             let is_member = self.shard.summary(record.group).is_none_or(|it| {

@@ -1,17 +1,14 @@
 //! Executes, in the event loop, the commands of the launcher, the API and the command line.
 
-use super::{
-    callers::Thread,
-    event_loop::{Ending, EventLoop},
-    handle::Command,
-};
+use super::{Ending, EventLoop};
+use crate::{callers::Thread, handle::Command};
 use roadstead_shard::{Input, Operation, ReplyTo, Request};
 use roadstead_spec::GroupId;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 impl EventLoop {
-    pub(super) fn command(&mut self, command: Command) {
+    pub(crate) fn command(&mut self, command: Command) {
         self.command_of(None, command);
     }
 

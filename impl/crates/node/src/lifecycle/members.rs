@@ -1,8 +1,8 @@
 //! Membership changes on this node: it joins and leaves groups, and recovers them after the loss
 //! of a quorum.
 
-use super::{
-    lifecycle::GroupHandler,
+use super::GroupHandler;
+use crate::{
     open::{self, millis},
     options::GroupError,
     peers::use_store,
@@ -39,7 +39,7 @@ pub struct Remembered {
 
 impl GroupHandler<'_> {
     /// See [`crate::Handle::set_priority`].
-    pub(super) fn set_priority(
+    pub(crate) fn set_priority(
         &mut self,
         group: Option<GroupId>,
         priority: u8,
@@ -56,7 +56,7 @@ impl GroupHandler<'_> {
     }
 
     /// A leader says that this node is a member. It says so again until the group is here.
-    pub(super) fn invited(
+    pub(crate) fn invited(
         &mut self,
         group: GroupId,
         incarnation: Incarnation,
@@ -115,7 +115,7 @@ impl GroupHandler<'_> {
     }
 
     /// A quorum of a PBFT group says that this node is a member, or is to become one.
-    pub(super) fn join_epoch(&mut self, joining: Joining) {
+    pub(crate) fn join_epoch(&mut self, joining: Joining) {
         let &Founding { group, generation, incarnation, ref service, .. } = joining.founding();
         if let Some(here) = self.registry.group(group) {
             return warn_if_in_the_way(here, incarnation, generation);
@@ -137,7 +137,7 @@ impl GroupHandler<'_> {
     }
 
     /// See [`crate::Handle::approve_members`].
-    pub(super) fn approvals(
+    pub(crate) fn approvals(
         &mut self,
         group: GroupId,
         asked: Option<&Approval>,
@@ -156,7 +156,7 @@ impl GroupHandler<'_> {
     }
 
     /// The shard has closed a group of which this node is no member any more.
-    pub(super) fn left(&mut self, group: GroupId, hard: HardState) {
+    pub(crate) fn left(&mut self, group: GroupId, hard: HardState) {
         if let Ok((record, change)) = self.registry.plan_leave(group, hard) {
             self.waiting.snapshot_over(group, &Err(GroupError::NoSuchGroup(group)));
             let key = GroupKey { local: record.local, incarnation: record.incarnation };
@@ -168,7 +168,7 @@ impl GroupHandler<'_> {
     }
 
     /// Begins a new incarnation of a group, with all that this member holds and nobody else.
-    pub(super) fn recover(&mut self, group: GroupId, reply: Added) {
+    pub(crate) fn recover(&mut self, group: GroupId, reply: Added) {
         match self.begin_alone(group) {
             Ok(incarnation) => drop(self.waiting.added.insert(group, (incarnation, reply))),
             Err(error) => drop(reply.send(Err(error))),
@@ -197,7 +197,7 @@ impl GroupHandler<'_> {
         Ok(incarnation)
     }
 
-    pub(super) fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
+    pub(crate) fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
         let services = &self.options.services;
         let unknown =
             || GroupError::Service { group, service: service.to_owned(), known: services.names() };
@@ -206,7 +206,7 @@ impl GroupHandler<'_> {
 }
 
 /// The command that tells a group's state machine of a forced recovery, if it needs one.
-pub(super) fn after_lost_writes(record: &GroupRecord) -> Option<bytes::Bytes> {
+pub(crate) fn after_lost_writes(record: &GroupRecord) -> Option<bytes::Bytes> {
     roadstead_backup::has_keys(&record.service).then(roadstead_kv::restore::skip_lost_revisions)
 }
 

@@ -1,7 +1,7 @@
 //! Dumps a node's last trace records to a file when something is wrong with it, see
 //! [`roadstead_shard::trace`].
 
-use super::event_loop::EventLoop;
+use super::EventLoop;
 use roadstead_applier::panic_text;
 use roadstead_shard::trace::{Dump, Dumps};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -12,7 +12,7 @@ impl EventLoop {
     ///
     /// Unwind safety: after a panic nothing of the loop is used but the records that are whole, and
     /// the unwinding goes on.
-    pub(super) fn guarded(&mut self, part: impl FnOnce(&mut Self)) {
+    pub(crate) fn guarded(&mut self, part: impl FnOnce(&mut Self)) {
         let Err(panic) = catch_unwind(AssertUnwindSafe(|| part(self))) else { return };
         let reason = format!("the node's thread panicked: {}", panic_text(&*panic));
         let (records, dump) = self.shard.last_records(reason);
@@ -24,7 +24,7 @@ impl EventLoop {
     }
 
     /// A group has failed; the loop goes on, and does not wait for the disk.
-    pub(super) fn keep(&self, dump: Dump) {
+    pub(crate) fn keep(&self, dump: Dump) {
         let Some(dumps) = self.dumps.clone() else { return };
         let reason = dump.reason.clone();
         if !self.readers.background.run_before_the_end(move || write(&dumps, &dump)) {

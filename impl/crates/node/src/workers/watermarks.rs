@@ -1,6 +1,6 @@
 //! Stores [watermarks](roadstead_spec::watermark) that no write takes to the disk.
 
-use super::workers::Workers;
+use super::Workers;
 use roadstead_base::watermarks::SharedWatermarks;
 use roadstead_shard::Millis;
 use roadstead_store::Submission;
@@ -13,7 +13,7 @@ pub(crate) struct Saver {
     watermarks: SharedWatermarks,
     /// The count of storage rounds at the last turn.
     rounds: u64,
-    pub(super) due: Millis,
+    pub(crate) due: Millis,
 }
 
 impl Saver {
@@ -28,7 +28,7 @@ impl Saver {
 
 impl Workers {
     /// After each turn.
-    pub(super) fn save_watermarks_if_idle(&mut self, now: Millis) {
+    pub(crate) fn save_watermarks_if_idle(&mut self, now: Millis) {
         let (saver, durability) = (&mut self.watermarks, &self.durability);
         let rounds = durability.stats().rounds.load(Ordering::Relaxed);
         let has_synced = std::mem::replace(&mut saver.rounds, rounds) != rounds;
@@ -43,7 +43,7 @@ impl Workers {
     }
 
     /// Without delay: a peer has connected or gone, or the node stops.
-    pub(super) fn save_watermarks(&mut self) {
+    pub(crate) fn save_watermarks(&mut self) {
         if self.watermarks.has_unsaved() {
             self.make_durable(&mut vec![Submission::of_nobody()]);
         }

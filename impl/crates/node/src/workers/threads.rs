@@ -1,7 +1,8 @@
 //! Worker threads for blocking disk I/O and for signatures, apart by purpose, so that a slow
 //! operation holds up only its own queue.
 
-use super::{event_loop::Internal, workers::Ended};
+use super::Ended;
+use crate::event_loop::Internal;
 use roadstead_base::env::{
     Worker,
     channel::{Sender, TrySendError},

@@ -1,6 +1,7 @@
 //! Dispatches the outputs of the shard's turn to the disk, the port and the node's threads.
 
-use super::{event_loop::EventLoop, set_aside::Diverged};
+use super::EventLoop;
+use crate::set_aside::Diverged;
 use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
@@ -12,7 +13,7 @@ impl EventLoop {
     /// The disk first: nothing is applied before it is durable here, and on a disk that members
     /// share the first to ask is the first to be served. Before all of it the record of it: a
     /// process that is killed has done nothing that its trace does not tell.
-    pub(super) fn carry_out(&mut self, mut outputs: Outputs) {
+    pub(crate) fn carry_out(&mut self, mut outputs: Outputs) {
         if !self.write_trace(&outputs.trace) {
             return;
         }
@@ -68,7 +69,7 @@ impl EventLoop {
 
     /// A trace with a gap would be worse than none, so a trace that cannot be written ends the
     /// node; false then.
-    pub(super) fn write_trace(&mut self, records: &[u8]) -> bool {
+    pub(crate) fn write_trace(&mut self, records: &[u8]) -> bool {
         if records.is_empty() {
             return true;
         }

@@ -1,12 +1,7 @@
 //! Turns the events of the port and the node's threads into inputs of the shard's next turn.
 
-use super::{
-    event_loop::{EventLoop, Internal},
-    events::Kind,
-    open,
-    waiting::Change,
-    workers::REGISTRY_TICKETS,
-};
+use super::{EventLoop, Internal};
+use crate::{events::Kind, open, waiting::Change, workers::REGISTRY_TICKETS};
 use roadstead_applier::{Done, Job, Work};
 use roadstead_base::close::CloseReason;
 use roadstead_net::port::{PortEvent, Via};
@@ -18,7 +13,7 @@ use roadstead_spec::{
 use roadstead_store::{Met, space::Room};
 
 impl EventLoop {
-    pub(super) fn take_internal(&mut self, message: Internal) {
+    pub(crate) fn take_internal(&mut self, message: Internal) {
         match message {
             Internal::Durable(Ok(mut completions)) => {
                 for change in completions.extract_if(.., |it| it.ticket & REGISTRY_TICKETS != 0) {
@@ -80,7 +75,7 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn room_changed(&mut self, room: Room) {
+    pub(crate) fn room_changed(&mut self, room: Room) {
         self.shard.set_room(self.now(), room);
         self.data_dir.set_room(room);
     }
@@ -90,7 +85,7 @@ impl EventLoop {
         self.surveyed.events.note(now, Kind::Peer, text);
     }
 
-    pub(super) fn take_port(&mut self, event: PortEvent) {
+    pub(crate) fn take_port(&mut self, event: PortEvent) {
         self.probe.iter().for_each(|it| it.port_event(self.inspect(), &event));
         let event = match &mut self.nuraft {
             Some(link) => link.take(&self.port, event),

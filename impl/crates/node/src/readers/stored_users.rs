@@ -1,8 +1,8 @@
 //! Answers queries about users directly from a `kv` group's stored state. So a member knows who may
 //! repair the group even while the group has stopped or does not serve.
 
-use super::{handle::Command, readers::ReadHandler};
-use crate::Internal;
+use super::ReadHandler;
+use crate::{Internal, handle::Command};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Read, Space},
@@ -11,7 +11,7 @@ use roadstead_base::{
 };
 use roadstead_kv::Kv;
 use roadstead_spec::GroupId;
-use roadstead_store::{prefix, prefix::Prefix};
+use roadstead_store::prefix::{self, Prefix};
 use std::ops::Range;
 use tokio::sync::oneshot;
 
@@ -27,7 +27,7 @@ impl Internal<'_> {
 type Answer = Result<Bytes, Rejection>;
 
 impl ReadHandler<'_> {
-    pub(super) fn stored_users(
+    pub(crate) fn stored_users(
         &self,
         group: GroupId,
         query: Bytes,

@@ -1,12 +1,12 @@
 //! The calls by which a program changes a group's members, a node's address or its priority.
 
-use super::{
-    handle::{Command, Handle},
-    members::Remembered,
+use super::{Command, Handle};
+use crate::{
+    Internal,
+    lifecycle::members::Remembered,
     options::GroupError,
     router::{Retry, Target, neutral_query},
 };
-use crate::Internal;
 use roadstead_base::{
     api_types::{Approval, Approvals, Role},
     response::Response,
