@@ -113,7 +113,7 @@ impl ClientGuard for Guard {
     }
 
     fn refresh(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
-        Box::pin(self.0.internal().refresh_catalog())
+        Box::pin(self.0.internal().cluster().refresh_catalog())
     }
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn start(handle: &Handle, port: &Port) {
     port.guard_clients(Box::new(Guard(handle.clone())));
     roadstead_rt::spawn(authentication::follow(handle.clone()));
     let (mut copies, tokens) = (handle.internal().watch_catalog(), handle.internal().tokens());
-    let was_older = handle.catalog_version() < Release::CURRENT;
+    let was_older = handle.catalog().version() < Release::CURRENT;
     roadstead_rt::spawn(async move {
         let is_current = |it: &Catalog| it.intent.version() == Release::CURRENT;
         if copies.wait_for(|it| it.as_ref().is_some_and(is_current)).await.is_ok() {
@@ -157,7 +157,7 @@ impl Internal<'_> {
         if self.with_copy(|_, copy| intent(copy).is_none()) {
             return true;
         }
-        let is_current = self.refresh_catalog().await;
+        let is_current = self.cluster().refresh_catalog().await;
         *last() = Some((Instant::now(), is_current));
         is_current
     }

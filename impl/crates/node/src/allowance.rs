@@ -1,8 +1,6 @@
 //! Bounds the answers for callers in this process. A caller on a busy thread may take its answer
 //! long after the event loop has sent it, so the answer is charged when it is sent.
 
-use super::Handle;
-use crate::Internal;
 use roadstead_base::{
     flow::{Account, Permit},
     outcome::Outcome,
@@ -12,7 +10,7 @@ use roadstead_base::{
 /// A waiting call is charged more than this in any case.
 const UNCHARGED_BYTES: usize = 4 << 10;
 
-/// What the answers of a [`Handle`] may take.
+/// What the answers of a [`Handle`](crate::Handle) may take.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Allowance {
     pub(crate) bytes_max: Option<usize>,
@@ -35,24 +33,4 @@ pub(crate) fn admit(account: Option<&Account>, outcome: Outcome) -> (Outcome, Op
         )),
     };
     (refusal.into(), None)
-}
-
-impl Handle {
-    /// A handle whose queries are rejected before they run, if the state machine can tell that the
-    /// answer would be larger.
-    #[must_use]
-    pub fn with_answer_limit(mut self, bytes_max: Option<usize>) -> Self {
-        self.allowance.bytes_max = bytes_max;
-        self
-    }
-}
-
-impl Internal<'_> {
-    /// A handle whose answers are charged to an account until their caller has them.
-    #[must_use]
-    pub fn charging(self, account: Option<&Account>) -> Handle {
-        let mut handle = self.0.clone();
-        handle.allowance.account = account.cloned();
-        handle
-    }
 }

@@ -1,8 +1,7 @@
 //! Tracks the callers in this process that wait for a response or follow a group.
 
-use super::{
-    batches::Outcomes,
-    reply::{Prepared, Reply},
+use crate::{
+    reply::{Outcomes, Prepared, Reply},
     watch::Listeners,
 };
 use roadstead_base::outcome::Outcome;
@@ -10,7 +9,7 @@ use roadstead_spec::{GroupId, Index};
 use std::collections::BTreeMap;
 use tokio::sync::{oneshot, watch};
 
-/// A thread that [batches](super::batches) its requests.
+/// A thread that [batches](crate::Handle::batch_requests) its requests.
 #[derive(Clone, Copy)]
 pub(crate) struct Thread(usize);
 

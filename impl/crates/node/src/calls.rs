@@ -1,7 +1,6 @@
 //! Counts the calls that a front has accepted and not answered. The shard knows nothing of one
 //! whose body is still arriving, or whose password is being checked.
 
-use crate::Internal;
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -11,6 +10,11 @@ use std::sync::{
 pub(crate) struct Calls(Arc<AtomicUsize>);
 
 impl Calls {
+    pub(crate) fn begin(&self) -> Call {
+        self.0.fetch_add(1, Relaxed);
+        Call(self.clone())
+    }
+
     pub(crate) fn are_under_way(&self) -> bool {
         self.0.load(Relaxed) > 0
     }
@@ -26,21 +30,12 @@ impl Drop for Call {
     }
 }
 
-impl Internal<'_> {
-    /// A call has been accepted.
-    pub fn begin_call(self) -> Call {
-        self.0.calls.0.fetch_add(1, Relaxed);
-        Call(self.0.calls.clone())
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::Handle;
 
     #[test]
     fn calls_are_in_flight_until_the_last_is_dropped() {
-        let node = Handle::new(tokio::sync::mpsc::channel(1).0);
+        let node = crate::tests::detached();
         for call in [node.internal().begin_call(), node.internal().begin_call()] {
             assert!(node.calls.are_under_way());
             drop(call);

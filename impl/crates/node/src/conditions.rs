@@ -1,15 +1,10 @@
 //! Publishes the [`Condition`] of each member, so that handlers read it without asking the event
 //! loop, and raises the alarm `not_applying`.
 
-use super::{
-    callers::Callers, events::Kind, open, options::NodeOptions, router::Server, survey::Surveyed,
-};
-use crate::Internal;
 use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
-use roadstead_shard::{Condition, Millis, Shard, Trouble};
-use roadstead_spec::{GroupId, NodeId, cluster::CATALOG};
-use roadstead_store::Registry;
+use roadstead_shard::{Condition, Trouble};
+use roadstead_spec::{GroupId, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -73,12 +68,16 @@ impl Conditions {
             })
     }
 
-    fn has_no_member(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
+    pub(crate) fn has_no_member(&self) -> bool {
         self.groups.values().all(|it| it.trouble == Some(Trouble::Removed))
     }
 
     /// Returns the group's leader if that is a new one.
-    fn set(&mut self, group: GroupId, condition: Option<Condition>) -> Option<NodeId> {
+    pub(crate) fn set(&mut self, group: GroupId, condition: Option<Condition>) -> Option<NodeId> {
         let before = self.groups.get(&group).and_then(|it| it.leader);
         let elected = condition.and_then(|it| it.leader).filter(|now| Some(*now) != before);
         self.leader_changes += u64::from(elected.is_some() && self.default_group() == Some(group));
@@ -112,8 +111,20 @@ pub(crate) struct Published {
 }
 
 impl Published {
-    fn lock(&self) -> MutexGuard<'_, Conditions> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Conditions> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn of(&self, group: GroupId) -> Option<Condition> {
+        self.lock().groups.get(&group).copied()
+    }
+
+    pub(crate) fn awaits_first_leader(&self, group: GroupId) -> bool {
+        self.lock().never_led.contains(&group)
+    }
+
+    pub(crate) fn notify(&self) {
+        self.changed.send_replace(());
     }
 
     pub(crate) fn set_default_group(&self, group: GroupId) {
@@ -137,54 +148,6 @@ impl Published {
     }
 }
 
-impl Internal<'_> {
-    /// The condition of this node's member of a group, at least as new as any answer of it.
-    pub fn condition(self, group: GroupId) -> Option<Condition> {
-        self.0.conditions.lock().groups.get(&group).copied()
-    }
-
-    /// Whether this node has a replica of the group that has not known a leader yet.
-    pub fn awaits_first_leader(self, group: GroupId) -> bool {
-        self.0.conditions.lock().never_led.contains(&group)
-    }
-
-    /// Whether [`Conditions::unready`] finds nothing, or the node is a spare.
-    pub fn is_ready(self) -> bool {
-        self.is_spare() || self.0.conditions.lock().unready().is_none()
-    }
-
-    /// Whether the node has no replica, but belongs to a cluster whose controller may give it some.
-    /// It serves through its peers.
-    pub fn is_spare(self) -> bool {
-        let is_empty = self.0.conditions.lock().has_no_member();
-        is_empty && self.has_spares() && !self.0.is_leaving()
-    }
-
-    /// Whether the node has no replica, because it was taken out of its groups or of the cluster.
-    pub fn has_left(self) -> bool {
-        let (is_empty, had_member) = {
-            let conditions = self.0.conditions.lock();
-            (conditions.has_no_member(), !conditions.groups.is_empty())
-        };
-        is_empty && if self.has_spares() { self.0.is_leaving() } else { had_member }
-    }
-
-    /// Whether a node belongs to the cluster without being a member of any group.
-    fn has_spares(self) -> bool {
-        self.0.has_catalog() && !self.0.cluster.follows_group()
-    }
-
-    /// The group that serves etcd's clients.
-    pub fn default_group(self) -> Option<GroupId> {
-        self.0.conditions.lock().default_group
-    }
-
-    /// Those of all members.
-    pub fn conditions(self) -> Conditions {
-        self.0.conditions.lock().clone()
-    }
-}
-
 /// The members that raise the alarm `not_applying`. It is one alarm for all of them, since a disk
 /// holds up thousands of groups at once.
 #[derive(Debug, Default)]
@@ -194,6 +157,13 @@ pub(crate) struct NotApplying {
 }
 
 impl NotApplying {
+    pub(crate) fn set(&mut self, group: GroupId, condition: Option<Condition>) {
+        match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
+            Some(trouble) => self.groups.insert(group, trouble),
+            None => self.groups.remove(&group),
+        };
+    }
+
     pub(crate) fn alarm(&self, node: NodeId) -> Option<Alarm> {
         let (group, trouble) = self.groups.first_key_value()?;
         let mut alarm = Alarm::new(Alarm::NOT_APPLYING, node.0);
@@ -207,7 +177,7 @@ impl NotApplying {
     }
 
     /// Logs when the alarm begins and when it ends.
-    fn log(&mut self, node: NodeId) {
+    pub(crate) fn log(&mut self, node: NodeId) {
         match (self.since, self.groups.first_key_value()) {
             (None, Some((group, trouble))) => {
                 self.since = Some(Instant::now());
@@ -223,87 +193,18 @@ impl NotApplying {
     }
 }
 
-/// Passes changed conditions from the shard to everything that follows them.
-pub(crate) struct ConditionHandler<'a> {
-    pub(crate) shard: &'a mut Shard,
-    pub(crate) registry: &'a Registry,
-    pub(crate) options: &'a NodeOptions,
-    pub(crate) conditions: &'a Published,
-    pub(crate) router: &'a Server,
-    pub(crate) surveyed: &'a mut Surveyed,
-    pub(crate) callers: &'a mut Callers,
-    pub(crate) not_applying: &'a mut NotApplying,
-    pub(crate) controllers: &'a mut crate::cluster::Controllers,
-}
-
-impl ConditionHandler<'_> {
-    /// After each turn, and before its answers leave.
-    pub(super) fn publish_conditions(&mut self, now: Millis) {
-        let changed = self.shard.take_conditions();
-        if changed.is_empty() {
-            return;
-        }
-        let mut published = self.conditions.lock();
-        for (group, condition) in changed {
-            self.router.condition_changed(group);
-            self.router.handle().cluster.journal.note(Some(group));
-            let is_catalog = self.registry.group(group).is_some_and(|it| it.service == CATALOG);
-            let leads = condition.is_some_and(|it| it.leader == Some(self.options.node));
-            self.controllers.set(self.router.handle(), group, is_catalog && leads);
-            self.note_members(now, group, condition.filter(|_| leads));
-            // Clients never wait for the catalog, so it has no bearing on readiness.
-            if is_catalog {
-                continue;
-            }
-            self.callers.listeners.changed(self.shard, self.options.node, group);
-            let condition = condition
-                .map(|it| Condition { lineage: it.lineage ^ self.refounding(group), ..it });
-            if published.set(group, condition) == Some(self.options.node) {
-                let text = || format!("was elected in group {group}");
-                self.surveyed.events.note_group(now, Kind::Leader, group, text);
-            }
-            self.surveyed.events.note_leader(now, group, condition);
-            match condition.and_then(|it| it.trouble).filter(|trouble| trouble.is_lag()) {
-                Some(trouble) => self.not_applying.groups.insert(group, trouble),
-                None => self.not_applying.groups.remove(&group),
-            };
-        }
-        drop(published);
-        self.conditions.changed.send_replace(());
-        self.not_applying.log(self.options.node);
-    }
-
-    /// `led` is the group's condition if this node leads it.
-    fn note_members(&mut self, now: Millis, group: GroupId, led: Option<Condition>) {
-        let status = led.filter(|it| it.configured_at.0 > 0).and_then(|_| self.shard.status(group));
-        let is_changing = status.and_then(|it| it.configuration).is_some_and(|it| it.changing);
-        let record = led.and_then(|_| self.registry.group(group));
-        let recovered =
-            record.filter(|it| it.incarnation != open::first_incarnation(self.options, it));
-        self.surveyed.note_members(now, group, is_changing, recovered.map(|it| it.members.len()));
-    }
-
-    /// 0 for the first generation of a group as it was founded. A later generation, and a group that
-    /// was recovered from one member, may have lower terms and revisions than clients have seen.
-    fn refounding(&self, group: GroupId) -> u64 {
-        let Some(record) = self.registry.group(group) else { return 0 };
-        let first = open::first_incarnation(self.options, record);
-        if record.generation == 1 && record.incarnation == first { 0 } else { record.incarnation.0 }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Handle;
-    use crate::tests::{detached, head, id, led_by, node_record, raft, run, stepped};
+    use crate::tests::{detached, head, id, led_by, node_record};
 
     const LEADERLESS: i32 = 9;
 
     impl Handle {
         pub(crate) fn set_condition(&self, group: i32, condition: Option<Condition>) {
-            self.conditions.lock().set(id(group), condition);
-            self.conditions.changed.send_replace(());
+            self.node().conditions.lock().set(id(group), condition);
+            self.node().conditions.notify();
         }
     }
 
@@ -374,14 +275,13 @@ mod tests {
 
     #[test]
     fn a_node_has_left_when_all_its_members_are_removed() {
-        let (handle, removed) =
-            (Handle::new(tokio::sync::mpsc::channel(1).0), Some(Trouble::Removed));
+        let (handle, removed) = (detached(), Some(Trouble::Removed));
         for (members, expected) in [
             (&[][..], (false, false)),
             (&[(1, removed)], (true, false)),
             (&[(1, removed), (2, None)], (false, true)),
         ] {
-            *handle.conditions.lock() = node(members);
+            *handle.node().conditions.lock() = node(members);
             assert_eq!((handle.internal().has_left(), handle.internal().is_ready()), expected);
         }
     }
@@ -400,19 +300,6 @@ mod tests {
     }
 
     #[test]
-    fn a_later_generation_has_another_lineage() {
-        run(async {
-            let second = crate::GroupOptions { generation: 2, ..raft(2, "text", &[1]) };
-            let incarnation = second.incarnation(0).0;
-            let mut node = stepped(&[raft(1, "text", &[1]), second]).await;
-            assert_eq!(
-                [1, 2].map(|it| node.condition_handler().refounding(id(it))),
-                [0, incarnation]
-            );
-        });
-    }
-
-    #[test]
     fn an_empty_node_is_a_spare_unless_the_catalog_has_it_leave() {
         let removed = Some(Trouble::Removed);
         for (members, state, is_spare, has_left) in [
@@ -424,7 +311,7 @@ mod tests {
             (&[(1, Some(Trouble::Lag))], "draining", false, false),
         ] {
             let handle = detached();
-            *handle.conditions.lock() = node(members);
+            *handle.node().conditions.lock() = node(members);
             handle.set_catalog(head(1, 1), [node_record(0, state)]);
             assert_eq!(
                 (

@@ -1,17 +1,19 @@
 //! Holds the lock on the data directory, and monitors its disk.
 
-use super::{
-    Data, NodeOptions, StartError, alarms::FlushWatch, event_loop::EventLoop, purge::Erasing,
-    set_aside,
+use crate::{
+    Data, NodeOptions, StartError,
+    flushes::FlushWatch,
+    set_aside::{Alarms, Copies},
 };
 use roadstead_base::api_types::Alarm;
 use roadstead_rt::time::Instant;
 use roadstead_spec::NodeId;
 use roadstead_store::{
-    Expected, Reclaimer, Store,
+    Expected, Local, Reclaimer, Store,
     format::FolderLock,
     space::{Room, SpaceWatch},
 };
+use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 /// Implements `LauncherBuilder::replaces`.
@@ -32,18 +34,11 @@ pub(crate) struct DataDir {
     pub(crate) space: Option<SpaceWatch>,
     pub(crate) reclaimer: Option<Reclaimer>,
     pub(crate) flushes: Option<FlushWatch>,
-    pub(crate) set_aside: set_aside::Alarms,
-    pub(crate) copies: set_aside::Copies,
+    pub(crate) set_aside: Alarms,
+    pub(crate) copies: Copies,
     pub(crate) erasing: Erasing,
     /// Since when the disk runs full.
     pub(crate) short_since: Option<Instant>,
-}
-
-impl EventLoop {
-    /// Identifies the data directory.
-    pub fn store_id(&self) -> u128 {
-        self.data_dir.store_id
-    }
 }
 
 impl DataDir {
@@ -78,3 +73,6 @@ impl DataDir {
         }));
     }
 }
+
+/// The replicas that the reclaim thread is erasing, and whether it was told to hurry.
+pub(crate) type Erasing = BTreeMap<Local, bool>;

@@ -3,7 +3,7 @@
 //!
 //! The setting is not replicated: it changes only a response.
 
-use crate::{Internal, options::Data};
+use crate::options::Data;
 use roadstead_base::env::fs;
 use roadstead_rt::worker;
 use roadstead_spec::GroupId;
@@ -72,26 +72,16 @@ impl Settings {
         groups.extend((!refuses).then_some(group));
         self.store(&groups).map(|()| *self.accepting() = groups)
     }
-}
 
-impl Internal<'_> {
-    /// Whether a transaction that is sent again to this generation of a group gets an error.
-    pub fn refuses_duplicates(self, group: GroupId, generation: u64) -> bool {
-        !self.0.duplicates.accepting().contains(&(group, generation))
+    pub(crate) fn refuses(&self, group: Key) -> bool {
+        !self.accepting().contains(&group)
     }
 
-    /// Changes that, durably.
-    pub async fn set_refuses_duplicates(
-        self,
-        group: GroupId,
-        generation: u64,
-        refuses: bool,
-    ) -> io::Result<()> {
-        let settings = Arc::clone(&self.0.duplicates);
-        let writing = Arc::clone(&settings.writing).lock_owned().await;
+    pub(crate) async fn set_refuses(self: Arc<Self>, group: Key, refuses: bool) -> io::Result<()> {
+        let writing = Arc::clone(&self.writing).lock_owned().await;
         let (_, done) = worker::run("settings", move || {
             let _writing = writing;
-            settings.set((group, generation), refuses)
+            self.set(group, refuses)
         })?;
         done.await.map_err(io::Error::other)?
     }

@@ -1,66 +1,49 @@
-//! A node's event loop: gathers [inputs], runs one turn of the shard, and carries
-//! out the [outputs].
+//! A node's event loop: gathers [inputs], runs one turn of the shard, and carries out the [outputs].
 
+mod conditions;
 mod control;
 mod dumps;
 mod handlers;
 mod inputs;
 mod outputs;
+mod placement;
+mod rpc;
 mod tokens;
 
 use crate::{
     Fatal,
     callers::Callers,
     calls::Calls,
+    catalog::LocalCatalog,
     clean_stop::CleanStop,
+    clock::{millis, wall_clock},
+    command::Command,
     conditions::{NotApplying, Published},
     data_dir::DataDir,
     fence::{Told, census::Census},
-    handle::Command,
-    nuraft::Link,
-    open::millis,
+    hooks::Hooks,
+    nuraft_link::Link,
     options::{NodeOptions, StartError},
     peers::Peers,
     probe::{Inspector, Probe, View},
     readers::Readers,
     router::Server,
-    survey::Surveyed,
+    status::Surveyed,
     waiting::Waiting,
-    workers::Workers,
+    workers::{Notice, Workers},
 };
-use roadstead_applier::{Done, GroupKey, Job};
-use roadstead_base::{
-    env::{batch_size, clock},
-    flow::AtomicQuota,
-    group_log,
-};
+use roadstead_applier::Job;
+use roadstead_base::{env::batch_size, flow::AtomicQuota, group_log};
 use roadstead_net::port::{Port, PortEvent};
 use roadstead_rt::time::{Instant, sleep_until, timeout_at};
 use roadstead_shard::{
-    Input, LogRead, Millis, Shard,
-    pbft::check::Checked,
+    Input, Millis, Shard,
     trace::{Dumps, TraceFile},
 };
-use roadstead_spec::{GroupId, clock::Reading};
-use roadstead_store::{Backlog, Completion, Entry, OpenedGroup, Reclaimer, Registry, space::Room};
+use roadstead_spec::GroupId;
+use roadstead_store::{Backlog, OpenedGroup, Reclaimer, Registry};
 use std::{cell::RefCell, collections::BTreeMap, pin::pin, rc::Rc, sync::Arc, time::Duration};
-use tokio::sync::{mpsc, oneshot};
-
-/// What the node's own threads say. The channel is unbounded, but what is in it is not: each
-/// message answers something that was counted when it was asked (submissions, jobs, log reads,
-/// checks), or comes at most some times a second.
-#[derive(Debug)]
-pub(crate) enum Internal {
-    Durable(Result<Vec<Completion>, String>),
-    Done(Vec<Done>),
-    LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
-    Checked(Vec<Checked>),
-    Room(Room),
-    StateShrank { bytes: u64 },
-    Erased(Vec<roadstead_store::Local>),
-    SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
-    Fatal(String),
-}
+use tokio::sync::{mpsc, oneshot, watch};
 
 /// Inputs that one turn takes from one channel at most, so that no source starves the others.
 const BATCH_MAX: usize = 256;
@@ -70,7 +53,7 @@ const TURN_BULK_BYTES_MAX: usize = 1 << 20;
 
 /// Where the loop gets its inputs, once it is started.
 pub(crate) struct Inboxes {
-    internal: mpsc::UnboundedReceiver<Internal>,
+    internal: mpsc::UnboundedReceiver<Notice>,
     port: PortInboxes,
     commands: mpsc::Receiver<Command>,
 }
@@ -94,6 +77,9 @@ pub struct EventLoop {
     pub(super) options: NodeOptions,
     pub(super) data_dir: DataDir,
     pub(super) conditions: Published,
+    pub(super) catalog: Arc<LocalCatalog>,
+    /// The generations of the groups that stay closed for a restore.
+    pub(super) reserved: watch::Receiver<BTreeMap<GroupId, u64>>,
     pub(super) calls: Calls,
     pub(super) tokens: Arc<roadstead_kv::Tokens>,
     pub(super) router: Server,
@@ -120,7 +106,7 @@ pub struct EventLoop {
     /// What other nodes have said of this node's folder.
     pub(super) told: Told,
     pub(super) census: Census,
-    pub(super) controllers: crate::cluster::Controllers,
+    pub(super) hooks: Box<dyn Hooks>,
     /// Of a node that follows a NuRaft cluster.
     pub(super) nuraft: Option<Link>,
 }
@@ -139,7 +125,7 @@ impl EventLoop {
     /// Runs until every group is recorded, and is open or has failed. The port does not accept yet.
     pub(crate) async fn wait_until_open(
         &mut self,
-        internal: &mut mpsc::UnboundedReceiver<Internal>,
+        internal: &mut mpsc::UnboundedReceiver<Notice>,
     ) -> Result<(), StartError> {
         self.guarded(Self::turn);
         while !(self.waiting.changes.is_empty() && self.waiting.opening.is_empty())
@@ -147,7 +133,7 @@ impl EventLoop {
         {
             let Some(message) = internal.recv().await else { break };
             self.guarded(|node| {
-                node.take_internal(message);
+                node.take_notice(message);
                 node.turn();
             });
         }
@@ -160,7 +146,7 @@ impl EventLoop {
     /// The port accepts from now on.
     pub(crate) fn start(
         &mut self,
-        internal: mpsc::UnboundedReceiver<Internal>,
+        internal: mpsc::UnboundedReceiver<Notice>,
         port: PortInboxes,
         commands: mpsc::Receiver<Command>,
     ) {
@@ -215,11 +201,11 @@ impl EventLoop {
     }
 
     /// The loop may find a thread gone before it has read why. The operator needs the why.
-    async fn hear_cause(&mut self, internal: &mut mpsc::UnboundedReceiver<Internal>) {
+    async fn hear_cause(&mut self, internal: &mut mpsc::UnboundedReceiver<Notice>) {
         let deadline = Instant::now() + CAUSE_MAX;
         while let Ok(Some(message)) = timeout_at(deadline, internal.recv()).await {
-            if matches!(message, Internal::Durable(Err(_)) | Internal::Fatal(_)) {
-                return self.take_internal(message);
+            if matches!(message, Notice::Durable(Err(_)) | Notice::Fatal(_)) {
+                return self.take_notice(message);
             }
         }
     }
@@ -230,7 +216,7 @@ impl EventLoop {
         &mut self,
         inboxes: &mut Inboxes,
         command: Option<Command>,
-        internal: &mut Vec<Internal>,
+        internal: &mut Vec<Notice>,
         port: &mut Vec<PortEvent>,
     ) {
         gather(internal, || inboxes.internal.try_recv().ok());
@@ -239,7 +225,7 @@ impl EventLoop {
         while let Ok(command) = inboxes.commands.try_recv() {
             self.command(command);
         }
-        internal.drain(..).for_each(|message| self.take_internal(message));
+        internal.drain(..).for_each(|message| self.take_notice(message));
         port.drain(..).for_each(|event| self.take_port(event));
         if !self.waiting.set_aside.is_empty() {
             let now = self.now();
@@ -309,13 +295,13 @@ impl EventLoop {
                 .for_each(|(group, index)| self.callers.listeners.applied(*group, *index));
             self.carry_out(outputs);
             self.workers.save_watermarks_if_idle(now);
-            let has_answered = self.serve_surveys(now);
+            let has_answered = self.serve_calls(now);
             if (self.workers.at_once.is_empty() && !has_answered) || self.workers.fatal.is_some() {
                 return;
             }
             std::mem::take(&mut self.workers.at_once)
                 .into_iter()
-                .for_each(|message| self.take_internal(message));
+                .for_each(|message| self.take_notice(message));
         }
     }
 
@@ -348,6 +334,11 @@ impl EventLoop {
         drop(lock);
         ended
     }
+
+    /// Identifies the data directory.
+    pub fn store_id(&self) -> u128 {
+        self.data_dir.store_id
+    }
 }
 
 /// The runtime's clock cannot be asked for moments that lie too far ahead.
@@ -356,11 +347,6 @@ const FAR_AHEAD_MS: u64 = 1 << 40;
 const CAUSE_MAX: Duration = Duration::from_millis(500);
 /// Queued answers get at least this long to leave.
 const MIN_CLOSING: Duration = Duration::from_millis(100);
-
-fn wall_clock() -> Reading {
-    let millis = |time: Duration| time.as_millis() as u64;
-    Reading { wall: millis(clock::unix_time()), uptime: millis(clock::uptime()) }
-}
 
 fn gather<T>(into: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
     into.extend(std::iter::from_fn(next).take(BATCH_MAX));

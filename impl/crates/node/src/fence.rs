@@ -4,7 +4,7 @@
 pub(crate) mod census;
 
 use crate::{
-    open::millis,
+    clock::millis,
     options::NodeOptions,
     waiting::{Change, Waiting},
     workers::Workers,

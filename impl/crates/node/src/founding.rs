@@ -2,30 +2,34 @@
 //! data directory is no wiped one, and that no other group has the id. [`roadstead_spec::opening`]
 //! decides.
 
-use super::{
-    event_loop::EventLoop,
-    handle::{Command, Handle},
-    open,
-    open_group::{WARN_INTERVAL, identity},
-    options::GroupOptions,
-    survey::Question,
+use crate::{
+    NodeOptions,
+    clock::millis,
+    command::{Command, FoundingRound, Responses},
+    local_node::LocalNode,
+    options::{GroupOptions, first_incarnation},
+    plan::identity,
+    rpc::Method,
 };
 use futures_util::future::join_all;
 use roadstead_config::HeaderPolicy;
-use roadstead_rt::time::sleep;
+use roadstead_net::port::Port;
+use roadstead_rt::time::{Instant, sleep};
+use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, Index, NodeId, Term,
     opening::{Decision, Facts, Holding, Peer, witnesses},
     tenant::TENANT,
     wire::{Start, Version},
 };
-use roadstead_store::{GroupRecord, OpenedGroup, Protocol};
+use roadstead_store::{GroupRecord, OpenedGroup, Protocol, Registry};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
-use tokio::sync::oneshot;
 
+/// How often a node logs the peers that it is waiting for.
+pub(crate) const WARN_INTERVAL: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
@@ -42,42 +46,47 @@ pub(super) struct Founding {
     logged: BTreeMap<GroupId, String>,
 }
 
-/// What each peer has under each id, as far as it has responded.
-type Responses = BTreeMap<(GroupId, NodeId), Holding>;
-
-/// Delivers the responses of one round, and gets the groups and the peers of the next.
-pub(crate) struct Round(Responses, oneshot::Sender<(Vec<GroupId>, Vec<NodeId>)>);
-
 /// Runs beside the event loop, until no replica claims its id.
-pub(super) async fn run(handle: Handle) {
+pub(super) async fn run(node: LocalNode) {
     let (mut responses, mut pause) = (Responses::new(), Duration::ZERO);
-    while let Some((groups, peers)) = handle.ask(|it| Command::Founding(Round(responses, it))).await
+    while let Some((groups, peers)) =
+        node.ask(|it| Command::Founding(FoundingRound(responses, it))).await
         && !groups.is_empty()
     {
         sleep(pause).await;
         pause = (2 * pause).clamp(PAUSE_MIN, PAUSE_MAX);
-        let rounds = join_all(peers.into_iter().map(|peer| ask(&handle, peer, &groups))).await;
+        let rounds = join_all(peers.into_iter().map(|peer| ask(&node, peer, &groups))).await;
         responses = rounds.into_iter().flatten().collect();
     }
 }
 
-async fn ask(handle: &Handle, peer: NodeId, groups: &[GroupId]) -> Responses {
+async fn ask(node: &LocalNode, peer: NodeId, groups: &[GroupId]) -> Responses {
     let mut responses = Responses::new();
     for &group in groups {
-        let Ok(it) = handle.survey(Some(peer), Question::Holding(group.get())).await else { break };
+        let Ok(it) = node.call(Some(peer), Method::Holding(group.get())).await else { break };
         responses.insert((group, peer), it);
     }
     responses
 }
 
-impl EventLoop {
+/// Holds and releases new replicas.
+pub(crate) struct FoundingHandler<'a> {
+    pub(crate) started: Instant,
+    pub(crate) shard: &'a mut Shard,
+    pub(crate) registry: &'a Registry,
+    pub(crate) port: &'a Port,
+    pub(crate) options: &'a NodeOptions,
+    pub(crate) founding: &'a mut Founding,
+}
+
+impl FoundingHandler<'_> {
     /// Before any group opens. `stored` are the replicas of earlier runs.
     pub(super) fn hold_new_replicas(
         &mut self,
         catalog: Option<&GroupOptions>,
         stored: &[OpenedGroup],
     ) {
-        let (options, registry) = (&self.options, &self.registry);
+        let (options, registry) = (self.options, self.registry);
         if options.peers.is_empty() || options.header == HeaderPolicy::Legacy {
             return;
         }
@@ -88,7 +97,7 @@ impl EventLoop {
         let begun = BTreeSet::from_iter(begun.iter().map(|it| it.record.group));
         let configured = options.groups.iter().chain(catalog);
         let configured = BTreeMap::from_iter(configured.map(|it| (it.group, it.is_new)));
-        let founding = &mut self.waiting.founding;
+        let founding = &mut *self.founding;
         // Deleting its table must not release a replica. A tenant never had one, and the log of a
         // PBFT group is also empty if nobody has written to it.
         let unlisted = empty.iter().map(|it| &it.record).filter(|it| {
@@ -101,7 +110,7 @@ impl EventLoop {
         let needs_check = |it: &&GroupRecord| {
             let has_other_nodes = options.peers.keys().any(|peer| !it.members.contains(peer));
             (it.protocol == Protocol::Raft || has_other_nodes)
-                && it.incarnation == open::first_incarnation(options, it)
+                && it.incarnation == first_incarnation(options, it)
                 && !begun.contains(&it.group)
                 && !registry.boots().may_have_held(it.protocol)
         };
@@ -115,15 +124,18 @@ impl EventLoop {
         founding.met = registry.stores().map(|it| it.0).filter(has_connected).collect();
     }
 
-    pub(super) fn end_founding_round(&mut self, Round(mut responses, reply): Round) {
-        for group in std::mem::take(&mut self.waiting.founding.claims) {
+    pub(super) fn end_founding_round(
+        &mut self,
+        FoundingRound(mut responses, reply): FoundingRound,
+    ) {
+        for group in std::mem::take(&mut self.founding.claims) {
             let record = self.registry.group(group).filter(|_| self.shard.is_held(group));
             let Some(decision) = record.map(|it| self.decide(it, &mut responses)) else { continue };
             if decision == Decision::Member {
-                self.shard.release_replica(self.now(), group);
+                self.shard.release_replica(millis(self.started), group);
                 continue;
             }
-            let (founding, reason) = (&mut self.waiting.founding, explain(&decision));
+            let (founding, reason) = (&mut *self.founding, explain(&decision));
             let has_yielded = matches!(decision, Decision::Yield(..));
             founding.claims.extend((!has_yielded).then_some(group));
             // Peers that start a moment later, or that are about to yield, are no cause for alarm.
@@ -134,12 +146,12 @@ impl EventLoop {
             }
             self.shard.hold_replica(group, reason);
         }
-        let groups = self.waiting.founding.claims.iter().copied().collect();
+        let groups = self.founding.claims.iter().copied().collect();
         let _ = reply.send((groups, self.options.peers.keys().copied().collect()));
     }
 
     fn decide(&self, record: &GroupRecord, responses: &mut Responses) -> Decision {
-        let (options, wanted) = (&self.options, identity(&self.options, record));
+        let (options, wanted) = (self.options, identity(self.options, record));
         let mut facts = Facts::default();
         facts.has_lost_data = self.registry.boots().may_have_held(record.protocol);
         for &id in options.peers.keys() {
@@ -148,12 +160,12 @@ impl EventLoop {
             let assumed = || is_legacy.then(|| Holding::Claim(wanted.clone()));
             let mut peer = Peer::default();
             peer.holding = responses.remove(&(record.group, id)).or_else(assumed);
-            peer.was_met = self.waiting.founding.met.contains(&id);
+            peer.was_met = self.founding.met.contains(&id);
             facts.peers.insert(id, peer);
         }
         let needs_witnesses = record.protocol == Protocol::Raft
             && !options.empty_means_new
-            && !self.waiting.founding.unlisted.contains(&record.group);
+            && !self.founding.unlisted.contains(&record.group);
         let witnesses =
             if needs_witnesses { witnesses(options.node, &record.members) } else { Vec::new() };
         facts.with_held_replica(options.node, &record.members, &witnesses, &wanted)

@@ -1,14 +1,18 @@
 //! Opens, adds and removes this node's groups, and runs an operator's commands on them.
 
 pub(crate) mod members;
+mod opening;
+mod placement;
 
-use super::{
+use crate::{
     callers::Callers,
-    nuraft::{self, Link},
-    open::{self, millis},
-    options::{GroupError, GroupOptions, NodeOptions},
+    clock::millis,
+    command::Added,
+    fence::Told,
+    nuraft_link::{self, Link},
+    options::{GroupError, GroupOptions, NodeOptions, first_incarnation},
     plan,
-    waiting::{Added, Change, Waiting},
+    waiting::{Change, Waiting},
     workers::Workers,
 };
 use roadstead_applier::GroupKey;
@@ -34,6 +38,7 @@ pub(crate) struct GroupHandler<'a> {
     pub(crate) waiting: &'a mut Waiting,
     pub(crate) unclaimed: &'a mut BTreeMap<GroupId, OpenedGroup>,
     pub(crate) callers: &'a mut Callers,
+    pub(crate) told: &'a Told,
     pub(crate) nuraft: Option<&'a Link>,
 }
 
@@ -60,11 +65,11 @@ impl GroupHandler<'_> {
         machine: Option<Box<dyn StateMachine>>,
     ) {
         let id = group.record.group;
-        let first = open::first_incarnation(self.options, &group.record);
+        let first = first_incarnation(self.options, &group.record);
         if first != group.record.incarnation {
             self.shard.supersede(id, first);
         }
-        let opening = open::opening(self.options, group, machine);
+        let opening = plan::opening(self.options, group, machine);
         self.waiting.opening.insert(id);
         let now = millis(self.started);
         if let Err(error) = self.shard.open(now, opening) {
@@ -127,7 +132,7 @@ impl GroupHandler<'_> {
     /// have had the group, which may have moved to any node; so all of them must be there to be
     /// asked, and a node without peers may have forgotten them.
     pub(super) fn can_know_that_a_group_is_new(&self) -> bool {
-        let peers = nuraft::port_status(self.port, self.nuraft).peers;
+        let peers = nuraft_link::port_status(self.port, self.nuraft).peers;
         let is_there = |state| matches!(state, LinkState::Connected { .. });
         !peers.is_empty() && peers.iter().all(|peer| is_there(peer.state))
     }

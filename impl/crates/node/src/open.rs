@@ -1,45 +1,46 @@
 //! Opens a node: data folder, threads, groups. Everything is validated and opened before the port
 //! accepts anything.
 
+mod layers;
+
 use crate::{
-    alarms::FlushWatch,
+    catalog::LocalCatalog,
+    command::COMMANDS_MAX,
     data_dir::DataDir,
-    event_loop::{EventLoop, Internal, PortInboxes},
+    event_loop::{EventLoop, PortInboxes},
     events::Kind,
     fence::census,
     files,
-    handle::{COMMANDS_MAX, Handle},
-    nuraft::{Link, NuRaft},
-    options::{Data, GroupError, NodeOptions, StartError, founding},
+    flushes::FlushWatch,
+    handle::Handle,
+    local_node::LocalNode,
+    nuraft::{self, NuRaft},
+    options::{Data, NodeOptions, StartError},
+    peers::peer_options,
     plan,
     probe::Probe,
     readers::Readers,
     set_aside,
-    survey::Surveyed,
+    status::Surveyed,
     workers::{
-        Applying, Durability, Workers,
+        Applying, Durability, Notice, Workers,
         threads::{Background, LogReads, Signatures},
         watermarks::Saver,
     },
 };
-use roadstead_applier::{Applier, StateEpoch};
-use roadstead_base::{
-    env::random,
-    memory::ClientQuotas,
-    state_machine::{Genesis, StateMachine},
-};
+use roadstead_applier::Applier;
+use roadstead_base::{env::random, memory::ClientQuotas};
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
-    Entrances, Handlers, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
+    Entrances, Handlers, Outlets, Port, PortLimits, PortOptions, PortTimers,
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
-    Millis, OpenGroup, Shard, ShardOptions,
+    Millis, Shard, ShardOptions,
     trace::{self, Dumps, TraceFile},
 };
 use roadstead_spec::{
-    Incarnation, Index, NodeId,
-    raft::HardState,
+    Index,
     version::Release,
     wire::{
         self, ClusterId, StoreId,
@@ -48,8 +49,7 @@ use roadstead_spec::{
 };
 use roadstead_store as store;
 use roadstead_store::{
-    Boots, Expected, GroupRecord, LogSize, OpenedGroup, Reclaimer, Recovered, Registry, Store,
-    registry::FIRST_EPOCH,
+    Boots, Expected, OpenedGroup, Reclaimer, Registry, Store,
     space::{Disk, Reserve, SpaceWatch},
 };
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
@@ -105,25 +105,24 @@ pub async fn open_probed(
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
-    let cluster = Arc::new(crate::cluster::Shared::open(&options));
-    let planned = plan::plan_groups(&options, cluster.founded_group(), &mut store.registry)?;
+    let catalog = Arc::new(LocalCatalog::open(&options));
+    let planned = plan::plan_groups(&options, catalog.founded_group(), &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
     let access = Arc::new(crate::access::Shared::open(&options));
     let handle = Handle {
-        cluster,
         access,
         duplicates: Arc::new(duplicates),
         quotas: Arc::new(ClientQuotas::within(options.client_memory_bytes)),
-        ..Handle::new(commands_sender)
+        ..Handle::new(LocalNode::new(commands_sender, Arc::clone(&catalog)))
     };
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
         let (shrank, erased) = (internal_sender.clone(), internal_sender.clone());
-        let shrank = move |bytes| drop(shrank.send(Internal::StateShrank { bytes }));
-        let erased = move |replicas| drop(erased.send(Internal::Erased(replicas)));
+        let shrank = move |bytes| drop(shrank.send(Notice::StateShrank { bytes }));
+        let erased = move |replicas| drop(erased.send(Notice::Erased(replicas)));
         Reclaimer::spawn(folder.clone(), *reserve, store.databases(), shrank, erased)
     });
     let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
@@ -157,7 +156,7 @@ pub async fn open_probed(
     let watch = room.map(|(folder, reserve, disk)| {
         let changed = internal_sender.clone();
         SpaceWatch::spawn(folder, reserve, disk, Arc::downgrade(&store.state), move |room| {
-            drop(changed.send(Internal::Room(room)))
+            drop(changed.send(Notice::Room(room)))
         })
     });
     let space = watch.transpose().map_err(|source| StartError::System {
@@ -184,7 +183,7 @@ pub async fn open_probed(
     let handlers = serve(&handle, &mut options);
     let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
-    port.set_version(handle.catalog_version());
+    port.set_version(catalog.version());
     port.report_rejection(handle.rejection.clone());
     handle.tenants.divide(port.spare_connections());
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
@@ -231,10 +230,12 @@ pub async fn open_probed(
             erasing,
             short_since,
         },
-        conditions: handle.conditions.clone(),
+        conditions: handle.node().conditions.clone(),
+        catalog: Arc::clone(&catalog),
+        reserved: handle.backups.reservations.subscribe(),
         calls: handle.calls.clone(),
         tokens: handle.internal().tokens(),
-        router: crate::router::Server::new(handle.clone()),
+        router: crate::router::Server::new(handle.cluster.router.clone()),
         surveyed,
         trace,
         dumps,
@@ -251,15 +252,15 @@ pub async fn open_probed(
         not_applying: Default::default(),
         told: Default::default(),
         census: Default::default(),
-        controllers: Default::default(),
+        hooks: Box::new(layers::Layers::new(handle.clone())),
         nuraft: None,
     };
     node.peer_handler().use_addresses();
-    let follow = |it| Link::start(it, &node.options, &node.port, &handle);
+    let follow = |it| nuraft::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
-    handle.reservations.load(&node.options.data, &node.readers.state, generations).await;
-    node.hold_new_replicas(handle.cluster.founded_group().as_ref(), &store.groups);
+    handle.backups.reservations.load(&node.options.data, &node.readers.state, generations).await;
+    node.founding_handler().hold_new_replicas(catalog.founded_group().as_ref(), &store.groups);
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);
@@ -272,13 +273,23 @@ pub async fn open_probed(
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
-    roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
+    roadstead_rt::spawn_local(census::run(handle.node().clone(), node.options.node, due));
     if !node.waiting.founding.claims.is_empty() {
-        roadstead_rt::spawn_local(crate::founding::run(handle.clone()));
+        roadstead_rt::spawn_local(crate::founding::run(handle.node().clone()));
     }
-    roadstead_rt::spawn_local(handle.clone().expire_reservations());
-    roadstead_rt::spawn_local(crate::cluster::keep_saved(Arc::clone(&handle.cluster)));
+    roadstead_rt::spawn_local(handle.internal().backups().expire_reservations());
+    roadstead_rt::spawn_local(crate::catalog::keep_saved(catalog));
     Ok((node, handle))
+}
+
+/// Checks the `[backup]` table, and makes its directory. What is returned starts the schedule, which
+/// ends with the node.
+///
+/// # Errors
+/// If the directory cannot be made, or a setting is invalid.
+pub fn keep_schedule(options: &NodeOptions) -> Result<impl FnOnce(Handle) + use<>, StartError> {
+    let start = crate::backup::prepare_schedule(options)?;
+    Ok(move |node: Handle| start(node.internal().backups()))
 }
 
 /// A group that has stopped for a NuRaft leader goes on, with its data, once the node refuses the
@@ -372,60 +383,6 @@ fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError>
     Ok(())
 }
 
-/// What a group is opened with; a group without a state machine starts as failed and says so.
-pub(crate) fn opening(
-    options: &NodeOptions,
-    group: OpenedGroup,
-    machine: Option<Box<dyn StateMachine>>,
-) -> OpenGroup {
-    let OpenedGroup { record, state_epoch, log, size } = group;
-    let machine = machine
-        .or_else(|| options.services.make_for(record.group, &record.service))
-        .ok_or_else(|| {
-            let error = GroupError::Service {
-                group: record.group,
-                service: record.service.clone(),
-                known: options.services.names(),
-            };
-            error.to_string()
-        });
-    let incarnation = first_incarnation(options, &record);
-    let genesis = Genesis { incarnation, text: &record.genesis };
-    let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
-    OpenGroup {
-        record,
-        recovered: log.map_err(|damage| damage.to_string()),
-        size,
-        epoch: StateEpoch(state_epoch),
-        machine,
-    }
-}
-
-/// The group's incarnation, unless it was recovered.
-pub(super) fn first_incarnation(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
-    founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
-}
-
-/// What a group that was just created is opened with. `forgot`: the folder may have held it before.
-pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
-    let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
-    empty(record, hard)
-}
-
-/// A group without entries.
-pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
-    let log = Recovered {
-        configs: Default::default(),
-        history: Default::default(),
-        hard,
-        base: Default::default(),
-        runs: Vec::new(),
-        last: Default::default(),
-        kept: Default::default(),
-    };
-    OpenedGroup { record, state_epoch: FIRST_EPOCH, log: Ok(log), size: LogSize::default() }
-}
-
 /// What this node takes from clients.
 fn client_limits(options: &NodeOptions) -> wire::Limits {
     let bytes = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
@@ -449,12 +406,6 @@ fn shard_options(options: &NodeOptions, boot: u64) -> ShardOptions {
 
 /// A peer that says nothing for less than this may have a busy machine.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
-
-pub(super) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> PeerOptions {
-    let met = registry.peer(node);
-    let (store, start) = (met.map(|met| StoreId(met.store)), met.map(|met| met.start));
-    PeerOptions { node, address: address.to_owned(), store, start }
-}
 
 fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u64) -> PortOptions {
     let &Boots { boot, starts, .. } = registry.boots();
@@ -496,11 +447,6 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
         tls: None, // the caller has read the certificates
         seed: seed ^ 1,
     }
-}
-
-/// The moment as the shard counts it.
-pub(crate) fn millis(started: Instant) -> Millis {
-    Millis(started.elapsed().as_millis() as u64)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A node's options at its start, and why it may refuse to start.
 
-use super::files::TooFewFiles;
+use crate::files::TooFewFiles;
 use roadstead_base::{
     keys::Keyring,
     settings::{Limits, Timers},
@@ -18,12 +18,12 @@ use roadstead_services as service;
 use roadstead_shard::{NotChanged, NotPassedOn};
 use roadstead_spec::{
     GroupId, Incarnation, NodeId,
-    cluster::CATALOG,
+    cluster::{CATALOG, SharedSettings},
     priority::Priorities,
     tenant::{Domain, TENANT},
     version::Release,
 };
-use roadstead_store::{OpenError, RegistryError, open::Engines, space::SpaceError};
+use roadstead_store::{GroupRecord, OpenError, RegistryError, open::Engines, space::SpaceError};
 use std::{
     collections::BTreeMap, fmt, net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc,
     thread::available_parallelism,
@@ -64,7 +64,7 @@ impl Services {
     /// A new state machine of this service.
     pub(crate) fn make(&self, name: &str) -> Option<Box<dyn StateMachine>> {
         match name {
-            CATALOG => Some(Box::new(crate::cluster::Machine)),
+            CATALOG => Some(Box::new(crate::catalog_machine::Machine)),
             TENANT => Some(Box::<roadstead_kv::tenant::Tenant>::default()),
             _ => self.by_name.get(name).map(|factory| factory()),
         }
@@ -348,6 +348,16 @@ impl NodeOptions {
             cores.saturating_sub(OWN_CORES).min(THREADS_DEFAULT_MAX)
         })
     }
+
+    /// What this configuration says. etcd's flags are not shared: each member follows its own.
+    pub(crate) fn shared_settings(&self) -> SharedSettings {
+        let mut it = SharedSettings::default();
+        it.tenant_domain.clone_from(&self.tenant_domain);
+        let history = self.etcd.history.filter(|_| self.etcd.member.is_none());
+        it.history_ms = history.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
+        it.backup = self.backup.as_ref().map(|it| it.settings().into());
+        it
+    }
 }
 
 impl From<GroupConfig> for GroupOptions {
@@ -501,7 +511,7 @@ pub enum GroupError {
         "group {group}: {key} is {found}, but the data directory records {recorded}; {}. To reuse \
          the id for a new group, delete this group and its data on all members (`roadstead group \
          remove` or `Launcher::remove_group`), then increase `generation`",
-        crate::plan::advice(.key, .recorded)
+        advice(.key, .recorded)
     )]
     Differs {
         /// The group id.
@@ -599,4 +609,20 @@ pub enum GroupError {
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
+}
+
+/// How to undo a difference that [`crate::plan::compare`] found, in a configuration file and in a program.
+fn advice(key: &str, recorded: &str) -> String {
+    match key {
+        "genesis_sha256" => "use the original genesis (library: `GroupOptions::genesis`)".into(),
+        "consensus_protocol" => {
+            format!("set {key} = {recorded} (library: `GroupOptions::protocol`)")
+        }
+        _ => format!("set {key} = {recorded}"),
+    }
+}
+
+/// The group's incarnation, unless it was recovered.
+pub(crate) fn first_incarnation(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
+    founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
 }

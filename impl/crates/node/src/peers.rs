@@ -1,17 +1,18 @@
 //! Records the data directories and the addresses of peers.
 
-use super::{
+use crate::{
+    catalog::LocalCatalog,
     introductions::Introductions,
-    open,
     options::NodeOptions,
     waiting::{Change, Waiting},
     workers::Workers,
 };
 use roadstead_base::settings::HostPort;
-use roadstead_net::port::Port;
+use roadstead_net::port::{PeerOptions, Port};
 use roadstead_shard::Shard;
 use roadstead_spec::{
     GroupId, NodeId,
+    cluster::NodeState,
     wire::{StoreId, body::Address},
 };
 use roadstead_store::{Met, OpenedGroup, Protocol, Registry};
@@ -121,7 +122,7 @@ impl PeerHandler<'_> {
             );
             if let Some(address) = host_port {
                 self.options.peers.insert(*node, address.clone());
-                self.port.add_peer(open::peer_options(self.registry, *node, address));
+                self.port.add_peer(peer_options(self.registry, *node, address));
             } else {
                 self.options.peers.remove(node);
                 self.port.remove_peer(*node);
@@ -162,7 +163,7 @@ impl PeerHandler<'_> {
             tracing::info!(%peer, address = %host_port, "learned a peer's address from its incoming connection");
             self.peers.found.insert(peer);
             self.shard.set_address(peer, Some(host_port.clone()));
-            self.port.add_peer(open::peer_options(self.registry, peer, &host_port));
+            self.port.add_peer(peer_options(self.registry, peer, &host_port));
             self.options.peers.insert(peer, host_port);
         }
     }
@@ -177,6 +178,39 @@ impl PeerHandler<'_> {
                 || (self.unclaimed.is_empty()
                     && self.shard.statuses().iter().all(|group| group.last == 0)))
     }
+
+    /// Adds the catalog's active nodes.
+    /// Never changes an address, and leaves those of PBFT members to their signed changes.
+    pub(crate) fn add_peers(&mut self, catalog: &LocalCatalog, returned: &[NodeId]) {
+        for (id, node) in catalog.read(|it| it.intent.nodes().clone()).unwrap_or_default() {
+            if node.state != NodeState::Active
+                || node.address.is_empty()
+                || id == self.options.node
+                || self.options.peers.contains_key(&id)
+                || self.registry.pbft_groups(id).is_some_and(|it| it.has_peer)
+            {
+                continue;
+            }
+            let host_port = Some(node.address);
+            if returned.contains(&id) {
+                self.set_address(id, host_port, oneshot::channel().0);
+            } else {
+                self.learn_addresses(vec![(id, Address { version: 0, host_port })]);
+            }
+        }
+    }
+
+    /// Forgets a node that the catalog has removed, unless a group here still names it.
+    pub(crate) fn forget(&mut self, catalog: &LocalCatalog, node: NodeId) {
+        let state = catalog.read(|it| Some(it.intent.nodes().get(&node)?.state));
+        if state.flatten() == Some(NodeState::Removed)
+            && self.options.peers.contains_key(&node)
+            && self.shard.statuses().iter().all(|it| !it.everybody().contains(&node.0))
+        {
+            self.set_address(node, None, oneshot::channel().0);
+            catalog.journal.note(None);
+        }
+    }
 }
 
 /// The port refuses any other data folder than the one that is remembered of a node, and
@@ -186,4 +220,10 @@ pub(super) fn use_store(registry: &Registry, port: &Port, shard: &mut Shard, nod
         port.remember_store(node, StoreId(met.store));
         shard.set_store(node, StoreId(met.store));
     }
+}
+
+pub(crate) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> PeerOptions {
+    let met = registry.peer(node);
+    let (store, start) = (met.map(|met| StoreId(met.store)), met.map(|met| met.start));
+    PeerOptions { node, address: address.to_owned(), store, start }
 }

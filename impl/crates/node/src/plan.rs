@@ -1,10 +1,21 @@
-//! Checks the groups that a node is to host, against its options and its data folder.
+//! Checks the groups that a node is to host, against its options and its data folder, and prepares
+//! what they are opened with.
 
-use super::options::{GroupError, GroupOptions, NodeOptions, StartError};
+use crate::options::{GroupError, GroupOptions, NodeOptions, StartError, first_incarnation};
+use roadstead_applier::StateEpoch;
+use roadstead_base::state_machine::{Genesis, StateMachine};
 use roadstead_config::{HeaderPolicy, Protocol, genesis_sha256};
-use roadstead_spec::{GroupId, NodeId, pbft, raft};
+use roadstead_shard::OpenGroup;
+use roadstead_spec::{
+    GroupId, NodeId,
+    opening::Identity,
+    pbft,
+    raft::{self, HardState},
+};
 use roadstead_store as store;
-use roadstead_store::{Change, GroupRecord, NewGroup, Registry};
+use roadstead_store::{
+    Change, GroupRecord, LogSize, NewGroup, OpenedGroup, Recovered, Registry, registry::FIRST_EPOCH,
+};
 
 /// Compares the options with what the data folder records; a difference is an error, never a silent
 /// choice. Returns the groups that are not here yet.
@@ -169,17 +180,6 @@ pub(crate) fn check_signers(options: &NodeOptions, group: &GroupOptions) -> Resu
     }
 }
 
-/// How to undo a difference that [`compare`] found, in a configuration file and in a program.
-pub(crate) fn advice(key: &str, recorded: &str) -> String {
-    match key {
-        "genesis_sha256" => "use the original genesis (library: `GroupOptions::genesis`)".into(),
-        "consensus_protocol" => {
-            format!("set {key} = {recorded} (library: `GroupOptions::protocol`)")
-        }
-        _ => format!("set {key} = {recorded}"),
-    }
-}
-
 pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), GroupError> {
     let members = |members: &[NodeId]| {
         format!("{:?}", members.iter().map(|member| member.0).collect::<Vec<_>>())
@@ -202,4 +202,58 @@ pub(crate) fn compare(group: &GroupOptions, record: &GroupRecord) -> Result<(), 
         }
         None => Ok(()),
     }
+}
+
+/// What a group is opened with; a group without a state machine starts as failed and says so.
+pub(crate) fn opening(
+    options: &NodeOptions,
+    group: OpenedGroup,
+    machine: Option<Box<dyn StateMachine>>,
+) -> OpenGroup {
+    let OpenedGroup { record, state_epoch, log, size } = group;
+    let machine = machine
+        .or_else(|| options.services.make_for(record.group, &record.service))
+        .ok_or_else(|| {
+            let error = GroupError::Service {
+                group: record.group,
+                service: record.service.clone(),
+                known: options.services.names(),
+            };
+            error.to_string()
+        });
+    let incarnation = first_incarnation(options, &record);
+    let genesis = Genesis { incarnation, text: &record.genesis };
+    let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
+    OpenGroup {
+        record,
+        recovered: log.map_err(|damage| damage.to_string()),
+        size,
+        epoch: StateEpoch(state_epoch),
+        machine,
+    }
+}
+
+/// What a group that was just created is opened with. `forgot`: the folder may have held it before.
+pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
+    let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
+    empty(record, hard)
+}
+
+/// A group without entries.
+pub(crate) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
+    let log = Recovered {
+        configs: Default::default(),
+        history: Default::default(),
+        hard,
+        base: Default::default(),
+        runs: Vec::new(),
+        last: Default::default(),
+        kept: Default::default(),
+    };
+    OpenedGroup { record, state_epoch: FIRST_EPOCH, log: Ok(log), size: LogSize::default() }
+}
+
+pub(crate) fn identity(options: &NodeOptions, record: &GroupRecord) -> Identity {
+    let first = first_incarnation(options, record);
+    Identity::new(first, record.service.clone(), record.protocol == store::Protocol::Pbft)
 }

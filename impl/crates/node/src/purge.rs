@@ -1,10 +1,12 @@
 //! This node's part in the purge of a tenant: deletes a PBFT replica once the node's owner has
 //! approved that, and erases what deleted replicas have left in the files.
 
-use super::{
-    event_loop::EventLoop,
-    handle::{Command, Internal},
-    waiting::Change,
+use crate::{
+    catalog::LocalCatalog,
+    data_dir::{DataDir, Erasing},
+    readers::Readers,
+    waiting::{Change, Waiting},
+    workers::Workers,
 };
 use roadstead_base::{catalog::Catalog, env::clock::unix_time};
 use roadstead_kv::tenant::parse_genesis;
@@ -14,11 +16,7 @@ use roadstead_spec::{
     tenant::{TENANT, TenantId, TenantName},
 };
 use roadstead_store::{GroupRecord, Local, Protocol, Reclaimer, Registry};
-use std::collections::BTreeMap;
 use tokio::sync::oneshot;
-
-/// The replicas that the reclaim thread is erasing, and whether it was told to hurry.
-pub(crate) type Erasing = BTreeMap<Local, bool>;
 
 /// Resumes the erasures that a stop has interrupted. The start has already deleted their keys.
 pub(crate) fn resume(registry: &Registry, reclaimer: Option<&Reclaimer>) -> Erasing {
@@ -27,21 +25,17 @@ pub(crate) fn resume(registry: &Registry, reclaimer: Option<&Reclaimer>) -> Eras
     registry.unerased().keys().map(|local| (*local, false)).collect()
 }
 
-impl Internal<'_> {
-    /// Approves, as this node's owner, the purge of a PBFT tenant from a Unix time in seconds.
-    /// Returns `true` once that is durable, `false` if the node has no such replica, and `None` if
-    /// the node has stopped.
-    pub async fn approve_purge(
-        self,
-        name: TenantName,
-        id: TenantId,
-        not_before: u64,
-    ) -> Option<bool> {
-        self.0.ask(|reply| Command::ApprovePurge { name, id, not_before, reply }).await
-    }
+/// Follows a purge from its approval until the data is erased.
+pub(crate) struct PurgeHandler<'a> {
+    pub(crate) registry: &'a mut Registry,
+    pub(crate) workers: &'a mut Workers,
+    pub(crate) readers: &'a Readers,
+    pub(crate) catalog: &'a LocalCatalog,
+    pub(crate) data_dir: &'a mut DataDir,
+    pub(crate) waiting: &'a mut Waiting,
 }
 
-impl EventLoop {
+impl PurgeHandler<'_> {
     /// The replica's genesis identifies it, since a forged catalog could name another's group.
     pub(super) fn approve_purge(
         &mut self,
@@ -84,27 +78,26 @@ impl EventLoop {
         self.workers.submit_change(self.registry.plan_erased(replicas));
     }
 
-    /// Acts on the purges in this node's copy of the catalog. Called with each poll of the
-    /// controller, and so at least once a second.
-    pub(super) fn follow_purges(&mut self) {
-        let handle = self.router.handle().clone();
-        let is_purged = |id: GroupId| {
-            let read = |it: &Catalog| it.intent.groups().get(&id).is_some_and(Group::is_purged);
-            handle.internal().with_catalog(read) == Some(true)
-        };
+    /// The replicas whose approved purge is due, by this node's copy of the catalog.
+    pub(crate) fn due(&self) -> Vec<GroupId> {
         let now = unix_time().as_secs();
         let is_due = |(id, not_before): &(&GroupId, &u64)| {
             let purges = |it: &Catalog| {
                 let both = it.intent.groups().get(*id).zip(self.registry.group(**id));
                 both.is_some_and(|(it, own)| it.purges_approved(own.incarnation, **not_before, now))
             };
-            handle.internal().with_catalog(purges) == Some(true)
+            self.catalog.read(purges) == Some(true)
         };
         let due = self.registry.approved_purges().iter().filter(is_due);
-        for group in Vec::from_iter(due.map(|it| *it.0)) {
-            // If the group is still being opened, the next call removes it.
-            self.group_handler().remove(group, oneshot::channel().0);
-        }
+        due.map(|it| *it.0).collect()
+    }
+
+    /// Hurries the erasure of purged groups, and deletes their files in `set-aside/`.
+    pub(crate) fn erase_purged(&mut self) {
+        let is_purged = |id: GroupId| {
+            let read = |it: &Catalog| it.intent.groups().get(&id).is_some_and(Group::is_purged);
+            self.catalog.read(read) == Some(true)
+        };
         for (local, is_urgent) in &mut self.data_dir.erasing {
             if !*is_urgent && self.registry.unerased().get(local).is_some_and(|it| is_purged(*it)) {
                 *is_urgent = true;

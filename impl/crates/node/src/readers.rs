@@ -1,12 +1,14 @@
 //! Reads the databases on background threads, because the event loop must not wait for a disk.
 
+mod backups;
 mod inspect;
 mod stored_users;
 
+pub(crate) use stored_users::BUSY;
+
 use crate::{
-    event_loop::Internal,
     options::{Data, GroupError, NodeOptions},
-    workers::threads::Background,
+    workers::{Notice, threads::Background},
 };
 use roadstead_applier::StateEpoch;
 use roadstead_base::{
@@ -24,7 +26,7 @@ pub(crate) struct Readers {
     /// Each reads a whole state, so other background jobs do not wait for them.
     pub(crate) digests: Background,
     /// For what they answer to the loop itself.
-    pub(crate) internal: mpsc::UnboundedSender<Internal>,
+    pub(crate) internal: mpsc::UnboundedSender<Notice>,
     pub(crate) state: Arc<dyn Engine>,
     pub(crate) reader: LogReader,
 }

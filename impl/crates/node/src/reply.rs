@@ -1,13 +1,13 @@
 //! Carries the outcome of a request from the event loop to its caller in this process.
 
-use super::allowance;
+use crate::allowance;
 use roadstead_base::{
     flow::{Account, Permit},
     outcome::Outcome,
     response::{Rejection, Response},
 };
 use roadstead_shard::Operation;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// The permit covers the answer until the caller has taken it.
 type Charged = (Outcome, Option<Permit>);
@@ -69,3 +69,6 @@ impl InFlight {
         }
     }
 }
+
+/// Takes outcomes to a thread that batches. It holds at most one for each request in flight.
+pub(crate) type Outcomes = mpsc::UnboundedSender<Vec<Prepared>>;

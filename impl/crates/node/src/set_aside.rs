@@ -6,15 +6,14 @@ mod copies;
 pub(crate) use alarms::Alarms;
 pub(crate) use copies::Copies;
 
-use super::{
-    backup::stored_export,
-    data_dir::DataDir,
-    event_loop::Internal,
-    open::{self, millis},
+use crate::{
+    clock::millis,
+    export::stored_export,
     options::{Data, NodeOptions},
+    plan,
     readers::Readers,
-    waiting::{Change, Waiting},
-    workers::Workers,
+    waiting::{Change, Diverged, Waiting},
+    workers::{Notice, Workers},
 };
 use roadstead_applier::GroupKey;
 use roadstead_backup::{
@@ -44,21 +43,6 @@ const RETRY_MS_MAX: u64 = 300_000;
 /// The pause while the thread that writes the files is busy.
 const BUSY_MS: u64 = 100;
 
-/// A diverged member whose data is not in a file yet.
-pub(crate) struct Diverged {
-    key: GroupKey,
-    /// When the next attempt begins; never while one is running.
-    pub(super) due: Millis,
-    /// The last pause after a failure.
-    pause_ms: u64,
-}
-
-impl Diverged {
-    pub(super) const fn new(key: GroupKey) -> Self {
-        Self { key, due: Millis(0), pause_ms: 0 }
-    }
-}
-
 /// Resets diverged members.
 pub(crate) struct SetAsideHandler<'a> {
     pub(crate) started: Instant,
@@ -67,7 +51,9 @@ pub(crate) struct SetAsideHandler<'a> {
     pub(crate) workers: &'a mut Workers,
     pub(crate) readers: &'a Readers,
     pub(crate) options: &'a NodeOptions,
-    pub(crate) data_dir: &'a DataDir,
+    pub(crate) space: Option<&'a SpaceWatch>,
+    pub(crate) alarms: &'a Alarms,
+    pub(crate) copies: &'a Copies,
     pub(crate) waiting: &'a mut Waiting,
 }
 
@@ -105,8 +91,7 @@ impl SetAsideHandler<'_> {
         let (header, provenance) = self.options.export_header(&record, members);
         let (state, has_database) =
             (self.readers.state_of(&record), self.shard.with_database(group).is_some());
-        let reserve =
-            self.data_dir.space.as_ref().map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
+        let reserve = self.space.map(SpaceWatch::reserve).map_or(0, |it| it.bytes());
         let path = folder.join(DIRECTORY).join(file_name(&record));
         let write = move || -> Result<PathBuf, Box<dyn Error>> {
             let (export, is_closed) = stored_export(header, &record, state()?)?;
@@ -128,11 +113,11 @@ impl SetAsideHandler<'_> {
             })?;
             Ok(path)
         };
-        self.data_dir.copies.add(group);
+        self.copies.add(group);
         let done = self.readers.internal.clone();
         let is_taken = self.readers.digests.run(move || {
             let written = write().map_err(|error| error.to_string());
-            drop(done.send(Internal::SetAside { key, group, written }));
+            drop(done.send(Notice::SetAside { key, group, written }));
         });
         if !is_taken {
             self.diverged(key, group).due = millis(self.started).plus(BUSY_MS);
@@ -166,12 +151,12 @@ impl SetAsideHandler<'_> {
             }
         };
         self.waiting.set_aside.remove(&group);
-        self.data_dir.set_aside.raise(group, file);
+        self.alarms.raise(group, file);
         let Some(record) = self.registry.group(group).cloned() else { return };
         self.shard.close(millis(self.started), group);
         self.waiting.opening.insert(group);
         let ticket = self.workers.submit_change(change);
-        let group = Box::new(open::fresh(record, true));
+        let group = Box::new(plan::fresh(record, true));
         self.waiting.changes.insert(ticket, Change::Reset { old: key, group });
     }
 }

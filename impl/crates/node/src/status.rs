@@ -1,15 +1,24 @@
 //! Reports the node's status, for the API and for metrics.
 
+mod answers;
+mod diagnostics;
+mod inventory;
+mod surveyed;
+mod tenants;
+
+pub(crate) use surveyed::Surveyed;
+
 use crate::{
     NodeOptions,
+    catalog::LocalCatalog,
+    command::{Observation, Remembered},
     conditions::NotApplying,
     data_dir::DataDir,
-    handle::{Handle, Observation},
+    flushes::FlushWatch,
+    hooks::Hooks,
     introductions::Introductions,
-    lifecycle::members::Remembered,
-    nuraft::{self, Link},
+    nuraft_link::{self, Link},
     peers::Peers,
-    survey::Surveyed,
     workers::Workers,
 };
 use roadstead_base::api_types::{Alarm, NodeStatus, PeerState, PeerStatus, StorageStatus};
@@ -27,7 +36,8 @@ use std::sync::Arc;
 /// A read-only view of the node, for status, alarms and surveys.
 pub(crate) struct StatusView<'a> {
     pub(crate) started: Instant,
-    pub(crate) handle: &'a Handle,
+    pub(crate) catalog: &'a LocalCatalog,
+    pub(crate) hooks: &'a dyn Hooks,
     pub(crate) shard: &'a Shard,
     pub(crate) registry: &'a Registry,
     pub(crate) workers: &'a Workers,
@@ -43,13 +53,13 @@ pub(crate) struct StatusView<'a> {
 
 impl StatusView<'_> {
     pub(super) fn port_status(&self) -> PortStatus {
-        nuraft::port_status(self.port, self.nuraft)
+        nuraft_link::port_status(self.port, self.nuraft)
     }
 
     /// The catalog's, or else the lowest that this node and its peers have announced.
     fn cluster_version(&self) -> Release {
-        if self.handle.has_catalog() {
-            return self.handle.catalog_version();
+        if self.catalog.exists() {
+            return self.catalog.version();
         }
         let limit =
             |peer: &NodeId| Some(Release::announced(self.registry.peer(*peer)?.features)?.1);
@@ -119,6 +129,21 @@ impl StatusView<'_> {
             stores: registry.stores().map(|(node, store)| (node, store.0)).collect(),
             own_address: own.and_then(|address| address.host_port.clone()),
         }
+    }
+
+    pub(crate) fn alarms(&self) -> Vec<Alarm> {
+        let flushes = self.data_dir.flushes.as_ref().and_then(FlushWatch::alarm);
+        let set_aside = self.data_dir.set_aside.list(self.options.node);
+        let not_applying = self.not_applying.alarm(self.options.node);
+        self.data_dir
+            .alarm(self.options.node)
+            .into_iter()
+            .chain(flushes)
+            .chain(set_aside)
+            .chain(not_applying)
+            .chain(self.shard.corruptions())
+            .chain(self.shard.falling_behind())
+            .collect()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Tracks the operations on groups and on the registry that have begun and not completed.
 
-use super::{options::GroupError, set_aside::Diverged};
+use crate::{command::Added, options::GroupError};
 use roadstead_applier::GroupKey;
 use roadstead_base::state_machine::StateMachine;
+use roadstead_shard::Millis;
 use roadstead_spec::{GroupId, Incarnation, Index, NodeId, opening::Identity};
 use roadstead_store::{GroupRecord, OpenedGroup};
 use std::{
@@ -10,8 +11,6 @@ use std::{
     sync::Weak,
 };
 use tokio::sync::oneshot;
-
-pub(super) type Added = oneshot::Sender<Result<Incarnation, GroupError>>;
 
 /// Who waits for what besides requests.
 #[derive(Default)]
@@ -82,5 +81,20 @@ impl Waiting {
         for (_, reply) in self.snapshots.extract_if(.., |(other, _)| *other == group) {
             let _ = reply.send(outcome.clone());
         }
+    }
+}
+
+/// A diverged member whose data is not in a file yet.
+pub(crate) struct Diverged {
+    pub(crate) key: GroupKey,
+    /// When the next attempt begins; never while one is running.
+    pub(crate) due: Millis,
+    /// The last pause after a failure.
+    pub(crate) pause_ms: u64,
+}
+
+impl Diverged {
+    pub(crate) const fn new(key: GroupKey) -> Self {
+        Self { key, due: Millis(0), pause_ms: 0 }
     }
 }

@@ -3,10 +3,7 @@
 //! A listener gets the newest state, and no history. So one that never reads holds one state per
 //! group, and holds up nothing.
 
-use super::{
-    handle::{Command, Handle},
-    options::GroupError,
-};
+use crate::options::GroupError;
 use roadstead_shard::{Shard, Trouble};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
@@ -227,13 +224,6 @@ impl Drop for Listeners {
         for watch in self.watches.values() {
             watch.send_modify(|it| (it.role, it.leader) = (Role::Stopped, None));
         }
-    }
-}
-
-impl Handle {
-    /// Watches all replicas on this node. Returns `None` if the node has stopped.
-    pub async fn events(&self) -> Option<Events> {
-        self.ask(|reply| Command::Events { reply }).await
     }
 }
 

@@ -7,17 +7,19 @@
 pub(crate) mod threads;
 pub(crate) mod watermarks;
 
-use crate::event_loop::Internal;
 use roadstead_applier::{
-    ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, Job, NotSent, Work,
+    ANSWER_BYTES_MAX, Applier, ApplierSender, ApplierThread, Done, GroupKey, Job, NotSent, Work,
 };
 use roadstead_base::engine::EngineError;
 use roadstead_rt::time::Instant;
-use roadstead_shard::{LogRead, pbft::check::Check};
-use roadstead_spec::Incarnation;
+use roadstead_shard::{
+    LogRead,
+    pbft::check::{Check, Checked},
+};
+use roadstead_spec::{GroupId, Incarnation};
 use roadstead_store::{
-    Backlog, Change, Completion, Local, Storage, StorageHandle, StorageThread, Submission, Write,
-    stats::StorageStats,
+    Backlog, Change, Completion, Entry, Local, Storage, StorageHandle, StorageThread, Submission,
+    Write, space::Room, stats::StorageStats,
 };
 use std::{io, sync::Arc, time::Duration};
 use threads::{LogReads, Signatures};
@@ -27,6 +29,22 @@ use watermarks::Saver;
 /// Registry changes are numbered apart from the tickets of groups' outboxes.
 pub(super) const REGISTRY_TICKETS: u64 = 1 << 63;
 
+/// What the node's own threads say. The channel is unbounded, but what is in it is not: each
+/// message answers something that was counted when it was asked (submissions, jobs, log reads,
+/// checks), or comes at most some times a second.
+#[derive(Debug)]
+pub(crate) enum Notice {
+    Durable(Result<Vec<Completion>, String>),
+    Done(Vec<Done>),
+    LogRead { read: LogRead, entries: Result<Vec<Entry>, String> },
+    Checked(Vec<Checked>),
+    Room(Room),
+    StateShrank { bytes: u64 },
+    Erased(Vec<Local>),
+    SetAside { key: GroupKey, group: GroupId, written: Result<std::path::PathBuf, String> },
+    Fatal(String),
+}
+
 /// The workers that groups wait for. If one of them fails, the node must stop.
 pub(crate) struct Workers {
     pub(crate) durability: Durability,
@@ -35,7 +53,7 @@ pub(crate) struct Workers {
     log_reads: LogReads,
     signatures: Signatures,
     /// What was done at once, without another thread; it belongs to the same turn.
-    pub(crate) at_once: Vec<Internal>,
+    pub(crate) at_once: Vec<Notice>,
     last_ticket: u64,
     /// Why the node must stop.
     pub(crate) fatal: Option<String>,
@@ -88,7 +106,7 @@ impl Workers {
     pub(super) fn make_durable(&mut self, submissions: &mut Vec<Submission>) {
         match self.durability.submit(submissions) {
             Ok(completions) if completions.is_empty() => {}
-            Ok(completions) => self.at_once.push(Internal::Durable(Ok(completions))),
+            Ok(completions) => self.at_once.push(Notice::Durable(Ok(completions))),
             Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
         }
     }
@@ -97,7 +115,7 @@ impl Workers {
     pub(super) fn apply(&mut self, jobs: &mut Vec<Job>) {
         match self.applying.take(jobs) {
             Ok(done) if done.is_empty() => {}
-            Ok(done) => self.at_once.push(Internal::Done(done)),
+            Ok(done) => self.at_once.push(Notice::Done(done)),
             Err(Ended(reason)) => drop(self.fatal.get_or_insert(reason)),
         }
     }
@@ -111,7 +129,7 @@ impl Workers {
     pub(super) fn check_signatures(&mut self, checks: Vec<Check>) {
         let checked = self.signatures.take(checks);
         if !checked.is_empty() {
-            self.at_once.push(Internal::Checked(checked));
+            self.at_once.push(Notice::Checked(checked));
         }
     }
 
@@ -137,10 +155,10 @@ pub(crate) enum Durability {
 impl Durability {
     pub(crate) fn on_disk(
         storage: Storage,
-        done: mpsc::UnboundedSender<Internal>,
+        done: mpsc::UnboundedSender<Notice>,
     ) -> io::Result<Self> {
         let on_complete = move |result: Result<_, _>| {
-            drop(done.send(Internal::Durable(
+            drop(done.send(Notice::Durable(
                 result.map_err(|error: roadstead_store::StorageError| error.to_string()),
             )))
         };
@@ -153,7 +171,7 @@ impl Durability {
     }
 
     /// Takes all submissions. What is durable at once is returned; the rest is reported as
-    /// [`Internal::Durable`].
+    /// [`Notice::Durable`].
     pub(crate) fn submit(
         &mut self,
         submissions: &mut Vec<Submission>,
@@ -212,12 +230,11 @@ impl Applying {
     pub(crate) fn on_threads(
         applier: Applier,
         machine_threads: usize,
-        internal: &mpsc::UnboundedSender<Internal>,
+        internal: &mpsc::UnboundedSender<Notice>,
     ) -> io::Result<Self> {
         let (done, fatal) = (internal.clone(), internal.clone());
-        let on_done = move |answers| drop(done.send(Internal::Done(answers)));
-        let on_fatal =
-            move |error: EngineError| drop(fatal.send(Internal::Fatal(error.to_string())));
+        let on_done = move |answers| drop(done.send(Notice::Done(answers)));
+        let on_fatal = move |error: EngineError| drop(fatal.send(Notice::Fatal(error.to_string())));
         let threads = ApplierThread::spawn_with(machine_threads, applier, on_done, on_fatal)?;
         Ok(Self::Threads { sender: threads.sender(), threads, held_since: None })
     }
@@ -227,7 +244,7 @@ impl Applying {
     }
 
     /// Does the jobs, or hands them over; those that there is no room for stay in the list. What is
-    /// done at once is returned; the rest is reported as [`Internal::Done`].
+    /// done at once is returned; the rest is reported as [`Notice::Done`].
     pub(crate) fn take(&mut self, jobs: &mut Vec<Job>) -> Result<Vec<Done>, Ended> {
         match self {
             Self::Threads { sender, held_since, .. } => {

@@ -72,7 +72,7 @@ pub(super) async fn follow(handle: Handle) {
     };
     tokio::select! {
         biased;
-        () = handle.commands.closed() => {}
+        () = handle.node().commands.closed() => {}
         () = rounds => {}
     }
 }
@@ -82,7 +82,7 @@ impl Internal<'_> {
     /// the catalog has taken too long.
     pub async fn record_authentication(self, is_enabled: bool, revision: u64) {
         self.0.access.authentication.0.store(if is_enabled { revision } else { 0 }, Relaxed);
-        if self.0.catalog_version() == Release::CURRENT
+        if self.0.catalog().version() == Release::CURRENT
             && self.cluster_access().mode != Mode::Closed
         {
             let (handle, caller) = (self.0.clone(), format!("node {}", self.0.access.node));

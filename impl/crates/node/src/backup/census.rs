@@ -1,6 +1,6 @@
 //! Finds the groups that the archive must hold, and the nodes that host them.
 
-use crate::Handle;
+use crate::{local_node::LocalNode, survey::Surveys};
 use futures_util::future::join_all;
 use roadstead_backup::archive::{Census, Listed, Subject};
 use roadstead_base::{catalog::Catalog, env::clock::unix_time};
@@ -13,12 +13,12 @@ type Replicas = BTreeMap<i32, Vec<(u32, Summary)>>;
 
 /// With a catalog the archive covers the cluster, and otherwise this node. `None` if the node has
 /// stopped, or has yet to fetch the catalog.
-pub(super) async fn take(node: &Handle) -> Option<Census> {
+pub(super) async fn take(node: &LocalNode) -> Option<Census> {
     let mut census = Census { time: unix_time().as_secs(), ..Census::default() };
     let status = node.status().await?;
     let peers = status.peers.iter().map(|it| Some(NodeId(it.id)));
     let nodes = Vec::from_iter([None].into_iter().chain(peers));
-    let reports = join_all(nodes.iter().map(|it| node.internal().summaries(*it))).await;
+    let reports = join_all(nodes.iter().map(|it| Surveys(node).summaries(*it))).await;
     let mut replicas = Replicas::new();
     for (host, report) in nodes.into_iter().zip(reports) {
         let id = host.map_or(status.node, |it| it.0);
@@ -30,8 +30,8 @@ pub(super) async fn take(node: &Handle) -> Option<Census> {
         census.manifest.surveyed.insert(id);
         report.into_iter().for_each(|it| replicas.entry(it.id).or_default().push((id, it)));
     }
-    if node.has_catalog() {
-        node.internal().with_catalog(|catalog| add_cluster(&mut census, catalog, replicas))?;
+    if node.catalog.exists() {
+        node.catalog.read(|catalog| add_cluster(&mut census, catalog, replicas))?;
         return Some(census);
     }
     // No peer's claim keeps a node from saving its own replica.

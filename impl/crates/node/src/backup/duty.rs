@@ -1,7 +1,6 @@
 //! Which node writes the archive, and what the others learn from it.
 
-use super::{lock, remote::Call};
-use crate::{Handle, Internal};
+use super::{Backups, Shared, lock, remote::Call};
 use futures_util::future::join_all;
 use roadstead_backup::archive::Status;
 use roadstead_base::env::clock::unix_time;
@@ -34,9 +33,9 @@ pub(super) struct Duty {
 /// What a node tells its peers: whether it would write the archive, and if it does, its age.
 pub(super) type Standing = (Candidate, Option<Duration>);
 
-impl Handle {
+impl Backups {
     pub(super) fn standing(&self) -> Option<Standing> {
-        let duty = lock(&self.backups.duty);
+        let duty = lock(&self.shared.duty);
         let status = duty.status.as_ref().map(watch::Receiver::borrow);
         let works = duty.round_since.is_none_or(|it| it.elapsed() < HUNG_AFTER)
             && status.as_ref().is_none_or(|it| it.error.is_none());
@@ -46,7 +45,7 @@ impl Handle {
         });
         let age = oldest.map(|it| unix_time().saturating_sub(Duration::from_secs(it)));
         Some((
-            Candidate { node: self.cluster.node, is_configured: duty.is_configured?, works },
+            Candidate { node: self.catalog().node, is_configured: duty.is_configured?, works },
             age,
         ))
     }
@@ -54,15 +53,15 @@ impl Handle {
     /// The responses of the peers that share this node's archive.
     pub(super) async fn ask_peers<T: DeserializeOwned>(&self, call: Call) -> Vec<T> {
         let peers =
-            if self.has_catalog() { self.internal().connected_peers().await } else { Vec::new() };
+            if self.catalog().exists() { self.node().connected_peers().await } else { Vec::new() };
         let responses =
-            join_all(peers.into_iter().map(|it| call.send::<Option<T>>(self, it))).await;
+            join_all(peers.into_iter().map(|it| call.send::<Option<T>>(self.node(), it))).await;
         responses.into_iter().flatten().flatten().collect()
     }
 
     /// `None` unless this node is on duty.
     pub(super) async fn own_archive(&self, group: Option<GroupId>) -> Option<Status> {
-        let status = lock(&self.backups.duty).status.clone()?;
+        let status = lock(&self.shared.duty).status.clone()?;
         let Some(id) = group.map(GroupId::get) else {
             return Some(Status { now: unix_time().as_secs(), ..status.borrow().clone() });
         };
@@ -74,33 +73,33 @@ impl Handle {
                 || it.groups.get(&id).is_some_and(|it| it.restorable_at > Some(now.as_secs()))
         };
         while !is_done(&status.borrow()) && begun.elapsed() < HURRY_TIME {
-            lock(&self.backups.duty).wanted.insert(id);
-            self.backups.wake.notify_one();
+            lock(&self.shared.duty).wanted.insert(id);
+            self.shared.wake.notify_one();
             sleep(HURRY_PAUSE).await;
         }
         let mut status = Status { now: now.as_secs(), ..status.borrow().clone() };
         status.groups.retain(|it, _| *it == id);
         Some(status)
     }
-}
 
-impl Internal<'_> {
     /// The state of scheduled backups, from the node that writes them. With a group, that node first
     /// archives its latest changes, and reports only that group.
-    pub async fn archive(self, group: Option<GroupId>) -> Option<Status> {
+    pub async fn archive(&self, group: Option<GroupId>) -> Option<Status> {
         let (own, others) =
-            tokio::join!(self.0.own_archive(group), self.0.ask_peers(Call::Status(group)));
+            tokio::join!(self.own_archive(group), self.ask_peers(Call::Status(group)));
         own.into_iter().chain(others).min_by_key(|it| (it.error.is_some(), it.node))
     }
 
     /// How far the archive of the worst group is behind. `None` while backups are off.
-    pub fn backup_age(self) -> Option<Duration> {
-        lock(&self.0.backups.duty).age.map(|(at, age)| age + at.elapsed())
+    pub fn backup_age(&self) -> Option<Duration> {
+        lock(&self.shared.duty).age.map(|(at, age)| age + at.elapsed())
     }
+}
 
+impl Shared {
     /// The newest time that the archive can restore, if this node writes it.
-    pub fn restorable_at(self, group: GroupId) -> Option<u64> {
-        let duty = lock(&self.0.backups.duty);
+    pub(crate) fn restorable_at(&self, group: GroupId) -> Option<u64> {
+        let duty = lock(&self.duty);
         duty.status.as_ref()?.borrow().groups.get(&group.get())?.restorable_at
     }
 }

@@ -1,11 +1,10 @@
 //! A node's part in backups (`docs/design/backup.md`): it reads a group's data at one moment, writes
-//! the archive, and begins a restore for an operator.
+//! the archive, and keeps a new group closed until it is restored.
 
 mod census;
 mod duty;
 mod remote;
 mod reserved;
-mod restore;
 mod save;
 mod schedule;
 mod stream;
@@ -15,12 +14,13 @@ mod tests;
 pub(crate) use remote::serve;
 pub use reserved::reserve_group;
 pub(crate) use reserved::{Reservations, read_reserved};
-pub use restore::Restoring;
+
 pub use save::Saving;
-pub(crate) use save::{View, stored_export};
-pub use schedule::keep_schedule;
+
+pub(crate) use schedule::prepare_schedule;
 pub use stream::Chunks;
 
+use crate::{catalog::LocalCatalog, cluster::ClusterHandle, local_node::LocalNode};
 use roadstead_backup::archive::Span;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, Semaphore};
@@ -37,24 +37,48 @@ enum Requester {
     Archiver(Span),
 }
 
+/// Saves groups, writes the archive, and creates groups for a restore.
+#[derive(Clone, Debug)]
+pub struct Backups {
+    pub(crate) cluster: ClusterHandle,
+    pub(crate) shared: Arc<Shared>,
+}
+
+impl Backups {
+    const fn node(&self) -> &LocalNode {
+        self.cluster.node()
+    }
+
+    fn catalog(&self) -> &LocalCatalog {
+        self.cluster.catalog()
+    }
+}
+
 /// What the handles of one node share.
 #[derive(Debug)]
-pub(crate) struct Backups {
+pub(crate) struct Shared {
     savings: [Arc<Semaphore>; 3],
     duty: Mutex<duty::Duty>,
     /// An operator waits for the archive.
     wake: Notify,
     transfers: Mutex<remote::Transfers>,
+    pub(crate) reservations: Reservations,
 }
 
-impl Default for Backups {
+impl Default for Shared {
     fn default() -> Self {
-        let (duty, wake, transfers) = Default::default();
-        Self { savings: SAVINGS_MAX.map(|it| Semaphore::new(it).into()), duty, wake, transfers }
+        let (duty, wake, transfers, reservations) = Default::default();
+        Self {
+            savings: SAVINGS_MAX.map(|it| Semaphore::new(it).into()),
+            duty,
+            wake,
+            transfers,
+            reservations,
+        }
     }
 }
 
-impl Backups {
+impl Shared {
     fn turns(&self, requester: Requester) -> Arc<Semaphore> {
         let [operators, clients, archiver] = &self.savings;
         Arc::clone(match requester {

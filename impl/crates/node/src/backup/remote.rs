@@ -1,10 +1,14 @@
-//! Fetches an export from a peer, one chunk at a time. The calls travel as surveys.
+//! Fetches an export from a peer, one chunk at a time. The calls are [RPCs](crate::rpc).
 //!
 //! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
 
-use super::{Requester, Saving, lock, save::Position, stream::STALL_MAX};
+use super::{Backups, Requester, Saving, lock, stream::STALL_MAX};
 use crate::{
-    Handle, Internal, cluster::ClusterCommand, handle::Command, router::Retry, survey::Question,
+    export::Position,
+    local_node::LocalNode,
+    router::Retry,
+    rpc::{self, Method},
+    survey::Surveys,
 };
 use bytes::{Buf, Bytes};
 use futures_util::future::join_all;
@@ -18,11 +22,8 @@ use roadstead_base::{
 };
 use roadstead_kv::journal;
 use roadstead_rt::{time::Instant, worker::Executor};
-use roadstead_shard::{Hop, Operation, ReplyTo};
-use roadstead_spec::{
-    GroupId, NodeId,
-    wire::body::{Consistency, Relay, RelayKind},
-};
+use roadstead_shard::ReplyTo;
+use roadstead_spec::{GroupId, NodeId, wire::body::Consistency};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, io, time::Duration};
 use tokio::sync::mpsc;
@@ -56,21 +57,23 @@ struct Opened {
 pub(super) type Transfers = BTreeMap<u64, (Instant, mpsc::Receiver<Bytes>)>;
 
 /// Begins to serve a peer's call. False if it is malformed.
-pub(crate) fn serve(node: &Handle, to: ReplyTo, call: &[u8]) -> bool {
-    let (node, Ok(call)) = (node.clone(), postcard::from_bytes(call)) else { return false };
+pub(crate) fn serve(backups: Backups, to: ReplyTo, call: &[u8]) -> bool {
+    let Ok(call) = postcard::from_bytes(call) else { return false };
     roadstead_rt::spawn(async move {
         let response = match call {
             Call::Duty => encode(Ok(None::<()>)),
-            Call::Standing => encode(Ok(node.standing())),
-            Call::Status(group) => encode(Ok(node.own_archive(group).await)),
-            Call::Open(group, consistency, by) => encode(open(&node, group, consistency, by).await),
-            Call::Read(transfer) => encode(read(&node, transfer).await),
+            Call::Standing => encode(Ok(backups.standing())),
+            Call::Status(group) => encode(Ok(backups.own_archive(group).await)),
+            Call::Open(group, consistency, by) => {
+                encode(open(&backups, group, consistency, by).await)
+            }
+            Call::Read(transfer) => encode(read(&backups, transfer).await),
             Call::Close(transfer) => {
-                lock(&node.backups.transfers).remove(&transfer);
+                lock(&backups.shared.transfers).remove(&transfer);
                 encode(Ok(()))
             }
         };
-        let _ = node.commands.send(Command::Cluster(ClusterCommand::Reply(to, response))).await;
+        backups.node().respond_to_call(to, response).await;
     });
     true
 }
@@ -80,13 +83,13 @@ fn encode(response: Result<impl Serialize, String>) -> Bytes {
 }
 
 async fn open(
-    node: &Handle,
+    backups: &Backups,
     group: GroupId,
     consistency: Consistency,
     by: Requester,
 ) -> Result<(Opened, journal::Position), String> {
     let (saving, _) =
-        node.save_for(by, group, consistency).await.map_err(|error| error.to_string())?;
+        backups.save_for(by, group, consistency).await.map_err(|error| error.to_string())?;
     let opened = Opened {
         transfer: random::seed(),
         header: saving.export.header.clone(),
@@ -96,24 +99,24 @@ async fn open(
     };
     let journal = saving.journal;
     let chunks = saving.stream().map_err(|error| error.to_string())?;
-    let mut transfers = lock(&node.backups.transfers);
+    let mut transfers = lock(&backups.shared.transfers);
     transfers.retain(|_, (read, _)| read.elapsed() < STALL_MAX);
     transfers.insert(opened.transfer, (Instant::now(), chunks));
     Ok((opened, journal))
 }
 
-async fn read(node: &Handle, transfer: u64) -> Result<Bytes, String> {
-    let taken = lock(&node.backups.transfers).remove(&transfer);
+async fn read(backups: &Backups, transfer: u64) -> Result<Bytes, String> {
+    let taken = lock(&backups.shared.transfers).remove(&transfer);
     let (_, mut chunks) = taken.ok_or("the backup transfer has expired; retry the backup")?;
     let Some(chunk) = chunks.recv().await else { return Ok(Bytes::new()) };
-    lock(&node.backups.transfers).insert(transfer, (Instant::now(), chunks));
+    lock(&backups.shared.transfers).insert(transfer, (Instant::now(), chunks));
     Ok(chunk)
 }
 
 impl Call {
     pub(super) async fn send<T: DeserializeOwned>(
         self,
-        node: &Handle,
+        node: &LocalNode,
         peer: NodeId,
     ) -> Result<T, String> {
         let seconds = match self {
@@ -121,16 +124,10 @@ impl Call {
             Self::Status(Some(_)) => 5,
             _ => 2,
         };
-        let bytes = postcard::to_allocvec(&(Question::Backup, self)).unwrap_or_default().into();
-        let query = Operation::Query { bytes, consistency: Consistency::Stale };
-        let hop = Some(Hop::new(peer, RelayKind::Survey));
+        let bytes = rpc::encode(&(Method::Backup, self)).unwrap_or_default();
         let mut retry = Retry::within(Duration::from_secs(seconds));
         let error = loop {
-            match node
-                .internal()
-                .request_as_node(hop, Relay::USERS, query.clone(), retry.left())
-                .await
-            {
+            match node.call_peer(peer, bytes.clone(), retry.left()).await {
                 Response::Answered { answer, .. } => match postcard::from_bytes(&answer) {
                     Ok(response) => return response,
                     Err(_) => break "the node sent a malformed response",
@@ -143,7 +140,7 @@ impl Call {
     }
 }
 
-impl Handle {
+impl Backups {
     pub(super) async fn save_from(
         &self,
         peer: NodeId,
@@ -153,14 +150,14 @@ impl Handle {
     ) -> Result<Saving, String> {
         let call = Call::Open(group, consistency, by);
         let (Opened { transfer, header, provenance, position, is_used }, journal) = match by {
-            Requester::Archiver(_) => call.send(self, peer).await?,
-            _ => (call.send(self, peer).await?, journal::Position::default()),
+            Requester::Archiver(_) => call.send(self.node(), peer).await?,
+            _ => (call.send(self.node(), peer).await?, journal::Position::default()),
         };
         if header.group != group.get() {
             return Err("the node sent a backup of the wrong group".to_owned());
         }
         // Scanning blocks the caller's thread, so the calls need another one.
-        let (node, (sender, chunks)) = (self.clone(), channel::bounded(2));
+        let (node, (sender, chunks)) = (self.node().clone(), channel::bounded(2));
         let fetch = async move || {
             while let Ok(chunk) = Call::Read(transfer).send::<Bytes>(&node, peer).await
                 && !chunk.is_empty()
@@ -176,20 +173,20 @@ impl Handle {
         });
         Ok(Saving { export: export.with_provenance(provenance), is_used, position, journal })
     }
-}
 
-impl Internal<'_> {
     /// Like [`Self::save`], but for a client. It fetches a group without a local replica from a peer.
     pub async fn save_anywhere(
-        self,
+        &self,
         group: GroupId,
         consistency: Consistency,
     ) -> Result<Saving, Fault> {
-        if self.0.group(group).await.is_some() {
+        if self.node().group(group).await.is_some() {
             return Ok(self.save_twice(group, consistency).await?.0);
         }
-        let peers = self.connected_peers().await;
-        let reports = join_all(peers.iter().map(|it| self.member_report(Some(*it), group))).await;
+        let peers = self.node().connected_peers().await;
+        let reports =
+            join_all(peers.iter().map(|it| Surveys(self.node()).member_report(Some(*it), group)))
+                .await;
         let hosts = peers.into_iter().zip(reports).filter_map(|(peer, report)| {
             let summary = report.ok()??.summary;
             Some((summary.generation, summary.applied, peer))
@@ -198,7 +195,7 @@ impl Internal<'_> {
         hosts.sort_unstable_by(|a, b| b.cmp(a));
         let mut error = format!("group {group}: no connected node hosts it");
         for &(.., peer) in hosts.iter().filter(|it| it.0 == hosts[0].0) {
-            match self.0.save_from(peer, group, consistency, Requester::Client).await {
+            match self.save_from(peer, group, consistency, Requester::Client).await {
                 Ok(saving) => return Ok(saving),
                 Err(why) => error = format!("node {peer}: {why}"),
             }

@@ -3,21 +3,30 @@
 //! A new replica is empty and has no users, so it would accept any client's write. Its node therefore
 //! records a reservation durably before it creates the replica.
 
-use crate::{Data, GroupError, GroupOptions, Handle, Internal};
-use roadstead_base::{engine::Engine, env::fs, restore::Progress};
+use super::Backups;
+use crate::{Data, GroupError, GroupOptions, router::Target};
+use roadstead_base::{
+    engine::Engine,
+    env::fs,
+    response::Response,
+    restore::{Hash, Message, Progress, Status},
+};
 use roadstead_rt::{time::sleep, worker};
-use roadstead_spec::{GroupId, Incarnation};
+use roadstead_shard::Operation;
+use roadstead_spec::{GroupId, Incarnation, wire::body::Consistency};
 use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock, PoisonError, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 use tokio::sync::{Mutex, oneshot, watch};
 
 const FILE: &str = "restoring.json";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the local replica may take to report its status.
+const STATUS_TIME: Duration = Duration::from_secs(1);
 
 /// Groups and their generations.
 pub(crate) type Reserved = BTreeMap<GroupId, u64>;
@@ -39,8 +48,7 @@ pub(crate) fn read_reserved(directory: &Path) -> io::Result<Reserved> {
 #[derive(Debug, Default)]
 pub(crate) struct Reservations {
     pub(crate) current: watch::Sender<Reserved>,
-    /// Follows which of them the shard has.
-    published: std::sync::Mutex<Option<watch::Receiver<Reserved>>>,
+
     /// What the file has. Locked while a group is created, so its reservation does not look stale.
     saved: Mutex<Reserved>,
     /// The data directory and its state database, which a handle must not keep open.
@@ -70,12 +78,11 @@ impl Reservations {
         self.current.send_replace(reserved);
     }
 
-    /// The reservations, if they have changed since the last call.
-    pub(crate) fn take_change(&self) -> Option<Reserved> {
-        let mut seen = self.published.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_changed = seen.as_ref().is_none_or(|it| it.has_changed().unwrap_or(false));
-        let seen = seen.get_or_insert_with(|| self.current.subscribe());
-        has_changed.then(|| seen.borrow_and_update().clone())
+    /// A receiver for the event loop, to which the current reservations are a change.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Reserved> {
+        let mut reserved = self.current.subscribe();
+        reserved.mark_changed();
+        reserved
     }
 
     async fn save(&self, saved: &mut Reserved) -> io::Result<()> {
@@ -105,11 +112,11 @@ impl Reservations {
     }
 }
 
-impl Handle {
+impl Backups {
     async fn reserve_and_add(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
-        let (reservations, group) = (&self.reservations, options.group);
+        let (reservations, group) = (&self.shared.reservations, options.group);
         let mut saved = reservations.saved.lock().await;
-        if self.group(group).await.is_none() {
+        if self.node().group(group).await.is_none() {
             reservations.current.send_modify(|it| _ = it.insert(group, options.generation));
             let failed = |error| GroupError::Failed {
                 group,
@@ -117,17 +124,16 @@ impl Handle {
             };
             reservations.save(&mut saved).await.map_err(failed)?;
         }
-        self.add_group(options, None).await
+        self.node().add_group(options, None).await
     }
 
     /// Ends a reservation if the local replica no longer needs it. Returns whether it has none.
-    pub(super) async fn try_unreserve(&self, group: GroupId) -> bool {
-        let reservations = &self.reservations;
+    pub(crate) async fn try_unreserve(&self, group: GroupId) -> bool {
+        let reservations = &self.shared.reservations;
         let Some(generation) = reservations.current.borrow().get(&group).copied() else {
             return true;
         };
         let is_over = self
-            .internal()
             .restore_status(group)
             .await
             .is_some_and(|it| it.has_begun || it.progress == Progress::InUse);
@@ -139,7 +145,7 @@ impl Handle {
 
     /// Ends the reservations of replicas that have caught up or are gone. Runs as long as the node.
     pub(crate) async fn expire_reservations(self) {
-        let reservations = &self.reservations;
+        let reservations = &self.shared.reservations;
         let mut current = reservations.current.subscribe();
         loop {
             let groups = current.borrow_and_update().clone();
@@ -147,8 +153,8 @@ impl Handle {
                 if !self.try_unreserve(group).await {
                     let _creating = reservations.saved.lock().await;
                     // A node that stops reports no groups, and no status either.
-                    if self.group(group).await.is_none_or(|it| it.generation != generation)
-                        && self.status().await.is_some()
+                    if self.node().group(group).await.is_none_or(|it| it.generation != generation)
+                        && self.node().status().await.is_some()
                     {
                         reservations.remove(group, generation);
                     }
@@ -158,18 +164,27 @@ impl Handle {
             let _ = reservations.save(&mut *reservations.saved.lock().await).await;
             tokio::select! {
                 biased;
-                () = self.commands.closed() => return,
+                () = self.node().commands.closed() => return,
                 _ = current.changed(), if groups.is_empty() => {}
                 () = sleep(POLL_INTERVAL), if !groups.is_empty() => {}
             }
         }
     }
-}
 
-impl Internal<'_> {
-    /// Like [`Handle::add_group`], but the replica rejects clients until it has been restored.
-    pub async fn add_closed_group(self, options: GroupOptions) -> Result<Incarnation, GroupError> {
-        let (handle, (reply, added)) = (self.0.clone(), oneshot::channel());
+    /// The status of the local replica, if it responds.
+    async fn restore_status(&self, group: GroupId) -> Option<Status> {
+        let bytes = Message::Status { id: Hash::default() }.encode();
+        let target = Target { as_node: true, ..Target::new(group, STATUS_TIME).without_waiting() };
+        let outcome = self
+            .cluster
+            .router
+            .send(target, Operation::Query { bytes, consistency: Consistency::Stale });
+        Status::decode(&Response::from(outcome.await).answer().ok()?)
+    }
+
+    /// Like [`crate::Handle::add_group`], but the replica rejects clients until it has been restored.
+    pub async fn add_closed_group(&self, options: GroupOptions) -> Result<Incarnation, GroupError> {
+        let (handle, (reply, added)) = (self.clone(), oneshot::channel());
         // A caller that disconnects must not release the lock while the group is being created.
         roadstead_rt::spawn(async move { drop(reply.send(handle.reserve_and_add(options).await)) });
         added.await.unwrap_or(Err(GroupError::ShuttingDown))

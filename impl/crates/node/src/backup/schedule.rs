@@ -1,13 +1,12 @@
 //! Runs the [archiver](roadstead_backup::archive) while this node is on duty.
 
 use super::{
-    Requester, census,
+    Backups, Requester, census,
     duty::{Duty, Standing},
     lock,
     remote::Call,
 };
 use crate::{
-    handle::Handle,
     options::{Data, NodeOptions, StartError},
     router::{Scope, Target},
 };
@@ -47,19 +46,17 @@ const POLL_MAX: Duration = Duration::from_secs(5);
 const DATE_TIMEOUT: Duration = Duration::from_secs(4);
 
 struct Schedule {
-    node: Handle,
+    backups: Backups,
     cluster: u128,
     s3: S3Options,
     /// From the node's `[backup]` table.
     configured: Option<BackupSettings>,
 }
 
-/// Checks the `[backup]` table, and makes its directory. What is returned starts the schedule, which
-/// ends with the node.
-///
-/// # Errors
-/// If the directory cannot be made, or a setting is invalid.
-pub fn keep_schedule(options: &NodeOptions) -> Result<impl FnOnce(Handle) + use<>, StartError> {
+/// See [`crate::keep_schedule`].
+pub(crate) fn prepare_schedule(
+    options: &NodeOptions,
+) -> Result<impl FnOnce(Backups) + use<>, StartError> {
     let s3 = options.backup.as_ref().map(|it| it.s3.clone()).unwrap_or_default();
     let configured = options.shared_settings().backup.map(|it| *it);
     if let Some(BackupSettings { to, recipients, .. }) = &configured {
@@ -71,10 +68,10 @@ pub fn keep_schedule(options: &NodeOptions) -> Result<impl FnOnce(Handle) + use<
         })?;
     }
     let (cluster, data) = (options.cluster, options.data.clone());
-    Ok(move |node: Handle| {
-        lock(&node.backups.duty).age =
+    Ok(move |backups: Backups| {
+        lock(&backups.shared.duty).age =
             configured.is_some().then(|| (Instant::now(), Duration::ZERO));
-        roadstead_rt::spawn(Schedule { node, cluster, s3, configured }.start(data));
+        roadstead_rt::spawn(Schedule { backups, cluster, s3, configured }.start(data));
     })
 }
 
@@ -101,7 +98,7 @@ fn period(settings: &BackupSettings) -> Duration {
 
 /// The archiver, while this node is on duty.
 struct Shift {
-    archiver: Rc<Archiver<Handle>>,
+    archiver: Rc<Archiver<Backups>>,
     settings: BackupSettings,
     next_round: Instant,
     /// The version of the catalog at the last round.
@@ -111,7 +108,7 @@ struct Shift {
 impl Schedule {
     /// A node gets the thread only once backups are on.
     async fn start(mut self, data: Data) {
-        let (node, mut catalog) = (self.node.clone(), self.node.internal().watch_catalog());
+        let (node, mut catalog) = (self.backups.node().clone(), self.backups.catalog().watch());
         let is_on = |it: &Option<Catalog>| {
             it.as_ref().is_some_and(|it| it.intent.settings().shared.backup.is_some())
         };
@@ -135,19 +132,18 @@ impl Schedule {
     }
 
     fn shared(&self) -> Option<BackupSettings> {
-        let shared =
-            self.node.internal().with_catalog(|it| it.intent.settings().shared.backup.clone());
+        let shared = self.backups.catalog().read(|it| it.intent.settings().shared.backup.clone());
         shared.flatten().map(|it| *it)
     }
 
     async fn run(&self) {
-        let (node, started) = (&self.node, Instant::now());
+        let (backups, started) = (&self.backups, Instant::now());
         let (mut shift, mut polled) = (None::<Shift>, None::<(Instant, BackupSettings)>);
         loop {
-            let _ = timeout(TICK, node.backups.wake.notified()).await;
+            let _ = timeout(TICK, backups.shared.wake.notified()).await;
             let Some(settings) = self.settings(started).await else {
                 if polled.take().is_some() {
-                    (shift, *lock(&node.backups.duty)) = (None, Duty::default());
+                    (shift, *lock(&backups.shared.duty)) = (None, Duty::default());
                 }
                 continue;
             };
@@ -161,7 +157,7 @@ impl Schedule {
                 if is_on_duty && shift.is_none() {
                     shift = Some(self.begin_shift(settings.clone()));
                 }
-                lock(&node.backups.duty).status = shift.as_ref().map(|it| it.archiver.status());
+                lock(&backups.shared.duty).status = shift.as_ref().map(|it| it.archiver.status());
                 polled = Some((Instant::now(), settings));
             }
             if let Some(shift) = &mut shift {
@@ -173,7 +169,7 @@ impl Schedule {
     /// Those of the catalog, which gets them from a configuration if it has none. `None` if backups
     /// are off, or the catalog may be about to have them.
     async fn settings(&self, started: Instant) -> Option<BackupSettings> {
-        let node = &self.node;
+        let catalog = self.backups.catalog();
         if let Some(mut shared) = self.shared() {
             if let Some(own) = self.configured.as_ref().filter(|_| shared.is_seeded) {
                 shared.to.clone_from(&own.to);
@@ -181,10 +177,10 @@ impl Schedule {
             return Some(shared).filter(|it| !it.to.is_empty());
         }
         let configured = self.configured.clone()?;
-        if node.catalog_version() >= Release::CURRENT {
+        if catalog.version() >= Release::CURRENT {
             let (caller, seed) =
-                (format!("node {}", node.cluster.node), Request::SetBackup(configured.into()));
-            if let Err(why) = node.change_cluster(&caller, seed).await {
+                (format!("node {}", catalog.node), Request::SetBackup(configured.into()));
+            if let Err(why) = self.backups.cluster.change_cluster(&caller, seed).await {
                 tracing::warn!(
                     "failed to record [backup] in the catalog; will retry: {}",
                     why.error
@@ -194,36 +190,40 @@ impl Schedule {
             return None;
         }
         let is_late = started.elapsed() >= START_PAUSE;
-        (is_late || !node.expects_catalog()).then_some(configured)
+        (is_late || !catalog.is_expected()).then_some(configured)
     }
 
     /// Returns whether this node is on duty, and learns the age of the archive.
     async fn poll(&self) -> bool {
-        lock(&self.node.backups.duty).is_configured = Some(self.configured.is_some());
-        let peers = self.node.ask_peers::<Standing>(Call::Standing).await;
-        let Some((own, age)) = self.node.standing() else { return false };
+        lock(&self.backups.shared.duty).is_configured = Some(self.configured.is_some());
+        let peers = self.backups.ask_peers::<Standing>(Call::Standing).await;
+        let Some((own, age)) = self.backups.standing() else { return false };
         let age = peers.iter().filter_map(|it| it.1).chain(age).min();
-        let mut duty = lock(&self.node.backups.duty);
+        let mut duty = lock(&self.backups.shared.duty);
         duty.age = age
             .map(|it| (Instant::now(), it))
             .or(duty.age)
             .or(Some((Instant::now(), Duration::ZERO)));
-        !self.node.is_leaving() && is_on_duty(own, peers.into_iter().map(|it| it.0))
+        !self.backups.catalog().is_leaving() && is_on_duty(own, peers.into_iter().map(|it| it.0))
     }
 
     fn begin_shift(&self, settings: BackupSettings) -> Shift {
         let directory = Location::from(&settings.to).with_s3(&self.s3);
         let archive = Archive::of_cluster(&directory, self.cluster, settings.id);
         tracing::info!(archive = %archive.location(), "this node writes the scheduled backups");
-        let archiver =
-            Archiver::new(self.node.clone(), self.node.cluster.node.0, archive, settings.clone());
+        let archiver = Archiver::new(
+            self.backups.clone(),
+            self.backups.catalog().node.0,
+            archive,
+            settings.clone(),
+        );
         Shift { archiver, settings, next_round: Instant::now(), revision: None }
     }
 
     async fn work(&self, shift: &mut Shift) {
-        let (duty, now) = (&self.node.backups.duty, Instant::now());
+        let (duty, now) = (&self.backups.shared.duty, Instant::now());
         let wanted = std::mem::take(&mut lock(duty).wanted);
-        let revision = self.node.internal().with_catalog(|it| it.head.revision);
+        let revision = self.backups.catalog().read(|it| it.head.revision);
         let round = if now >= shift.next_round {
             Round::Full
         } else if !wanted.is_empty()
@@ -234,7 +234,7 @@ impl Schedule {
         } else {
             return;
         };
-        let Some(census) = census::take(&self.node).await else { return };
+        let Some(census) = census::take(self.backups.node()).await else { return };
         shift.revision = revision;
         lock(duty).round_since = Some(Instant::now());
         let works = shift.archiver.round(census, &round).await;
@@ -246,9 +246,9 @@ impl Schedule {
     }
 }
 
-impl Cluster for Handle {
+impl Cluster for Backups {
     async fn catalog(&self) -> Option<CatalogCopy> {
-        self.internal().catalog_copy().await.filter(|it| it.is_current)
+        self.cluster.catalog_copy().await.filter(|it| it.is_current)
     }
 
     fn has_ended(&self, group: i32, generation: u64) -> bool {
@@ -256,7 +256,7 @@ impl Cluster for Handle {
             let record = catalog.intent.groups().get(&GroupId::new(group)?)?;
             Some(generation < record.generation + u64::from(record.state == GroupState::Deleted))
         };
-        self.internal().with_catalog(has_ended) == Some(Some(true))
+        self.catalog().read(has_ended) == Some(Some(true))
     }
 
     async fn open(&self, listed: &Listed, span: Span) -> Result<Opened, String> {
@@ -264,12 +264,12 @@ impl Cluster for Handle {
         let (group, consistency) = (group.ok_or("it has no id")?, Consistency::Linearizable);
         let mut errors = Vec::new();
         for host in listed.hosts.iter().copied().map(NodeId) {
-            let saving = if host == self.cluster.node {
+            let saving = if host == self.catalog().node {
                 let saved = self.save_for(Requester::Archiver(span), group, consistency).await;
                 saved.map(|it| it.0).map_err(|error| error.to_string())
             } else {
                 // A node of the previous release has no journals, and so only bases.
-                let is_current = self.catalog_version() >= Release::CURRENT;
+                let is_current = self.catalog().version() >= Release::CURRENT;
                 let by = if is_current { Requester::Archiver(span) } else { Requester::Operator };
                 self.save_from(host, group, consistency, by).await
             };
@@ -301,7 +301,8 @@ impl Cluster for Handle {
             Target { scope: Scope::Relay, as_node: true, ..Target::new(group, DATE_TIMEOUT) };
         // The next view shows whether it has worked.
         let _ = self
-            .internal()
+            .cluster
+            .router
             .send(target, Operation::Write(NodeRequest::<Bytes>::Time(0).encode()))
             .await;
     }

@@ -1,7 +1,7 @@
-use super::{Chunks, Restoring, census, read_reserved, reserve_group, reserved::Reserved};
+use super::{Chunks, census, read_reserved, reserve_group, reserved::Reserved};
 use crate::{
-    handle::Command,
-    relay::RelayCommand,
+    command::{Command, RelayCommand},
+    restoring::Restoring,
     tests::{
         Clock, answered_with, assert_says, committed, group_record, head, host_and_peer, id,
         member, on_disk, raft, run, scripted, start, until,
@@ -47,23 +47,24 @@ fn a_peer_exports_the_same_data_as_the_host() {
     run(async {
         let [host, peer] = host_and_peer("text").await;
         member(&host, 1).barrier().await.unwrap();
-        assert!(!host.internal().save(id(1), Consistency::Stale).await.unwrap().is_used);
+        assert!(!host.internal().backups().save(id(1), Consistency::Stale).await.unwrap().is_used);
         member(&host, 1).write("a".repeat(150_000)).await.answer().unwrap();
         for (consistency, is_stale) in
             [(Consistency::Linearizable, false), (Consistency::Stale, true)]
         {
-            let remote = peer.internal().save_anywhere(id(1), consistency).await.unwrap();
+            let remote = peer.internal().backups().save_anywhere(id(1), consistency).await.unwrap();
             assert_eq!(
                 (remote.is_used, remote.export.provenance.as_ref().unwrap().is_stale),
                 (true, is_stale)
             );
-            let local =
-                items(host.internal().save_twice(id(1), consistency).await.unwrap().1.unwrap())
-                    .await;
+            let local = items(
+                host.internal().backups().save_twice(id(1), consistency).await.unwrap().1.unwrap(),
+            )
+            .await;
             assert!(local.concat().len() >= 150_000 && items(remote.export).await == local);
         }
         assert_says(
-            peer.internal().save_anywhere(id(2), Consistency::Stale).await.unwrap_err(),
+            peer.internal().backups().save_anywhere(id(2), Consistency::Stale).await.unwrap_err(),
             "no connected node",
         );
     });
@@ -76,7 +77,7 @@ fn a_backup_covers_the_newest_generations_on_peers_only_with_a_catalog() {
         peer.add_group(raft(2, "text", &[2]), None).await.unwrap();
         let (own, remote) = ((2, vec![2]), (1, vec![1]));
         let take = async || {
-            let census = census::take(&peer).await.unwrap();
+            let census = census::take(peer.node()).await.unwrap();
             let hosts =
                 census.groups.into_iter().map(|it| (it.subject.group().unwrap().0, it.hosts));
             (Vec::from_iter(hosts), Vec::from_iter(census.manifest.elsewhere))
@@ -118,7 +119,7 @@ fn an_order_that_begins_a_restore_waits_for_the_local_replica() {
                 }
                 _ => {}
             });
-            let reserved = &handle.reservations.current;
+            let reserved = &handle.backups.reservations.current;
             reserved.send_replace([(id(1), 1)].into());
             let restoring =
                 Restoring { handle: handle.clone(), group: id(1), service: "kv".into() };
@@ -145,9 +146,9 @@ fn a_reservation_is_durable_and_ends_without_its_generation() {
         assert_eq!(saved(), Reserved::from([(id(1), 2)]));
         let node = start(on_disk(dir.path(), &[raft(1, "text", &[1])])).await;
         until(async || saved().is_empty()).await;
-        node.internal().add_closed_group(raft(2, "text", &[1])).await.unwrap();
+        node.internal().backups().add_closed_group(raft(2, "text", &[1])).await.unwrap();
         assert_says(
-            node.internal().save(id(2), Consistency::Stale).await.unwrap_err(),
+            node.internal().backups().save(id(2), Consistency::Stale).await.unwrap_err(),
             "being restored",
         );
         assert_says(member(&node, 2).write("a").await.answer().unwrap_err(), "restore");

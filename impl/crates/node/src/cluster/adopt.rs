@@ -1,13 +1,16 @@
 //! Creates a catalog on request, or rebuilds a lost one from the newest copy.
 
 use super::{
-    FIRST_ID,
-    journal::Cursor,
+    ClusterHandle,
     message::{Message, Reply, failure, send, unavailable},
     poller::fetch,
     store,
 };
-use crate::{GroupOptions, Handle, router::Retry};
+use crate::{
+    GroupOptions,
+    catalog::{Cursor, FIRST_ID},
+    router::Retry,
+};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Head, Lineage},
@@ -32,10 +35,10 @@ pub(super) fn next_lineage(known: Head, group: GroupId, incarnation: Incarnation
 }
 
 /// Polls every node once. Also returns the newest copy of a catalog, and who has it.
-pub(super) async fn observe(handle: &Handle) -> (Observed, Head, NodeId) {
+pub(super) async fn observe(handle: &ClusterHandle) -> (Observed, Head, NodeId) {
     let (mut observed, mut asked) = (Observed::default(), BTreeSet::new());
     let (mut next, mut newest) =
-        (Some(handle.cluster.node), (Head::default(), handle.cluster.node));
+        (Some(handle.catalog().node), (Head::default(), handle.catalog().node));
     while let Some(node) = next {
         if let Ok(it) = fetch(handle, node, None, Cursor::default()).await {
             if it.head > newest.0 {
@@ -61,9 +64,9 @@ pub(super) fn free_id(highest: i32, intent: &Intent, observed: &Observed, known:
 }
 
 /// What a restored or rebuilt catalog records first. It waits for its operator, if it has one.
-pub(super) fn restored(handle: &Handle, intent: &Intent) -> Vec<Record> {
+pub(super) fn restored(handle: &ClusterHandle, intent: &Intent) -> Vec<Record> {
     let mut records = intent.restored();
-    for record in records.iter_mut().filter(|_| handle.cluster.follows_group()) {
+    for record in records.iter_mut().filter(|_| handle.catalog().follows_group()) {
         if let Record::Settings(it) = record {
             (it.is_paused, it.is_restored) = (intent.settings().is_paused, false);
         }
@@ -72,17 +75,17 @@ pub(super) fn restored(handle: &Handle, intent: &Intent) -> Vec<Record> {
 }
 
 pub(super) async fn found(
-    handle: &Handle,
+    handle: &ClusterHandle,
     caller: String,
     rebuilds: bool,
 ) -> Result<Applied, ErrorBody> {
     let (observed, known, holder) = observe(handle).await;
-    if !rebuilds && let Some(hold) = Hold::of_missing(handle.cluster.node, &observed) {
+    if !rebuilds && let Some(hold) = Hold::of_missing(handle.catalog().node, &observed) {
         let error = "nothing was changed, because the groups of a node are unknown";
         let hint = format!("{hold} (library: `Handle::set_address` with `None`)");
         return Err(failure(ErrorCode::Unavailable, error, Some(&hint)));
     }
-    if !rebuilds && let Ok(node) = adopter(handle.cluster.node, &observed) {
+    if !rebuilds && let Ok(node) = adopter(handle.catalog().node, &observed) {
         return Err(unavailable(format!("node {node} is creating the catalog; try again")));
     }
     if !rebuilds && known != Head::default() {
@@ -94,7 +97,7 @@ pub(super) async fn found(
         );
         return Err(failure(ErrorCode::Unavailable, error, Some(hint)));
     }
-    if holder != handle.cluster.node {
+    if holder != handle.catalog().node {
         return match send(handle, holder, Message::Rebuild { caller }, TIMEOUT).await {
             Reply::Applied(applied) => Ok(applied),
             Reply::Failed(why) => Err(why),
@@ -103,7 +106,7 @@ pub(super) async fn found(
             ))),
         };
     }
-    let mut intent = handle.internal().with_catalog(|it| it.intent.clone()).unwrap_or_default();
+    let mut intent = handle.catalog().read(|it| it.intent.clone()).unwrap_or_default();
     intent.extend(decide(&intent, &observed, &Request::Adopt).map_err(unavailable)?);
     if rebuilds {
         intent.extend(restored(handle, &intent));
@@ -129,7 +132,7 @@ pub(super) async fn found(
         }
     }
     let incarnation =
-        GroupOptions::raft(group, CATALOG, &founders).incarnation(handle.cluster.cluster);
+        GroupOptions::raft(group, CATALOG, &founders).incarnation(handle.catalog().cluster);
     let (records, lineage) =
         (Vec::from_iter(intent.records()), next_lineage(known, group, incarnation));
     let mut applied = roadstead_base::catalog::applied(&records);
@@ -139,7 +142,7 @@ pub(super) async fn found(
 
 /// Writes a new catalog's records. An election can leave the outcome of any attempt unknown.
 pub(super) async fn fill(
-    handle: &Handle,
+    handle: &ClusterHandle,
     lineage: Lineage,
     records: &[Record],
 ) -> Result<Head, ErrorBody> {

@@ -1,13 +1,15 @@
 //! Replies to the [messages](Message) that reach this node.
 
 use super::{
-    adopt,
+    ClusterHandle, adopt,
     controller::Event,
-    local::ClusterCommand,
-    lock,
     message::{Call, Controller, Message, Reply, send_directly, unavailable},
 };
-use crate::{GroupError, GroupOptions, Handle, handle::Command};
+use crate::{
+    GroupError, GroupOptions,
+    catalog::lock,
+    command::{ClusterCommand, Command},
+};
 use futures_util::future::{BoxFuture, join_all};
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::timeout;
@@ -25,19 +27,19 @@ pub(super) const HOLD: Duration = Duration::from_secs(1);
 const FORWARD_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 /// Begins to serve a peer's message. False if it is malformed.
-pub(crate) fn serve(handle: &Handle, to: ReplyTo, message: &[u8]) -> bool {
+pub(crate) fn serve(handle: &ClusterHandle, to: ReplyTo, message: &[u8]) -> bool {
     let (handle, Ok(message)) = (handle.clone(), serde_json::from_slice(message)) else {
         return false;
     };
     roadstead_rt::spawn(async move {
         let reply = serde_json::to_vec(&reply(&handle, message).await).unwrap_or_default();
-        tell(&handle, ClusterCommand::Reply(to, reply.into())).await;
+        handle.node().respond_to_call(to, reply.into()).await;
     });
     true
 }
 
 /// Boxed, since a rebuild sends messages to this node too.
-pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
+pub(super) fn reply(handle: &ClusterHandle, message: Message) -> BoxFuture<'_, Reply> {
     Box::pin(async move {
         let reply = match message {
             Message::Poll { from, since } => {
@@ -45,15 +47,16 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
                     let handle = handle.clone();
                     roadstead_rt::spawn(async move { follow(&handle, from).await });
                 }
-                let _ = timeout(HOLD, handle.cluster.journal.changed(since)).await;
+                let _ = timeout(HOLD, handle.catalog().journal.changed(since)).await;
                 let inventory =
-                    handle.ask(|it| Command::Cluster(ClusterCommand::Inventory(since, it)));
+                    handle.node().ask(|it| Command::Cluster(ClusterCommand::Inventory(since, it)));
                 Ok(inventory.await.map_or(Reply::Silence, Reply::Inventory))
             }
             Message::Act { from, actions, forget } => act(handle, from, actions, forget).await,
             Message::Found { group, founders } => {
                 let options = GroupOptions::raft(group, CATALOG, &founders);
-                let founded = handle.ask(|it| Command::Cluster(ClusterCommand::Found(options, it)));
+                let founded =
+                    handle.node().ask(|it| Command::Cluster(ClusterCommand::Found(options, it)));
                 founded.await.map_or(Ok(Reply::Silence), |it| {
                     it.map(|_| Reply::Acted(Vec::new())).map_err(unavailable)
                 })
@@ -64,7 +67,7 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
             Message::Call(it) => Ok(call(handle, it).await.unwrap_or(Reply::NoController)),
             Message::Forward { to, message, timeout } => {
                 let is_first_hop = !matches!(*message, Message::Forward { .. });
-                if !is_first_hop || !handle.is_connected_to(to) {
+                if !is_first_hop || !handle.router.is_connected_to(to) {
                     return Reply::NotConnected;
                 }
                 Ok(send_directly(handle, to, *message, timeout.min(FORWARD_TIMEOUT_MAX)).await)
@@ -74,15 +77,15 @@ pub(super) fn reply(handle: &Handle, message: Message) -> BoxFuture<'_, Reply> {
     })
 }
 
-async fn tell(handle: &Handle, command: ClusterCommand) {
-    let _ = handle.commands.send(Command::Cluster(command)).await;
+async fn tell(handle: &ClusterHandle, command: ClusterCommand) {
+    let _ = handle.node().commands.send(Command::Cluster(command)).await;
 }
 
 /// Brings the copy up to the controller's version.
-async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
-    let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
+async fn follow(handle: &ClusterHandle, from: Controller) -> Result<(), ErrorBody> {
+    let (catalog, known) = (handle.catalog(), handle.catalog().copy.head());
     let check_lineage = || {
-        let is_current = from.head.lineage >= shared.copy.head().lineage;
+        let is_current = from.head.lineage >= catalog.copy.head().lineage;
         is_current.then_some(()).ok_or_else(|| {
             unavailable(
                 "the request came from an outdated cluster controller, whose catalog has been \
@@ -91,7 +94,7 @@ async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
         })
     };
     check_lineage()?;
-    *lock(&shared.leader) = Some(from.node);
+    *lock(&handle.shared.leader) = Some(from.node);
     if from.head > known {
         catch_up(handle, from.head).await?;
     }
@@ -99,14 +102,14 @@ async fn follow(handle: &Handle, from: Controller) -> Result<(), ErrorBody> {
 }
 
 /// Brings the copy up to `wanted`, or as far as the catalog goes.
-pub(super) async fn catch_up(handle: &Handle, wanted: Head) -> Result<(), ErrorBody> {
-    let returned = handle.cluster.copy.sync(handle, wanted).await?;
+pub(super) async fn catch_up(handle: &ClusterHandle, wanted: Head) -> Result<(), ErrorBody> {
+    let returned = handle.sync_copy(wanted).await?;
     tell(handle, ClusterCommand::AddPeers { returned }).await;
     Ok(())
 }
 
 async fn act(
-    handle: &Handle,
+    handle: &ClusterHandle,
     from: Controller,
     actions: Vec<Action>,
     forget: Vec<NodeId>,
@@ -116,7 +119,8 @@ async fn act(
         tell(handle, ClusterCommand::Forget(node)).await;
     }
     let failures = join_all(actions.into_iter().map(|action| async move {
-        let done = handle.ask(|it| Command::Cluster(ClusterCommand::Act(action.clone(), it))).await;
+        let done =
+            handle.node().ask(|it| Command::Cluster(ClusterCommand::Act(action.clone(), it))).await;
         let why = explain(&action, &done?.err()?);
         Some((action, why))
     }));
@@ -135,8 +139,8 @@ fn explain(Action { node, group, .. }: &Action, error: &GroupError) -> String {
     }
 }
 
-async fn call(handle: &Handle, call: Call) -> Option<Reply> {
-    let controller = lock(&handle.cluster.controller).clone()?;
+async fn call(handle: &ClusterHandle, call: Call) -> Option<Reply> {
+    let controller = lock(&handle.shared.controller).clone()?;
     let (sender, reply) = oneshot::channel();
     controller.send(Event::Call(call, sender)).await.ok()?;
     Some(reply.await.unwrap_or(Reply::Silence))

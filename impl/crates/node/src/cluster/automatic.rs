@@ -1,14 +1,17 @@
 //! Gives a server's cluster its catalog. [`adopter`] decides which node creates it.
 
 use super::{
-    FIRST_ID,
+    ClusterHandle,
     adopt::{fill, free_id, observe},
     etcd,
-    local::ClusterCommand,
     message::{failure, unavailable},
     refresh::first_copy,
 };
-use crate::{GroupOptions, Handle, Internal, handle::Command};
+use crate::{
+    GroupOptions,
+    catalog::FIRST_ID,
+    command::{ClusterCommand, Command},
+};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode, PeerState},
     catalog::{Head, Lineage},
@@ -29,11 +32,11 @@ const SURVEY_PAUSE_MAX: Duration = Duration::from_secs(8);
 /// How long a request waits for a catalog that is about to be created, or to reach this node.
 const ADOPTION_TIME: Duration = Duration::from_secs(3);
 
-impl Internal<'_> {
+impl ClusterHandle {
     /// Has the cluster adopt a catalog as soon as it can. Needs a runtime that outlives the node.
-    pub fn keep_catalog(self) {
-        let handle = self.0.clone();
-        if handle.cluster.options.adopts {
+    pub fn keep_catalog(&self) {
+        let handle = self.clone();
+        if handle.catalog().options.adopts {
             roadstead_rt::spawn(async move { tokio::join!(run(&handle), etcd::run(&handle)) });
         }
     }
@@ -42,21 +45,20 @@ impl Internal<'_> {
     ///
     /// # Errors
     /// Says why it has none.
-    pub async fn require_catalog(self) -> Result<(), ErrorBody> {
-        let handle = self.0;
-        if handle.has_catalog() {
+    pub async fn require_catalog(&self) -> Result<(), ErrorBody> {
+        if self.catalog().exists() {
             return Ok(());
-        } else if !handle.cluster.options.adopts {
+        } else if !self.catalog().options.adopts {
             let hint = "placement needs one; an embedded node gets it from `roadstead cluster adopt \
                         --yes` (library: `Handle::adopt_cluster`), and a node with `header = \
                         \"legacy\"` cannot have one";
             return Err(failure(ErrorCode::NotFound, "the cluster has no catalog", Some(hint)));
         }
-        let decide = async || adopter(handle.cluster.node, &Box::pin(observe(handle)).await.0);
+        let decide = async || adopter(self.catalog().node, &Box::pin(observe(self)).await.0);
         let mut decision = decide().await;
         // Nodes that have just started may still be connecting.
         if !matches!(decision, Err(Hold::Version(_) | Hold::Embedded(_))) {
-            if timeout(ADOPTION_TIME, first_copy(handle)).await.is_ok() {
+            if timeout(ADOPTION_TIME, first_copy(self)).await.is_ok() {
                 return Ok(());
             }
             decision = decide().await;
@@ -70,10 +72,10 @@ impl Internal<'_> {
 }
 
 /// Ends when the cluster has a catalog, or the node stops.
-async fn run(handle: &Handle) {
+async fn run(handle: &ClusterHandle) {
     let (mut pause, mut survey_pause) = (PAUSE_MIN, PAUSE_MIN);
-    while !handle.has_catalog()
-        && let Some(status) = handle.status().await
+    while !handle.catalog().exists()
+        && let Some(status) = handle.node().status().await
     {
         let is_connected = status.peers.iter().all(|it| it.state == PeerState::Connected);
         if !is_connected || status.cluster_version <= Some(Release::PREVIOUS) {
@@ -82,7 +84,7 @@ async fn run(handle: &Handle) {
             continue;
         }
         let (observed, ..) = observe(handle).await;
-        if adopter(handle.cluster.node, &observed) == Ok(handle.cluster.node)
+        if adopter(handle.catalog().node, &observed) == Ok(handle.catalog().node)
             && let Err(why) = create(handle, &observed).await
         {
             tracing::info!("the catalog has not been created yet: {}", why.error);
@@ -93,8 +95,8 @@ async fn run(handle: &Handle) {
 }
 
 /// Every step can be repeated after a crash.
-async fn create(handle: &Handle, observed: &Observed) -> Result<(), ErrorBody> {
-    let (own, mut intent) = (handle.cluster.node, Intent::default());
+async fn create(handle: &ClusterHandle, observed: &Observed) -> Result<(), ErrorBody> {
+    let (own, mut intent) = (handle.catalog().node, Intent::default());
     intent.extend(decide(&intent, observed, &Request::Adopt).map_err(unavailable)?);
     intent.extend(raise_version(&intent, observed));
     let (caller, change) = (format!("node {own}"), "create the catalog".to_owned());
@@ -114,10 +116,11 @@ async fn create(handle: &Handle, observed: &Observed) -> Result<(), ErrorBody> {
         let highest = FIRST_ID.get() - if observed.nodes().len() > 1 { 1 } else { 2 };
         let group = free_id(highest, &intent, observed, Head::default());
         let (options, heard) = (GroupOptions::raft(group, CATALOG, &[own]), observed.known_nodes());
-        let created = handle.ask(|it| Command::Cluster(ClusterCommand::Adopt(options, heard, it)));
+        let created =
+            handle.node().ask(|it| Command::Cluster(ClusterCommand::Adopt(options, heard, it)));
         let created = created.await.ok_or_else(|| unavailable("the node's peers have changed"))?;
         (group, created.map_err(unavailable)?)
     };
     let head = fill(handle, lineage, &Vec::from_iter(intent.records())).await?;
-    handle.cluster.copy.sync(handle, head).await.map(drop)
+    handle.sync_copy(head).await.map(drop)
 }

@@ -1,12 +1,15 @@
 //! The calls by which handlers and programs use the catalog, on any node.
 
 use super::{
-    adopt,
-    local::ClusterCommand,
-    lock,
+    ClusterHandle, adopt,
     message::{Call, Message, Reply, failure, send, unavailable},
 };
-use crate::{GroupOptions, Handle, Internal, handle::Command, router::Retry};
+use crate::{
+    GroupOptions,
+    catalog::lock,
+    command::{ClusterCommand, Command},
+    router::Retry,
+};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     catalog::{Applied, Catalog, Progress},
@@ -17,10 +20,8 @@ use roadstead_spec::{
     GroupId, NodeId,
     cluster::{CATALOG, Operator, Request},
     tenant::TENANT,
-    version::Release,
 };
 use std::{ops::RangeInclusive, time::Duration};
-use tokio::sync::watch;
 
 /// How long a call looks for a controller. It covers an election with the default timers.
 pub(super) const FAILOVER: Duration = Duration::from_secs(8);
@@ -31,35 +32,9 @@ pub(super) const DISCOVERY: Duration = Duration::from_secs(3);
 const RECORD_OVERHEAD_BYTES: usize = 768;
 const TEXT_BYTES_MAX: usize = 256;
 
-impl Handle {
-    /// Whether the cluster has a catalog, even if this node has no copy of it yet.
-    pub fn has_catalog(&self) -> bool {
-        self.cluster.options.exists
-            || !self.cluster.options.founders.is_empty()
-            || self.internal().with_catalog(|_| ()).is_some()
-    }
-
-    /// Whether the cluster has a catalog, or will create one when it can.
-    pub(crate) fn expects_catalog(&self) -> bool {
-        self.cluster.options.adopts || self.has_catalog()
-    }
-
-    /// Whether this node's copy of the catalog says that the node is being removed, or was.
-    pub(crate) fn is_leaving(&self) -> bool {
-        self.internal().with_catalog(|it| it.intent.is_leaving(self.cluster.node)) == Some(true)
-    }
-
-    /// The cluster version in this node's copy of the catalog, and else the oldest that it supports.
-    pub(crate) fn catalog_version(&self) -> Release {
-        self.internal().with_catalog(|it| it.intent.version()).unwrap_or(Release::PREVIOUS)
-    }
-
-    /// Records a requested change in the catalog, and attributes it to `caller` in the audit log.
-    /// The controller then carries it out in the background; see [`Self::cluster_progress`].
-    ///
-    /// # Errors
-    /// Fails if the request is rejected, or if the catalog does not exist or has no quorum.
-    pub async fn change_cluster(
+impl ClusterHandle {
+    /// See [`crate::Handle::change_cluster`].
+    pub(crate) async fn change_cluster(
         &self,
         caller: &str,
         mut request: Request,
@@ -91,12 +66,8 @@ impl Handle {
         }
     }
 
-    /// Returns the controller's remaining work for these groups. Waits up to `timeout` for a
-    /// controller to be available.
-    ///
-    /// # Errors
-    /// Fails if the catalog does not exist or has no quorum.
-    pub async fn cluster_progress(
+    /// See [`crate::Handle::cluster_progress`].
+    pub(crate) async fn cluster_progress(
         &self,
         groups: RangeInclusive<GroupId>,
         timeout: Duration,
@@ -108,14 +79,12 @@ impl Handle {
         }
     }
 
-    /// Creates the catalog if there is none, and adds all unrecorded groups to it as pinned groups,
-    /// whose members change only on request. With `rebuilds`, recreates a catalog that has lost its
-    /// quorum from the newest copy on any node.
-    ///
-    /// # Errors
-    /// Fails if a node is down, or if there is no lost catalog to
-    /// rebuild.
-    pub async fn adopt_cluster(&self, caller: &str, rebuilds: bool) -> Result<Applied, ErrorBody> {
+    /// See [`crate::Handle::adopt_cluster`].
+    pub(crate) async fn adopt_cluster(
+        &self,
+        caller: &str,
+        rebuilds: bool,
+    ) -> Result<Applied, ErrorBody> {
         let none = GroupId::DEFAULT..=GroupId::DEFAULT;
         if rebuilds && self.cluster_progress(none, FAILOVER).await.is_ok() {
             let hint = "nothing was changed; retry without --rebuild (library: `rebuilds`)";
@@ -125,7 +94,7 @@ impl Handle {
                 Some(hint),
             ));
         }
-        if !rebuilds && self.internal().require_catalog().await.is_ok() {
+        if !rebuilds && self.require_catalog().await.is_ok() {
             return self.change_cluster(caller, Request::Adopt).await;
         }
         // A task, so that it finishes even if the caller goes away.
@@ -133,7 +102,7 @@ impl Handle {
         let founding =
             roadstead_rt::spawn(async move { adopt::found(&handle, name, rebuilds).await });
         let founded = founding.await.map_err(|_| unavailable("the node is shutting down"))??;
-        self.cluster.copy.sync(self, founded.head).await?;
+        self.sync_copy(founded.head).await?;
         self.change_cluster(caller, Request::Adopt).await.map(|_| founded)
     }
 
@@ -141,13 +110,13 @@ impl Handle {
     pub(crate) async fn record_address(&self, node: NodeId, address: Option<String>) {
         let is_listed = |it: &Catalog| it.intent.nodes().contains_key(&node);
         let is_leaving =
-            self.internal().with_catalog(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
+            self.catalog().read(|it| is_listed(it).then(|| it.intent.is_leaving(node)));
         let request = match (is_leaving.flatten(), address) {
             (Some(true), Some(address)) => Request::AddNode { node, address },
             (Some(false), None) => Request::RemoveNode { node, successor: None },
             _ => return,
         };
-        let (caller, change) = (format!("node {}", self.cluster.node), describe(&request));
+        let (caller, change) = (format!("node {}", self.catalog().node), describe(&request));
         let call = Call::Change { caller, change, request: Some(request) };
         if let Err(why) | Ok(Reply::Failed(why)) = self.call_controller(call, DISCOVERY / 3).await {
             tracing::warn!(
@@ -169,7 +138,7 @@ impl Handle {
             }
             Request::AddGroups(new) if new.service != TENANT => {
                 let escaped = serde_json::to_string(&new.genesis).unwrap_or_default();
-                if escaped.len() + RECORD_OVERHEAD_BYTES > self.cluster.entry_bytes_max {
+                if escaped.len() + RECORD_OVERHEAD_BYTES > self.catalog().entry_bytes_max {
                     return Err(
                         "the group's catalog record does not fit into a log entry; shorten its \
                          genesis (initial state), or raise limits.max_entry_bytes"
@@ -178,7 +147,8 @@ impl Handle {
                 }
                 let mut options = GroupOptions::raft(new.first, &new.service, &[]);
                 options.genesis.clone_from(&new.genesis);
-                let checked = self.ask(|it| Command::Cluster(ClusterCommand::Check(options, it)));
+                let checked =
+                    self.node().ask(|it| Command::Cluster(ClusterCommand::Check(options, it)));
                 checked.await.unwrap_or(Ok(())).map_err(|why| why.to_string())
             }
             Request::AddNode { address, .. } => {
@@ -208,12 +178,12 @@ impl Handle {
         call: Call,
         timeout: Duration,
     ) -> Result<Reply, ErrorBody> {
-        self.internal().require_catalog().await?;
+        self.require_catalog().await?;
         let is_change = matches!(call, Call::Change { .. } | Call::Tenant(_));
         let limit = if is_change && timeout >= FAILOVER { CALL_TIMEOUT } else { timeout };
         let (mut retry, mut code) = (Retry::within(timeout), ErrorCode::Unavailable);
         loop {
-            let leader = lock(&self.cluster.leader).unwrap_or(self.cluster.node);
+            let leader = lock(&self.shared.leader).unwrap_or(self.catalog().node);
             match send(self, leader, Message::Call(call.clone()), limit).await {
                 Reply::Silence if is_change => code = ErrorCode::OutcomeUnknown,
                 Reply::NoController | Reply::Silence | Reply::NotConnected => {}
@@ -229,22 +199,10 @@ impl Handle {
             }
         }
     }
-}
-
-impl Internal<'_> {
-    /// Reads this node's copy of the catalog, which may be stale. `read` holds up its updates.
-    pub fn with_catalog<T>(self, read: impl FnOnce(&Catalog) -> T) -> Option<T> {
-        self.0.cluster.copy.current.borrow().as_ref().map(read)
-    }
-
-    /// Follows that copy.
-    pub fn watch_catalog(self) -> watch::Receiver<Option<Catalog>> {
-        self.0.cluster.copy.current.subscribe()
-    }
 
     /// Adds a change that bypassed the catalog to its audit log, if it has a quorum. Does not wait.
-    pub fn audit(self, caller: &str, change: &str) {
-        let (handle, caller, change) = (self.0.clone(), shortened(caller), shortened(change));
+    pub fn audit(&self, caller: &str, change: &str) {
+        let (handle, caller, change) = (self.clone(), shortened(caller), shortened(change));
         let call = Call::Change { caller, change, request: None };
         roadstead_rt::spawn(async move { handle.call_controller(call, FAILOVER).await });
     }

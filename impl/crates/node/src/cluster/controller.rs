@@ -3,18 +3,19 @@
 mod tenants;
 
 use super::{
+    ClusterHandle,
     load::{check_current, load},
-    lock,
-    message::{self, Call, Inventory, Message, Reply, refused, send},
+    message::{self, Call, Message, Reply, refused, send},
     policies::{Confirmation, Policies},
     poller, store,
 };
-use crate::Handle;
+use crate::catalog::{Inventory, lock};
 use futures_util::future::join_all;
 use roadstead_base::{api_types::ErrorBody, catalog::Head, env::clock::unix_time};
 use roadstead_rt::{
     task::AbortHandle,
     time::{Instant, sleep, timeout},
+    worker::Executor,
 };
 use roadstead_spec::{
     GroupId, NodeId,
@@ -50,7 +51,27 @@ pub(super) enum Event {
     Call(Call, oneshot::Sender<Reply>),
 }
 
-pub(super) async fn run(handle: Handle, group: GroupId, stop: oneshot::Receiver<()>) {
+/// A controller for each catalog that this node leads. It ends when its sender is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Controllers(BTreeMap<GroupId, oneshot::Sender<()>>);
+
+impl Controllers {
+    pub(crate) fn set(&mut self, handle: &ClusterHandle, group: GroupId, leads: bool) {
+        if !leads {
+            self.0.remove(&group);
+        } else if !self.0.contains_key(&group) {
+            let (handle, (running, stop)) = (handle.clone(), oneshot::channel());
+            match Executor::new("controller").spawn(move || run(handle, group, stop)) {
+                Ok(_) => self.0.extend([(group, running)]),
+                Err(error) => {
+                    tracing::error!(%error, "failed to start the cluster controller's thread")
+                }
+            }
+        }
+    }
+}
+
+async fn run(handle: ClusterHandle, group: GroupId, stop: oneshot::Receiver<()>) {
     let restarts = async {
         let (mut pause, mut reported) = (RESTART_MIN, None);
         loop {
@@ -71,7 +92,7 @@ pub(super) async fn run(handle: Handle, group: GroupId, stop: oneshot::Receiver<
 }
 
 struct Driver<'a> {
-    handle: &'a Handle,
+    handle: &'a ClusterHandle,
     started: Instant,
     intent: Intent,
     controller: Controller,
@@ -88,15 +109,15 @@ struct Driver<'a> {
 
 impl<'a> Driver<'a> {
     /// After a failed write the catalog's content is unknown, so any error starts all over.
-    async fn run(handle: &'a Handle, group: GroupId) -> Result<Infallible, ErrorBody> {
-        let ((head, intent), shared) = (load(handle, group).await?, &handle.cluster);
+    async fn run(handle: &'a ClusterHandle, group: GroupId) -> Result<Infallible, ErrorBody> {
+        let ((head, intent), catalog) = (load(handle, group).await?, handle.catalog());
         let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
         let mut driver = Self {
             handle,
             started: Instant::now(),
             intent,
-            controller: Controller::of_catalog(shared.options.replace_after.as_millis() as u64),
-            own: watch::Sender::new(message::Controller { node: shared.node, head }),
+            controller: Controller::of_catalog(catalog.options.replace_after.as_millis() as u64),
+            own: watch::Sender::new(message::Controller { node: catalog.node, head }),
             events: events.clone(),
             pollers: BTreeMap::new(),
             awaited: BTreeSet::new(),
@@ -114,7 +135,7 @@ impl<'a> Driver<'a> {
         tracing::info!(
             "this node runs the controller, which places and repairs the cluster's replicas"
         );
-        *lock(&shared.controller) = Some(events);
+        *lock(&handle.shared.controller) = Some(events);
         let (mut batch, mut calls) = (Vec::new(), VecDeque::new());
         loop {
             driver.step().await?;
@@ -140,7 +161,7 @@ impl<'a> Driver<'a> {
     fn expects_report(&self) -> bool {
         let reports = self.controller.observed().nodes();
         let mut silent = self.pollers.keys().filter(|it| !reports.contains_key(it));
-        silent.any(|it| self.handle.is_connected_to(*it))
+        silent.any(|it| self.handle.router.is_connected_to(*it))
     }
 
     fn now(&self) -> u64 {
@@ -153,7 +174,7 @@ impl<'a> Driver<'a> {
 
     fn update_pollers(&mut self) {
         let mut nodes = self.controller.observed().known_nodes();
-        nodes.extend(self.intent.nodes().keys().chain([&self.handle.cluster.node]));
+        nodes.extend(self.intent.nodes().keys().chain([&self.handle.catalog().node]));
         for node in nodes {
             if self.intent.nodes().get(&node).is_some_and(|it| it.state == NodeState::Removed) {
                 self.pollers.remove(&node).inspect(|it| it.abort());
@@ -202,7 +223,7 @@ impl<'a> Driver<'a> {
                 self.step().await?;
                 let mut progress =
                     roadstead_base::catalog::progress(&self.controller, self.now(), first..=last);
-                (progress.controller, progress.head) = (self.handle.cluster.node, self.head());
+                (progress.controller, progress.head) = (self.handle.catalog().node, self.head());
                 let _ = reply.send(Reply::Progress(progress));
             }
             Event::Call(Call::Change { caller, change, request }, reply) => {
@@ -218,7 +239,7 @@ impl<'a> Driver<'a> {
 
     fn decide(&self, mut request: Request) -> Result<Vec<Record>, ErrorBody> {
         if let Request::AddGroups(new) = &mut request {
-            new.salt = roadstead_store::salt(self.handle.cluster.cluster, &new.genesis);
+            new.salt = roadstead_store::salt(self.handle.catalog().cluster, &new.genesis);
         }
         let records = decide(&self.intent, self.controller.observed(), &request)
             .map_err(|it| refused(&it))?;
@@ -304,7 +325,7 @@ impl<'a> Driver<'a> {
             }
             if plan.records.is_empty()
                 && !self.intent.settings().is_closed
-                && let Some(operators) = self.handle.cluster.options.operators.clone()
+                && let Some(operators) = self.handle.catalog().options.operators.clone()
             {
                 // It is refused until the cluster version has risen.
                 plan.records = self.decide(Request::Close { operators }).unwrap_or_default();

@@ -1,7 +1,6 @@
 //! Reads the catalog for a new controller.
 
-use super::{adopt, message::unavailable, store};
-use crate::Handle;
+use super::{ClusterHandle, adopt, message::unavailable, store};
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_spec::{
     GroupId,
@@ -9,9 +8,13 @@ use roadstead_spec::{
 };
 
 /// Reads the catalog, and gives it a lineage if it is new, restored or recovered.
-pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Intent), ErrorBody> {
-    let (shared, known) = (&handle.cluster, handle.cluster.copy.head());
+pub(super) async fn load(
+    handle: &ClusterHandle,
+    group: GroupId,
+) -> Result<(Head, Intent), ErrorBody> {
+    let (catalog, known) = (handle.catalog(), handle.catalog().copy.head());
     let status = handle
+        .node()
         .group(group)
         .await
         .ok_or_else(|| unavailable("the catalog group is no longer on this node"))?;
@@ -19,7 +22,7 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
     let (head, records) = store::read(handle, group, Head::default()).await?;
     let mut intent = Intent::from_iter(records);
     let records = if head.lineage == Head::default().lineage {
-        let founded = shared.founded_group().map(|it| it.incarnation(shared.cluster));
+        let founded = catalog.founded_group().map(|it| it.incarnation(catalog.cluster));
         if founded != Some(lineage.incarnation) || known != Head::default() {
             return Err(unavailable(
                 "the catalog is empty; run `roadstead cluster adopt --yes` \
@@ -32,7 +35,7 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
         settings.shared = SharedSettings::of_new_cluster();
         vec![Record::Settings(settings)]
     } else if (head.lineage.group, head.lineage.incarnation) != (group, lineage.incarnation) {
-        if !shared.follows_group() {
+        if !catalog.follows_group() {
             tracing::warn!(
                 "the catalog was restored, so replica moves are paused; check `roadstead status`, \
                  then run `roadstead cluster resume` (library: `Handle::change_cluster`)"
@@ -51,7 +54,7 @@ pub(super) async fn load(handle: &Handle, group: GroupId) -> Result<(Head, Inten
 }
 
 /// The deletions and tenants' changes since the backup, as far as this node's copy knows of them.
-fn later_records(handle: &Handle, restored: &Intent) -> Vec<Record> {
+fn later_records(handle: &ClusterHandle, restored: &Intent) -> Vec<Record> {
     let version = |it: &Group| it.tenant.as_ref().map(|it| it.policy.version);
     let is_later = |(id, it): &(&GroupId, &Group)| {
         let old = restored.groups().get(id);
@@ -60,7 +63,7 @@ fn later_records(handle: &Handle, restored: &Intent) -> Vec<Record> {
         (it.state == GroupState::Deleted || has_later_policy)
             && old.is_none_or(|old| old.generation <= it.generation)
     };
-    let records = handle.internal().with_catalog(|copy| {
+    let records = handle.catalog().read(|copy| {
         let later = copy.intent.groups().iter().filter(is_later);
         later.map(|(id, it)| Record::Group(*id, it.clone())).collect()
     });

@@ -1,8 +1,12 @@
-//! What nodes say to each other about the catalog. Messages travel as surveys, in JSON, so that
-//! later releases can add fields.
+//! What nodes say to each other about the catalog. Messages travel as [calls](crate::rpc), in JSON,
+//! so that later releases can add fields.
 
-use super::{agent, journal::Cursor};
-use crate::{Handle, router::Retry, survey::Question};
+use super::{ClusterHandle, agent};
+use crate::{
+    catalog::{Cursor, Inventory},
+    router::Retry,
+    rpc::Method,
+};
 use bytes::Bytes;
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
@@ -10,14 +14,10 @@ use roadstead_base::{
     response::{Rejection, Response},
     tenants::TenantResponse,
 };
-use roadstead_shard::{Hop, Operation};
 use roadstead_spec::{
     GroupId, NodeId,
-    cluster::{
-        Action, Intent, NodeReport, Refusal, Replica, Request, TenantRefusal, TenantRequest,
-    },
+    cluster::{Action, Intent, Refusal, Request, TenantRefusal, TenantRequest},
     tenant::{TenantId, TenantName},
-    wire::body::{Consistency, Relay, RelayKind},
 };
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -108,19 +108,6 @@ pub(super) enum Reply {
     Silence,
 }
 
-/// A node, and those of its replicas that have changed.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Inventory {
-    /// Of its copy of the catalog.
-    pub(super) head: Head,
-    /// Its wall clock, as Unix time in seconds.
-    pub(super) time: u64,
-    pub(super) cursor: Cursor,
-    pub(super) has_more: bool,
-    pub(super) node: NodeReport,
-    pub(super) replicas: Vec<(GroupId, Option<Replica>)>,
-}
-
 pub(super) fn failure(code: ErrorCode, error: impl ToString, hint: Option<&str>) -> ErrorBody {
     ErrorBody { code, error: error.to_string(), hint: hint.map(str::to_owned) }
 }
@@ -150,13 +137,13 @@ pub(super) fn refused_tenant(name: &TenantName, refusal: &Refusal) -> ErrorBody 
 
 /// Sends a message to a peer or to this node, through another peer if the direct link is down.
 pub(super) async fn send(
-    handle: &Handle,
+    handle: &ClusterHandle,
     to: NodeId,
     message: Message,
     timeout: Duration,
 ) -> Reply {
     let retry = Retry::within(timeout);
-    for relay in handle.relays_to(to) {
+    for relay in handle.router.relays_to(to) {
         let timeout = retry.left();
         let forward = Message::Forward { to, message: Box::new(message.clone()), timeout };
         match send_directly(handle, relay, forward, timeout).await {
@@ -168,25 +155,20 @@ pub(super) async fn send(
 }
 
 pub(super) async fn send_directly(
-    handle: &Handle,
+    handle: &ClusterHandle,
     to: NodeId,
     message: Message,
     timeout: Duration,
 ) -> Reply {
-    if to == handle.cluster.node {
+    if to == handle.catalog().node {
         let reply = roadstead_rt::time::timeout(timeout, agent::reply(handle, message));
         return reply.await.unwrap_or(Reply::Silence);
     }
-    let mut bytes = postcard::to_allocvec(&Question::Cluster).unwrap_or_default();
+    let mut bytes = postcard::to_allocvec(&Method::Cluster).unwrap_or_default();
     let _ = serde_json::to_writer(&mut bytes, &message);
-    let query = Operation::Query { bytes: Bytes::from(bytes), consistency: Consistency::Stale };
-    let (hop, mut retry) = (Hop::new(to, RelayKind::Survey), Retry::within(timeout));
+    let (bytes, mut retry) = (Bytes::from(bytes), Retry::within(timeout));
     loop {
-        return match handle
-            .internal()
-            .request_as_node(Some(hop), Relay::USERS, query.clone(), retry.left())
-            .await
-        {
+        return match handle.node().call_peer(to, bytes.clone(), retry.left()).await {
             Response::Answered { answer, .. } => {
                 serde_json::from_slice(&answer).unwrap_or(Reply::Silence)
             }

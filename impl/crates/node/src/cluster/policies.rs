@@ -1,13 +1,11 @@
 //! Commits tenants' policies into their groups, and holds the replies that wait for that.
 
 use super::{
+    ClusterHandle,
     controller::Event,
     message::{Reply, failure},
 };
-use crate::{
-    Handle,
-    router::{Scope, Target},
-};
+use crate::router::{Scope, Target};
 use bytes::Bytes;
 use roadstead_base::{api_types::ErrorCode, response::Response, tenants::TenantResponse};
 use roadstead_kv::{KvError, NodeRequest};
@@ -123,7 +121,7 @@ impl Policies {
     /// Sends the unconfirmed policies to the groups that have a leader.
     pub(super) fn send(
         &mut self,
-        handle: &Handle,
+        handle: &ClusterHandle,
         (intent, observed): (&Intent, &Observed),
         now: u64,
         events: &mpsc::Sender<Event>,
@@ -162,7 +160,7 @@ impl Policies {
 
 /// Offers a group the wanted policy, if there is one, and returns the policy that it then has.
 async fn exchange(
-    handle: &Handle,
+    handle: &ClusterHandle,
     group: GroupId,
     wanted: Option<Policy>,
 ) -> Result<Policy, String> {
@@ -176,7 +174,7 @@ async fn exchange(
         },
     };
     let target = Target { scope: Scope::Relay, as_node: true, ..Target::new(group, TIMEOUT) };
-    let answer = Response::from(handle.internal().send(target, operation).await).answer();
+    let answer = Response::from(handle.router.send(target, operation).await).answer();
     match roadstead_kv::decode::<Result<Policy, KvError>>(&answer.map_err(|it| it.to_string())?) {
         Ok(policy) => policy.map_err(|it| it.to_string()),
         Err(_) => Err("failed to decode the policy returned by the tenant's group".to_owned()),

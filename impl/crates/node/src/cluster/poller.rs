@@ -1,12 +1,12 @@
 //! Follows one node's inventory for the controller.
 
 use super::{
+    ClusterHandle,
     agent::HOLD,
     controller::Event,
-    journal::Cursor,
-    message::{Controller, Inventory, Message, Reply, send},
+    message::{Controller, Message, Reply, send},
 };
-use crate::Handle;
+use crate::catalog::{Cursor, Inventory};
 use roadstead_rt::time::sleep;
 use roadstead_spec::NodeId;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const REPLICAS_MAX: usize = 2_000_000;
 
 /// All that has changed on a node since a cursor. Fails if the node has restarted since.
 pub(super) async fn fetch(
-    handle: &Handle,
+    handle: &ClusterHandle,
     node: NodeId,
     from: Option<Controller>,
     mut since: Cursor,
@@ -47,7 +47,7 @@ pub(super) async fn fetch(
 }
 
 pub(super) async fn run(
-    handle: Handle,
+    handle: ClusterHandle,
     node: NodeId,
     controller: watch::Receiver<Controller>,
     events: mpsc::Sender<Event>,

@@ -1,11 +1,11 @@
 //! Brings this node's copy of the catalog up to date on demand. Unauthenticated clients can cause
 //! that, so all callers share one read at a time.
 
-use super::{agent, lock};
-use crate::Handle;
-use crate::Internal;
-use roadstead_base::catalog::Head;
+use super::{ClusterHandle, agent, store};
+use crate::catalog::lock;
+use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::{sleep, timeout};
+use roadstead_spec::NodeId;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -23,34 +23,45 @@ pub(super) struct Refresh {
     is_running: bool,
 }
 
-impl Internal<'_> {
+impl ClusterHandle {
     /// Returns whether this node has a copy of the catalog, or gets one soon. After it has lost its
     /// disk, a node does not even know that there is a catalog until the controller calls.
-    pub async fn await_catalog(self) -> bool {
-        timeout(FIRST_COPY_TIMEOUT, first_copy(self.0)).await.is_ok()
+    pub async fn await_catalog(&self) -> bool {
+        timeout(FIRST_COPY_TIMEOUT, first_copy(self)).await.is_ok()
     }
 
     /// Fetches the changes that the catalog had committed before this call. Returns false if that
     /// has not succeeded within a second.
-    pub async fn refresh_catalog(self) -> bool {
-        if !self.0.has_catalog() {
+    pub async fn refresh_catalog(&self) -> bool {
+        if !self.catalog().exists() {
             return false;
         }
         let (mut outcome, is_running) = {
-            let mut refresh = lock(&self.0.cluster.refresh);
+            let mut refresh = lock(&self.shared.refresh);
             let outcome = refresh.next.get_or_insert_default().subscribe();
             (outcome, std::mem::replace(&mut refresh.is_running, true))
         };
         if !is_running {
-            roadstead_rt::spawn(run(self.0.clone()));
+            roadstead_rt::spawn(run(self.clone()));
         }
         timeout(TIMEOUT, async { outcome.wait_for(|it| *it).await.is_ok() }).await.unwrap_or(false)
     }
+
+    /// Catches up with at least `wanted`. Returns the nodes that have become active.
+    pub(crate) async fn sync_copy(&self, wanted: Head) -> Result<Vec<NodeId>, ErrorBody> {
+        let (copy, _syncing) = (&self.catalog().copy, self.shared.syncing.lock().await);
+        let known = copy.head();
+        if known >= wanted {
+            return Ok(Vec::new());
+        }
+        let (head, records) = store::read(self, wanted.lineage.group, known).await?;
+        Ok(if head <= known { Vec::new() } else { copy.advance(known, head, records) })
+    }
 }
 
-async fn run(handle: Handle) {
+async fn run(handle: ClusterHandle) {
     let next = || {
-        let mut refresh = lock(&handle.cluster.refresh);
+        let mut refresh = lock(&handle.shared.refresh);
         refresh.is_running = refresh.next.is_some();
         refresh.next.take()
     };
@@ -61,14 +72,14 @@ async fn run(handle: Handle) {
 }
 
 /// Only a controller can tell a node without a copy where the catalog is.
-pub(super) async fn first_copy(handle: &Handle) {
-    let mut copy = handle.internal().watch_catalog();
+pub(super) async fn first_copy(handle: &ClusterHandle) {
+    let mut copy = handle.catalog().watch();
     let _ = copy.wait_for(|it| it.as_ref().is_some_and(|it| it.head != Head::default())).await;
 }
 
-async fn read(handle: &Handle) -> bool {
+async fn read(handle: &ClusterHandle) -> bool {
     first_copy(handle).await;
-    let mut latest = handle.cluster.copy.head();
+    let mut latest = handle.catalog().copy.head();
     latest.revision = u64::MAX;
     agent::catch_up(handle, latest).await.is_ok()
 }

@@ -1,7 +1,10 @@
 //! The catalog of a cluster that is restored offline. Every node must compute the same one.
 
-use super::{FIRST_ID, copy::LocalCopy, store};
-use crate::{Data, GroupOptions, offline::Placed};
+use super::store;
+use crate::{
+    Data, GroupOptions,
+    catalog::{FIRST_ID, LocalCopy},
+};
 use bytes::Bytes;
 use roadstead_base::catalog::{Catalog, Head};
 use roadstead_config::Protocol;
@@ -11,6 +14,21 @@ use roadstead_spec::{
     raft::Goal,
 };
 use std::{io, path::Path};
+
+/// A group of the restored cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Placed {
+    /// Its `members` are the founders, which `[[group]]` tables name even after it has moved.
+    pub(crate) options: GroupOptions,
+    pub(crate) voters: Vec<NodeId>,
+}
+
+impl From<GroupOptions> for Placed {
+    fn from(mut options: GroupOptions) -> Self {
+        options.members.sort_unstable();
+        Self { voters: options.members.clone(), options }
+    }
+}
 
 /// The group that `[catalog] founders` creates.
 pub(crate) fn configured(founders: &[NodeId]) -> GroupOptions {

@@ -1,14 +1,13 @@
 //! The calls by which handlers and programs manage tenants, on any node.
 
 use super::{
+    ClusterHandle,
     client::{DISCOVERY, FAILOVER, shortened},
-    lock,
     message::{Call, Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
 };
-use crate::{GroupOptions, Handle, Internal, router::Retry};
+use crate::{GroupOptions, catalog::lock, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
-    catalog::Head,
     env::random,
     tenants::TenantResponse,
 };
@@ -18,15 +17,9 @@ use roadstead_spec::{
     tenant::{TENANT, TenantId},
 };
 
-impl Handle {
-    /// Creates, changes or deletes a tenant, and attributes that to `caller` in the audit log.
-    /// Returns once the tenant's group enforces the change. The exception is a purge, which does
-    /// not wait if the group has no leader.
-    ///
-    /// # Errors
-    /// Fails if the request is rejected, or the catalog has no quorum. After
-    /// [`ErrorCode::OutcomeUnknown`], the change may still take effect.
-    pub async fn change_tenant(
+impl ClusterHandle {
+    /// See [`crate::Handle::change_tenant`].
+    pub(crate) async fn change_tenant(
         &self,
         caller: &str,
         request: TenantRequest,
@@ -61,15 +54,14 @@ impl Handle {
     async fn call_about_tenant(&self, call: &mut TenantCall) -> Result<TenantResponse, ErrorBody> {
         let mut retry = None;
         loop {
-            let is_current = self.internal().refresh_catalog().await;
-            call.seen = self
-                .internal()
-                .with_catalog(|it| TenantVersion::of(&it.intent, &call.request))
-                .flatten();
+            let is_current = self.refresh_catalog().await;
+            call.seen =
+                self.catalog().read(|it| TenantVersion::of(&it.intent, &call.request)).flatten();
             // A retry must not hit a later tenant of the same name.
-            let is_clear = self.internal().with_catalog(|it| {
-                !roadstead_spec::cluster::is_ambiguous(&call.request, &it.intent)
-            }) == Some(true);
+            let is_clear = self
+                .catalog()
+                .read(|it| !roadstead_spec::cluster::is_ambiguous(&call.request, &it.intent))
+                == Some(true);
             if is_current && is_clear && !matches!(call.request.change, TenantChange::Create(_)) {
                 call.request.id = call.request.id.or(call.seen.map(|it| it.id));
             }
@@ -87,34 +79,25 @@ impl Handle {
             }
         }
     }
-}
-
-impl Internal<'_> {
-    /// Whether the cluster has tenants, or may have some that this node has not heard of because it
-    /// has no copy of the catalog.
-    pub fn has_tenants(self) -> bool {
-        let known = self.with_catalog(|it| it.intent.has_tenants() || it.head == Head::default());
-        known.unwrap_or(self.0.cluster.options.exists)
-    }
 
     /// Keeps new tenants from getting these group ids, while this node is up.
-    pub fn reserve_groups(self, groups: impl IntoIterator<Item = GroupId>) {
+    pub fn reserve_groups(&self, groups: impl IntoIterator<Item = GroupId>) {
         let groups = groups.into_iter().filter(|it| *it >= FIRST_TENANT_GROUP);
-        lock(&self.0.cluster.reserved).extend(groups);
+        lock(&self.catalog().reserved).extend(groups);
     }
 
     /// Whether an operator may add this group directly on this node. Only a restore, which adds it
     /// closed, may add a tenant's group.
     pub async fn check_added_group(
-        self,
+        &self,
         options: &GroupOptions,
         is_closed: bool,
     ) -> Result<(), ErrorBody> {
         let (id, bad) = (options.group, |why: String| failure(ErrorCode::BadRequest, why, None));
         if options.service != TENANT {
-            let is_taken = self.with_catalog(|it| {
-                it.intent.groups().get(&id).is_some_and(|it| it.service == TENANT)
-            });
+            let is_taken = self
+                .catalog()
+                .read(|it| it.intent.groups().get(&id).is_some_and(|it| it.service == TENANT));
             return if is_taken == Some(true) {
                 Err(bad(Refusal::TenantGroup(id).to_string()))
             } else {
@@ -125,25 +108,25 @@ impl Internal<'_> {
         }
         let policy = roadstead_kv::tenant::parse_genesis(&options.genesis).map_err(bad)?;
         self.refresh_catalog().await;
-        let checked = self.with_catalog(|it| it.intent.check_restored_tenant(id, &policy));
+        let checked = self.catalog().read(|it| it.intent.check_restored_tenant(id, &policy));
         checked.unwrap_or(Ok(())).map_err(|why| refused_tenant(&policy.name, &why.into()))
     }
 
     /// Whether an operator may delete this node's replica directly. That of a tenant must have been
     /// purged, have failed, or no longer be part of its group.
-    pub async fn check_removed_group(self, id: GroupId) -> Result<(), ErrorBody> {
-        let replica = self.0.group(id).await.as_ref().map(Replica::from);
+    pub async fn check_removed_group(&self, id: GroupId) -> Result<(), ErrorBody> {
+        let replica = self.node().group(id).await.as_ref().map(Replica::from);
         let Some(replica) =
             replica.filter(|it| it.service == TENANT && it.state != ReplicaState::Failed)
         else {
             return Ok(());
         };
         self.refresh_catalog().await;
-        let is_spare = self.with_catalog(|catalog| {
+        let is_spare = self.catalog().read(|catalog| {
             let record = catalog.intent.groups().get(&id);
             record.is_some_and(|it| {
                 replica.generation <= it.generation
-                    && (replica.incarnation != it.incarnation || !it.involves(self.0.cluster.node))
+                    && (replica.incarnation != it.incarnation || !it.involves(self.catalog().node))
             })
         });
         match is_spare {

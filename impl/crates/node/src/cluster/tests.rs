@@ -6,7 +6,8 @@ use super::{
     store,
 };
 use crate::{
-    Handle,
+    Handle, NodeOptions,
+    catalog::LocalCatalog,
     tests::{DEADLINE, assert_says, id, on_disk, options, raft, run, start, until},
 };
 use roadstead_base::catalog::Head;
@@ -15,10 +16,15 @@ use roadstead_spec::{
     cluster::{Intent, Operator, Record, Request, TenantChange, TenantRequest, TenantSettings},
     tenant::TenantId,
 };
+use std::sync::Arc;
 
 impl Handle {
+    fn configure_catalog(&mut self, options: &NodeOptions) {
+        self.cluster.router.node.catalog = Arc::new(LocalCatalog::open(options));
+    }
+
     pub(crate) fn set_catalog(&self, head: Head, records: impl IntoIterator<Item = Record>) {
-        self.cluster.copy.current.send_replace(Some(crate::tests::catalog(head, records)));
+        self.catalog().copy.current.send_replace(Some(crate::tests::catalog(head, records)));
     }
 }
 
@@ -62,15 +68,19 @@ fn a_deposed_controller_neither_records_nor_deletes() {
         let head = node.adopt_cluster("test", false).await.unwrap().head;
         add_operator(&node).await;
         let removal = [Record::Operator("ops".into(), None)];
-        let refusal = store::write(&node, head, head.lineage, &removal).await.unwrap_err();
+        let refusal = store::write(&node.cluster, head, head.lineage, &removal).await.unwrap_err();
         assert_says(refusal.error, "another controller");
 
         let incarnation = node.internal().with_catalog(|it| it.intent.groups()[&id(1)].incarnation);
         let action = serde_json::json!({"node": 1, "group": 1, "incarnation": incarnation, "operation": "delete"});
         let (from, actions) =
             (Controller { node: NodeId(1), head }, vec![serde_json::from_value(action).unwrap()]);
-        let reply =
-            send(&node, NodeId(1), Message::Act { from, actions, forget: vec![] }, DEADLINE);
+        let reply = send(
+            &node.cluster,
+            NodeId(1),
+            Message::Act { from, actions, forget: vec![] },
+            DEADLINE,
+        );
         assert!(matches!(reply.await, Reply::Acted(_)));
         assert_eq!(Vec::from_iter(node.groups().await.iter().map(|it| it.id)), [1]);
     });
@@ -83,7 +93,7 @@ fn the_copy_outlasts_the_catalog_and_a_restart() {
         let node = start(on_disk(dir.path(), &[])).await;
         node.adopt_cluster("test", false).await.unwrap();
         let (head, data) = (add_operator(&node).await, on_disk(dir.path(), &[]).data);
-        until(async || super::copy::LocalCopy::open(&data).head() >= head).await;
+        until(async || crate::catalog::LocalCopy::open(&data).head() >= head).await;
         node.remove_group(head.lineage.group).await.unwrap();
         node.shutdown(DEADLINE).await;
     });
@@ -112,8 +122,11 @@ fn a_late_duplicate_does_not_undo_a_suspension() {
             new_id: TenantId::new(1),
         };
         let resume = Message::Call(Call::Tenant(Box::new(resume)));
-        assert!(matches!(send(&node, NodeId(1), resume.clone(), DEADLINE).await, Reply::Tenant(_)));
+        assert!(matches!(
+            send(&node.cluster, NodeId(1), resume.clone(), DEADLINE).await,
+            Reply::Tenant(_)
+        ));
         node.change_tenant("test", request(TenantChange::Suspend)).await.unwrap();
-        assert!(matches!(send(&node, NodeId(1), resume, DEADLINE).await, Reply::Failed(_)));
+        assert!(matches!(send(&node.cluster, NodeId(1), resume, DEADLINE).await, Reply::Failed(_)));
     });
 }

@@ -1,7 +1,12 @@
 //! Executes, in the event loop, the commands of the launcher, the API and the command line.
 
 use super::{Ending, EventLoop};
-use crate::{callers::Thread, handle::Command};
+use crate::{
+    callers::Thread,
+    command::{Attempt, Command, Exported, RelayCommand, Step},
+    options::GroupError,
+};
+use roadstead_applier::{Failure, Job, Work};
 use roadstead_shard::{Input, Operation, ReplyTo, Request};
 use roadstead_spec::GroupId;
 use std::time::Duration;
@@ -39,7 +44,7 @@ impl EventLoop {
                 }
             }
             Command::ApprovePurge { name, id, not_before, reply } => {
-                self.approve_purge(&name, id, not_before, reply)
+                self.purge_handler().approve_purge(&name, id, not_before, reply)
             }
             Command::Closure { group, reply } => _ = reply.send(self.shard.closure(group)),
             Command::Group { group, reply } => drop(reply.send(self.shard.status(group))),
@@ -102,10 +107,9 @@ impl EventLoop {
             Command::Relay(command) => self.relay(command),
             Command::Cluster(command) => self.cluster_command(command),
             Command::Census(command) => self.fence_handler().take_census(command),
-            Command::Founding(round) => self.end_founding_round(round),
-            Command::Survey { question, reply } => {
-                drop(reply.send(self.status_view().answer(question)))
-            }
+            Command::Founding(round) => self.founding_handler().end_founding_round(round),
+            Command::Rpc { method, reply } => drop(reply.send(self.status_view().answer(method))),
+            Command::RpcResponse(to, bytes) => self.shard.answer_survey(to, Some(bytes)),
             Command::Observe { groups, reply } => {
                 drop(reply.send(self.status_view().observe(groups)))
             }
@@ -139,6 +143,46 @@ impl EventLoop {
         let ending = self.ending.get_or_insert(Ending { deadline: at, replies: Vec::new() });
         ending.deadline = ending.deadline.min(at);
         ending.replies.push(reply);
+    }
+
+    fn try_open(&mut self, attempt: Attempt) -> Result<Step, GroupError> {
+        if !self.group_handler().begin_attempt(&attempt)? {
+            return Ok(Step::Busy(attempt.factory));
+        }
+        let Attempt { options, factory, round } = attempt;
+        if let Some(factory) = factory {
+            self.options.services.set_for(options.group, &options.service, factory);
+        }
+        self.group_handler().try_open(options, round)
+    }
+
+    fn export(&mut self, group: GroupId, reply: Exported) {
+        let Some(key) = self.shard.with_database(group) else {
+            return drop(reply.send(Ok(None)));
+        };
+        let failed = move |why: Failure| GroupError::Failed { group, reason: why.to_string() };
+        let send = move |export: Result<_, _>| drop(reply.send(export.map_err(failed)));
+        self.jobs.push(Job::Group(key, Work::Export(Box::new(send))));
+    }
+
+    fn relay(&mut self, command: RelayCommand) {
+        match command {
+            RelayCommand::Request { via, group, operation, timeout, reply } => {
+                let token = self.callers.register(reply, None);
+                let (now, reply) = (self.now(), ReplyTo::Local(token));
+                let deadline = now.plus(timeout.as_millis().try_into().unwrap_or(u64::MAX));
+                let request = Request { operation, deadline, reply };
+                self.shard.request_as_node(now, via, group, request);
+            }
+            RelayCommand::Respond(call, response) => self.shard.respond(call, response),
+            RelayCommand::Connected(reply) => {
+                let peers = self.options.peers.keys().copied();
+                let _ =
+                    reply.send(peers.filter(|it| self.peers.introductions.is_up(*it)).collect());
+            }
+            RelayCommand::CanRelay(reply) => _ = reply.send(self.shard.can_relay()),
+            RelayCommand::SetDefault(group) => self.shard.set_default_group(group),
+        }
     }
 }
 

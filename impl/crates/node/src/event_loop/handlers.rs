@@ -1,9 +1,9 @@
 //! Lends parts of the node to a handler for one call. A handler's fields list all that it can touch.
 
-use super::EventLoop;
+use super::{EventLoop, conditions::ConditionHandler};
 use crate::{
-    conditions::ConditionHandler, fence::FenceHandler, lifecycle::GroupHandler, peers::PeerHandler,
-    readers::ReadHandler, set_aside::SetAsideHandler, status::StatusView,
+    fence::FenceHandler, founding::FoundingHandler, lifecycle::GroupHandler, peers::PeerHandler,
+    purge::PurgeHandler, readers::ReadHandler, set_aside::SetAsideHandler, status::StatusView,
 };
 
 impl EventLoop {
@@ -18,6 +18,7 @@ impl EventLoop {
             waiting: &mut self.waiting,
             unclaimed: &mut self.unclaimed,
             callers: &mut self.callers,
+            told: &self.told,
             nuraft: self.nuraft.as_ref(),
         }
     }
@@ -58,7 +59,31 @@ impl EventLoop {
             workers: &mut self.workers,
             readers: &self.readers,
             options: &self.options,
-            data_dir: &self.data_dir,
+            space: self.data_dir.space.as_ref(),
+            alarms: &self.data_dir.set_aside,
+            copies: &self.data_dir.copies,
+            waiting: &mut self.waiting,
+        }
+    }
+
+    pub(crate) fn founding_handler(&mut self) -> FoundingHandler<'_> {
+        FoundingHandler {
+            started: self.started,
+            shard: &mut self.shard,
+            registry: &self.registry,
+            port: &self.port,
+            options: &self.options,
+            founding: &mut self.waiting.founding,
+        }
+    }
+
+    pub(crate) fn purge_handler(&mut self) -> PurgeHandler<'_> {
+        PurgeHandler {
+            registry: &mut self.registry,
+            workers: &mut self.workers,
+            readers: &self.readers,
+            catalog: &self.catalog,
+            data_dir: &mut self.data_dir,
             waiting: &mut self.waiting,
         }
     }
@@ -73,7 +98,8 @@ impl EventLoop {
             surveyed: &mut self.surveyed,
             callers: &mut self.callers,
             not_applying: &mut self.not_applying,
-            controllers: &mut self.controllers,
+            catalog: &self.catalog,
+            hooks: &mut *self.hooks,
         }
     }
 
@@ -89,7 +115,8 @@ impl EventLoop {
     pub(crate) fn status_view(&self) -> StatusView<'_> {
         StatusView {
             started: self.started,
-            handle: self.router.handle(),
+            catalog: &self.catalog,
+            hooks: &*self.hooks,
             shard: &self.shard,
             registry: &self.registry,
             workers: &self.workers,

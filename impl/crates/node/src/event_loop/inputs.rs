@@ -1,9 +1,14 @@
 //! Turns the events of the port and the node's threads into inputs of the shard's next turn.
 
-use super::{EventLoop, Internal};
-use crate::{events::Kind, open, waiting::Change, workers::REGISTRY_TICKETS};
+use super::EventLoop;
+use crate::{
+    events::Kind,
+    plan,
+    waiting::Change,
+    workers::{Notice, REGISTRY_TICKETS},
+};
 use roadstead_applier::{Done, Job, Work};
-use roadstead_base::close::CloseReason;
+use roadstead_base::{catalog::Catalog, close::CloseReason};
 use roadstead_net::port::{PortEvent, Via};
 use roadstead_shard::Input;
 use roadstead_spec::{
@@ -13,31 +18,29 @@ use roadstead_spec::{
 use roadstead_store::{Met, space::Room};
 
 impl EventLoop {
-    pub(crate) fn take_internal(&mut self, message: Internal) {
+    pub(crate) fn take_notice(&mut self, message: Notice) {
         match message {
-            Internal::Durable(Ok(mut completions)) => {
+            Notice::Durable(Ok(mut completions)) => {
                 for change in completions.extract_if(.., |it| it.ticket & REGISTRY_TICKETS != 0) {
                     self.change_durable(change.ticket);
                 }
                 self.inbox.push(Input::Durable(completions));
             }
-            Internal::Done(done) => {
+            Notice::Done(done) => {
                 // Taken with this very turn: their frames are made, and go or wait within the bound
                 // of their connection.
                 self.workers.applying.taken(done.iter().map(Done::answer_bytes).sum());
                 self.inbox.push(Input::Done(done));
             }
-            Internal::Checked(checked) => self.inbox.push(Input::Checked(checked)),
-            Internal::Room(room) => self.room_changed(room),
-            Internal::StateShrank { bytes } => self.shard.state_shrank(self.now(), bytes),
-            Internal::Erased(replicas) => self.erased(replicas),
-            Internal::SetAside { key, group, written } => {
+            Notice::Checked(checked) => self.inbox.push(Input::Checked(checked)),
+            Notice::Room(room) => self.room_changed(room),
+            Notice::StateShrank { bytes } => self.shard.state_shrank(self.now(), bytes),
+            Notice::Erased(replicas) => self.purge_handler().erased(replicas),
+            Notice::SetAside { key, group, written } => {
                 self.set_aside_handler().begin_without_data(key, group, written.map(Some))
             }
-            Internal::LogRead { read, entries } => {
-                self.inbox.push(Input::LogRead { read, entries })
-            }
-            Internal::Durable(Err(reason)) | Internal::Fatal(reason) => self.workers.failed(reason),
+            Notice::LogRead { read, entries } => self.inbox.push(Input::LogRead { read, entries }),
+            Notice::Durable(Err(reason)) | Notice::Fatal(reason) => self.workers.failed(reason),
         }
     }
 
@@ -63,7 +66,7 @@ impl EventLoop {
             }
             Some(Change::Add { record, machine, is_new }) => {
                 let forgot = self.registry.boots().may_have_held(record.protocol) && !is_new;
-                self.group_handler().open_group(open::fresh(record, forgot), machine);
+                self.group_handler().open_group(plan::fresh(record, forgot), machine);
             }
             Some(Change::Open(group)) => self.group_handler().open_group(*group, None),
             Some(Change::Address(reply) | Change::Approval(reply)) => drop(reply.send(true)),
@@ -182,6 +185,23 @@ impl EventLoop {
                 }
                 self.inbox.push(Input::ClientFrames { conn, frames })
             }
+        }
+    }
+
+    /// Before each turn: tells the router about connections that have changed, and the shard
+    /// about reservations and backups.
+    pub(crate) fn update_links(&mut self) {
+        if self.reserved.has_changed().unwrap_or(false) {
+            let reserved = self.reserved.borrow_and_update().clone();
+            self.shard.set_reserved(reserved);
+        }
+        let has_backups = |it: &Catalog| it.intent.settings().shared.backup.is_some();
+        self.shard.date_journals(self.catalog.read(has_backups) == Some(true));
+        if self.router.has_stale_links() {
+            let (node, peers) = (self.options.node, self.status_view().port_status().peers);
+            let is_up =
+                |peer| self.peers.introductions.is_up(peer) && !self.peers.refused.contains(&peer);
+            self.router.set_links(node, &peers, is_up, &mut self.inbox);
         }
     }
 }

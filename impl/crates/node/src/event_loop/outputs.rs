@@ -1,7 +1,7 @@
 //! Dispatches the outputs of the shard's turn to the disk, the port and the node's threads.
 
 use super::EventLoop;
-use crate::set_aside::Diverged;
+use crate::waiting::Diverged;
 use bytes::Bytes;
 use roadstead_applier::Job;
 use roadstead_base::frame::ConnId;
@@ -126,7 +126,7 @@ impl EventLoop {
             Lifecycle::Lost(group, leader) => self.fence_handler().lost(group, leader),
             Lifecycle::Stores(stores) => self.peer_handler().learn_stores(&stores),
             Lifecycle::Addresses(addresses) => drop(self.peer_handler().learn_addresses(addresses)),
-            Lifecycle::Destroyed(key) => self.destroyed(key.local),
+            Lifecycle::Destroyed(key) => self.purge_handler().destroyed(key.local),
         }
     }
 }

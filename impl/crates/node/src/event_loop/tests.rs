@@ -45,13 +45,13 @@ fn a_failed_node_reports_the_first_cause_that_a_thread_names() {
         let mut node = stepped(&[]).await;
         node.workers.fatal = Some("a thread is gone".to_owned());
         for cause in ["first", "second"] {
-            node.readers.internal.send(Internal::Fatal(cause.to_owned())).unwrap();
+            node.readers.internal.send(Notice::Fatal(cause.to_owned())).unwrap();
         }
         assert_says(node.run().await.unwrap_err(), "first");
 
         let mut node = stepped(&[]).await;
-        node.take_internal(Internal::Durable(Err("first".to_owned())));
-        node.take_internal(Internal::Fatal("second".to_owned()));
+        node.take_notice(Notice::Durable(Err("first".to_owned())));
+        node.take_notice(Notice::Fatal("second".to_owned()));
         assert_says(
             node.wait_until_open(&mut mpsc::unbounded_channel().1).await.unwrap_err(),
             "first",

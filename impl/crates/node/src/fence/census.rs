@@ -1,11 +1,11 @@
-//! Takes the [census](roadstead_spec::census) after a loss of data, and responds to that of a peer.
+//! Takes the [census](roadstead_spec::census) after a loss of data.
 
 use super::FenceHandler;
 use crate::{
-    handle::{Command, Handle},
-    open,
-    status::StatusView,
-    survey::{PAGES_MAX, Question},
+    command::{CensusCommand, Command},
+    local_node::LocalNode,
+    options::first_incarnation,
+    rpc::{Method, PAGE_GROUPS, PAGES_MAX},
 };
 use roadstead_base::env::batch_size;
 use roadstead_rt::time::timeout;
@@ -13,15 +13,9 @@ use roadstead_spec::{
     NodeId,
     census::{Report, conclude},
 };
-use roadstead_store::GroupRecord;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
-use tokio::sync::{Notify, oneshot};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::sync::Notify;
 
-const PAGE_GROUPS: usize = 2_000;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
@@ -41,17 +35,8 @@ impl Census {
     }
 }
 
-pub(crate) enum CensusCommand {
-    /// Returns the round and the peers, if a census is necessary.
-    Begin(oneshot::Sender<Option<(u64, BTreeSet<NodeId>)>>),
-    End {
-        round: u64,
-        reports: BTreeMap<NodeId, Report>,
-    },
-}
-
 /// Runs beside the event loop, for as long as that does.
-pub(crate) async fn run(handle: Handle, node: NodeId, due: Arc<Notify>) {
+pub(crate) async fn run(handle: LocalNode, node: NodeId, due: Arc<Notify>) {
     let mut pause = PAUSE_MIN;
     while let Some(begun) = handle.ask(|it| Command::Census(CensusCommand::Begin(it))).await {
         let Some((round, peers)) = begun else {
@@ -69,11 +54,11 @@ pub(crate) async fn run(handle: Handle, node: NodeId, due: Arc<Notify>) {
     }
 }
 
-async fn fetch(handle: &Handle, founder: NodeId, peer: NodeId) -> Option<Report> {
+async fn fetch(handle: &LocalNode, founder: NodeId, peer: NodeId) -> Option<Report> {
     let (mut report, mut from) = (Report::default(), 0);
     for _ in 0..PAGES_MAX {
-        let question = Question::Census { founder, from };
-        let (page, next): (Report, Option<i32>) = handle.survey(Some(peer), question).await.ok()?;
+        let method = Method::Census { founder, from };
+        let (page, next): (Report, Option<i32>) = handle.call(Some(peer), method).await.ok()?;
         if page.groups.len() > batch_size(1, PAGE_GROUPS) {
             break;
         }
@@ -96,7 +81,7 @@ impl FenceHandler<'_> {
             }
             CensusCommand::End { round, reports } => {
                 let is_known = |(group, first)| {
-                    let held = registry.group(group).map(|it| open::first_incarnation(options, it));
+                    let held = registry.group(group).map(|it| first_incarnation(options, it));
                     held == Some(first) || registry.is_removed(group, first)
                 };
                 if round == self.census.round
@@ -112,25 +97,6 @@ impl FenceHandler<'_> {
                 }
             }
         }
-    }
-}
-
-impl StatusView<'_> {
-    /// One page of this node's report, and the id with which the next one begins.
-    pub(crate) fn census_page(&self, founder: NodeId, from: i32) -> (Report, Option<i32>) {
-        let row = |record: &GroupRecord| {
-            // A group that is not open here says nothing about its members.
-            let is_member = self.shard.summary(record.group).is_none_or(|it| {
-                it.voters.contains(&founder.0) || it.learners.contains(&founder.0)
-            });
-            ((record.group, open::first_incarnation(self.options, record)), is_member)
-        };
-        let records = self.registry.groups().skip_while(|it| it.group.get() < from);
-        let mut records = records.filter(|it| it.members.contains(&founder));
-        let mut report = Report::default();
-        report.peers.extend(self.options.peers.keys());
-        report.groups.extend(records.by_ref().take(batch_size(1, PAGE_GROUPS)).map(row));
-        (report, records.next().map(|it| it.group.get()))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::{
     GroupError, MemberState, Role, Watch,
-    handle::Command,
+    command::Command,
     router::{Retry, neutral_query},
 };
 use roadstead_base::response::{NoAnswer, Rejection, Response};
@@ -44,7 +44,7 @@ impl Group {
     /// # Errors
     /// Fails if the group is not on this node.
     pub async fn watch(&self) -> Result<Watch, GroupError> {
-        let watch = self.handle.ask(|reply| Command::Watch { group: self.id, reply }).await;
+        let watch = self.handle.node().ask(|reply| Command::Watch { group: self.id, reply }).await;
         watch.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
@@ -64,7 +64,8 @@ impl Group {
             None => applied.await,
         };
         applied.ok_or(Rejection::NoSuchGroup)?;
-        let closure = self.handle.ask(|reply| Command::Closure { group: self.id, reply }).await;
+        let closure =
+            self.handle.node().ask(|reply| Command::Closure { group: self.id, reply }).await;
         match closure.ok_or(Rejection::ShuttingDown)? {
             Some(it) => Err(Rejection::GroupFailed(it.to_string()).into()),
             None => Ok(index),

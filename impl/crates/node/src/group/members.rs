@@ -1,7 +1,7 @@
 //! A Raft group's members, as a program reads and changes them.
 
 use super::Group;
-use crate::{GroupError, handle::Command, open_group::WARN_INTERVAL, router::Retry};
+use crate::{GroupError, command::Command, founding::WARN_INTERVAL, router::Retry};
 use roadstead_base::api_types::{GroupState, MembersChange};
 use roadstead_rt::time::Instant;
 use roadstead_shard::NotChanged;
@@ -53,7 +53,7 @@ impl Group {
         let (group, mut retry) = (self.id, Retry::within(Duration::MAX));
         let node = self.handle.status().await.ok_or(GroupError::ShuttingDown)?.node;
         loop {
-            let status = self.handle.ask(|reply| Command::Group { group, reply }).await;
+            let status = self.handle.node().ask(|reply| Command::Group { group, reply }).await;
             match status.ok_or(GroupError::ShuttingDown)?.map(|it| (it.state, it.configuration)) {
                 // A removed node keeps its replica for a while.
                 Some((GroupState::Running, Some(members))) if members.names(node) => return Ok(()),

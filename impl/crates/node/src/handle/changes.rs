@@ -1,9 +1,8 @@
 //! The calls by which a program changes a group's members, a node's address or its priority.
 
-use super::{Command, Handle};
+use super::Handle;
 use crate::{
-    Internal,
-    lifecycle::members::Remembered,
+    command::Command,
     options::GroupError,
     router::{Retry, Target, neutral_query},
 };
@@ -15,7 +14,6 @@ use roadstead_base::{
 use roadstead_shard::{NotApproved, NotChanged};
 use roadstead_spec::{
     GroupId, Incarnation, Index, NodeId,
-    priority::Priorities,
     raft::{Goal, Unchanged},
     wire::body::Consistency,
 };
@@ -101,7 +99,7 @@ impl Handle {
         on: Index,
         goal: Goal,
     ) -> Result<(), NotChanged> {
-        let answer = self.ask(|reply| Command::Change { group, on, goal, reply }).await;
+        let answer = self.node().ask(|reply| Command::Change { group, on, goal, reply }).await;
         answer.unwrap_or(Err(NotChanged::NotHere))
     }
 
@@ -111,7 +109,8 @@ impl Handle {
     /// # Errors
     /// Fails if the node has no signing key, or if the group uses Raft or has stopped.
     pub async fn approvals(&self, group: GroupId) -> Result<Approvals, NotApproved> {
-        let answer = self.ask(|reply| Command::Approvals { group, asked: None, reply }).await;
+        let answer =
+            self.node().ask(|reply| Command::Approvals { group, asked: None, reply }).await;
         answer.unwrap_or(Err(NotApproved::NotHere))
     }
 
@@ -127,7 +126,7 @@ impl Handle {
         approval: Approval,
     ) -> Result<Approvals, NotApproved> {
         let (mut retry, asked) = (Retry::within(CHANGE_TIMEOUT), Some(approval));
-        let answer = self.ask(|reply| Command::Approvals { group, asked, reply }).await;
+        let answer = self.node().ask(|reply| Command::Approvals { group, asked, reply }).await;
         let mut seen = answer.unwrap_or(Err(NotApproved::NotHere))?;
         while !seen.stored && retry.pause().await {
             seen = self.approvals(group).await?;
@@ -142,7 +141,7 @@ impl Handle {
     /// Fails if a quorum of the group is connected, or if the group is not a Raft group running on
     /// this node.
     pub async fn recover(&self, group: GroupId) -> Result<Incarnation, GroupError> {
-        let answer = self.ask(|reply| Command::Recover { group, reply }).await;
+        let answer = self.node().ask(|reply| Command::Recover { group, reply }).await;
         answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
@@ -157,7 +156,7 @@ impl Handle {
         group: Option<GroupId>,
         priority: u8,
     ) -> Result<(), GroupError> {
-        let answer = self.ask(|reply| Command::SetPriority { group, priority, reply }).await;
+        let answer = self.node().ask(|reply| Command::SetPriority { group, priority, reply }).await;
         answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
@@ -171,20 +170,8 @@ impl Handle {
     /// Returns `false` if this node is shutting down or its address table is full.
     pub async fn set_address(&self, node: NodeId, address: Option<HostPort>) -> bool {
         let address = address.map(|address| address.to_string());
-        Box::pin(self.record_address(node, address.clone())).await;
-        self.ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
-    }
-}
-
-impl Internal<'_> {
-    /// This node's priorities; `None` once it has ended.
-    pub async fn priorities(self) -> Option<Priorities> {
-        self.0.ask(|reply| Command::Priorities { reply }).await
-    }
-
-    /// What the data folder holds about nodes; `None` once the node has ended.
-    pub async fn remembered(self) -> Option<Remembered> {
-        self.0.ask(|reply| Command::Remembered { reply }).await
+        Box::pin(self.cluster.record_address(node, address.clone())).await;
+        self.node().ask(|reply| Command::Address { node, address, reply }).await.unwrap_or(false)
     }
 }
 

@@ -3,10 +3,7 @@
 
 use super::GroupHandler;
 use crate::{
-    open::{self, millis},
-    options::GroupError,
-    peers::use_store,
-    waiting::{Added, Change},
+    clock::millis, command::Added, options::GroupError, peers::use_store, plan, waiting::Change,
 };
 use roadstead_applier::GroupKey;
 use roadstead_base::{
@@ -15,27 +12,12 @@ use roadstead_base::{
 };
 use roadstead_shard::{Joining, NotApproved, NotPassedOn};
 use roadstead_spec::{
-    GroupId, Incarnation, NodeId,
+    GroupId, Incarnation,
     raft::HardState,
     wire::body::{Founding, Invitation},
 };
 use roadstead_store::{GroupRecord, NewGroup, Protocol};
-use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
-
-/// What the data folder holds about nodes.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Remembered {
-    /// The highest id of a node that was ever met, named by an invitation, or given an address.
-    pub highest: Option<NodeId>,
-    /// Founders, and peers whose data folder is known: under these ids an empty folder is refused.
-    pub taken: BTreeSet<NodeId>,
-    /// This node's address, if that was set at run time.
-    pub own_address: Option<String>,
-    /// The store id of each node that was ever met.
-    pub stores: BTreeMap<NodeId, u128>,
-}
 
 impl GroupHandler<'_> {
     /// See [`crate::Handle::set_priority`].
@@ -110,7 +92,7 @@ impl GroupHandler<'_> {
         for change in changes {
             ticket = self.workers.submit_change(change);
         }
-        self.waiting.changes.insert(ticket, Change::Open(Box::new(open::empty(record, hard))));
+        self.waiting.changes.insert(ticket, Change::Open(Box::new(plan::empty(record, hard))));
         Ok(())
     }
 

@@ -1,9 +1,12 @@
 //! Answers NuRaft's requests one at a time, as [`roadstead_spec::nuraft`] decides.
 
-use super::{LinkCommand, NuRaftError, NuRaftStatus, Object, copy::Copier};
-use crate::handle::{Command, Handle};
+use super::{Object, copy::Copier};
+use crate::{
+    command::Command,
+    handle::Handle,
+    nuraft_link::{Job, LinkCommand, NuRaftError, Report},
+};
 use roadstead_base::{
-    flow::Permit,
     frame::{ConnId, Frame},
     nuraft::{Action, Following},
 };
@@ -21,7 +24,7 @@ use roadstead_spec::{
     },
 };
 use std::{error::Error, time::Duration};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 
 /// The leader sends at once again what is not acknowledged. It gets this long to commit it.
 const COMMIT_PAUSE: Duration = Duration::from_millis(5);
@@ -29,59 +32,12 @@ const COMMIT_PAUSE: Duration = Duration::from_millis(5);
 /// each, so the time doubles.
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// Many of NuRaft's elections.
-const SILENCE: Duration = Duration::from_secs(10);
-
 const TAKEN_OVER: &str = "the old NuRaft cluster has run since the takeover, and any entries that it has committed \
      since then are not in the group; stop the NuRaft servers permanently";
-const SILENT: &str = "no contact with a NuRaft leader; unless the NuRaft cluster was stopped, the group may be \
-     missing entries: check the network and the node's log";
 const REMOVED: &str =
     "NuRaft has removed this node from its cluster, so the group receives no further entries";
 const OUT_OF_RANGE: &str = "the NuRaft leader has neither the log entries that the group needs nor a snapshot; call \
      `create_snapshot` on that leader";
-
-pub(super) enum Job {
-    Request {
-        peer: NodeId,
-        conn: ConnId,
-        frame: Frame,
-        permit: Permit,
-    },
-    TakeOver {
-        last: Index,
-        running: Option<NodeId>,
-        reply: oneshot::Sender<Result<(), NuRaftError>>,
-    },
-}
-
-/// What the status is made of.
-#[derive(Default)]
-pub(super) struct Report {
-    group: i32,
-    following: Following,
-    commit: Index,
-    leader: Option<(NodeId, Instant)>,
-    problem: Option<String>,
-}
-
-impl Report {
-    pub(super) fn status(&self) -> NuRaftStatus {
-        let (mut status, position) = (NuRaftStatus::default(), self.following.position);
-        status.group = self.group;
-        status.joined = position.joined_at.is_some();
-        status.receives_snapshot = position.needs_snapshot;
-        status.taken_over = self.following.has_taken_over;
-        status.applied = position.applied.index.0;
-        status.commit = self.commit.0.max(status.applied);
-        status.leader = self.leader.map(|(server, _)| server.0);
-        status.heard_seconds_ago = self.leader.map(|(_, at)| at.elapsed().as_secs_f64());
-        let is_silent = self.leader.is_none_or(|(_, at)| at.elapsed() > SILENCE);
-        let silence = (is_silent && status.joined && !status.taken_over).then(|| SILENT.to_owned());
-        status.problem = self.problem.clone().or(silence);
-        status
-    }
-}
 
 pub(super) struct Learner {
     node: NodeId,
@@ -163,7 +119,7 @@ impl Learner {
         let is_answered = answer.is_some_and(|it| it.encode(self.node, term, &mut bytes).is_ok());
         self.closed = if is_answered { self.closed } else { Some(conn) };
         let answer = LinkCommand::Answer(peer, conn, is_answered.then(|| bytes.into()));
-        let _ = self.handle.commands.send(Command::NuRaft(answer)).await;
+        let _ = self.handle.node().commands.send(Command::NuRaft(answer)).await;
     }
 
     async fn answer(&mut self, peer: NodeId, header: &LegacyRequest, frame: &Frame) -> Answered {

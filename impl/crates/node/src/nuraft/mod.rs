@@ -4,17 +4,27 @@
 
 mod copy;
 mod learner;
-mod link;
 
-pub(crate) use link::{Link, LinkCommand, port_status};
+pub use crate::nuraft_link::NuRaftError;
 pub use roadstead_base::api_types::NuRaftStatus;
 
-use crate::handle::{Command, Handle};
+use crate::{
+    NodeOptions, StartError,
+    command::Command,
+    handle::Handle,
+    nuraft_link::{JOBS_MAX, Link, LinkCommand},
+};
 use bytes::Bytes;
+use copy::Copier;
+use learner::Learner;
 use roadstead_applier::database::DatabaseError;
 use roadstead_base::settings::HostPort;
+use roadstead_config::HeaderPolicy;
+use roadstead_net::{port::Port, tls::Protection};
+use roadstead_rt::worker::Executor;
 use roadstead_spec::{GroupId, Index, NodeId};
 use std::{collections::BTreeMap, fmt};
+use tokio::sync::mpsc;
 
 /// Converts NuRaft's log entries and snapshots into the format of the group's
 /// [`Database`](roadstead_applier::database::Database). Methods are called on a dedicated thread,
@@ -85,31 +95,13 @@ impl fmt::Debug for NuRaft {
     }
 }
 
-/// The error returned when reading the [`NuRaftStatus`] or taking over from NuRaft fails.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum NuRaftError {
-    /// The node was started without a [`NuRaft`] configuration.
-    #[error(
-        "this node is not replicating from a NuRaft cluster; use the node that was added to \
-         NuRaft with `add_srv`"
-    )]
-    NotFollowing,
-    /// The takeover was rejected because writes could be lost. Nothing has changed.
-    #[error("{0}")]
-    Refused(String),
-    /// The group did not respond. Retry the call.
-    #[error("{0}")]
-    Unavailable(String),
-}
-
 impl Handle {
     /// Returns the progress of replication from the NuRaft cluster.
     ///
     /// # Errors
     /// Fails if this node does not replicate from a NuRaft cluster.
     pub async fn nuraft_status(&self) -> Result<NuRaftStatus, NuRaftError> {
-        let status = self.ask(|reply| Command::NuRaft(LinkCommand::Status(reply))).await;
+        let status = self.node().ask(|reply| Command::NuRaft(LinkCommand::Status(reply))).await;
         status.ok_or(NuRaftError::NotFollowing)
     }
 
@@ -124,7 +116,38 @@ impl Handle {
         let asked = |reply| Command::NuRaft(LinkCommand::TakeOver(Index(last_index), reply));
         let busy =
             || NuRaftError::Unavailable("the node is busy or shutting down; try again".to_owned());
-        self.ask(asked).await.ok_or_else(busy)??;
+        self.node().ask(asked).await.ok_or_else(busy)??;
         self.nuraft_status().await
     }
+}
+
+/// Starts the learner's thread.
+pub(crate) fn start(
+    NuRaft { group, servers, adapter }: NuRaft,
+    options: &NodeOptions,
+    port: &Port,
+    handle: &Handle,
+) -> Result<Link, StartError> {
+    let is_ours = |id: &&NodeId| **id == options.node || options.peers.contains_key(id);
+    if let Some(id) = servers.keys().find(is_ours) {
+        return Err(StartError::Stopped(format!(
+            "id {id} is used by both a NuRaft server and a Roadstead node; give the node a \
+             different id, and list NuRaft servers only in `NuRaft::new`"
+        )));
+    } else if options.tls.as_ref().is_some_and(|it| it.demands.peers > Protection::Plain) {
+        let why = "this node requires TLS from peers, which rejects NuRaft servers; set \
+             `demands.peers` to `Plain` to replicate from them";
+        return Err(StartError::Stopped(why.to_owned()));
+    } else if options.header == HeaderPolicy::Extended {
+        let why = "`header = \"extended\"` rejects NuRaft servers; use \"auto\" to replicate from \
+             them";
+        return Err(StartError::Stopped(why.to_owned()));
+    }
+    let (jobs, inbox) = mpsc::channel(JOBS_MAX);
+    let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
+    let (learner, report) = Learner::new(options.node, handle.clone(), copier);
+    let system =
+        |source| StartError::System { what: "start the NuRaft replication thread", source };
+    Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
+    Ok(Link::new(servers, port, jobs, report))
 }

@@ -4,7 +4,11 @@
 //! and of the decision: nodes that disagree refuse each other in the handshake.
 
 use super::{Error, RestoreOptions};
-use crate::{GroupError, GroupOptions, NodeOptions, cluster::restored, plan};
+use crate::{
+    GroupError, GroupOptions, NodeOptions,
+    cluster::restored::{self, Placed},
+    plan,
+};
 use roadstead_backup::{Part, Plan};
 use roadstead_base::{catalog::Catalog, settings::ClusterId};
 use roadstead_config::{HeaderPolicy, Protocol};
@@ -15,21 +19,6 @@ use roadstead_spec::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::Xxh3;
-
-/// A group of the restored cluster.
-#[derive(Clone, Debug)]
-pub(crate) struct Placed {
-    /// Its `members` are the founders, which `[[group]]` tables name even after it has moved.
-    pub(crate) options: GroupOptions,
-    pub(crate) voters: Vec<NodeId>,
-}
-
-impl From<GroupOptions> for Placed {
-    fn from(mut options: GroupOptions) -> Self {
-        options.members.sort_unstable();
-        Self { voters: options.members.clone(), options }
-    }
-}
 
 pub(super) struct Layout {
     pub(super) cluster: u128,

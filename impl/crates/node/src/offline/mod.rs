@@ -13,7 +13,7 @@ mod stopped;
 
 pub use check::check;
 pub use force::force_new_cluster;
-pub(crate) use layout::Placed;
+
 pub use restore::{RestoreOptions, Restored, restore};
 pub use stopped::Stopped;
 

@@ -6,11 +6,15 @@
 
 use super::{
     Error, group_write,
-    layout::{Layout, Placed},
+    layout::Layout,
     registry_write,
     replay::{Replay, without_index},
 };
-use crate::{GroupError, NodeOptions, cluster::restored, plan::new_group};
+use crate::{
+    GroupError, NodeOptions,
+    cluster::restored::{self, Placed},
+    plan::new_group,
+};
 use bytes::Bytes;
 use roadstead_applier::StateEpoch;
 use roadstead_backup::Plan;

@@ -43,7 +43,7 @@ fn a_start_deletes_the_state_of_removed_groups() {
 fn nuraft_is_forgotten_only_under_the_extended_header() {
     run(async {
         let mut node = stepped(&[raft(0, "text", &[1])]).await;
-        let mut group = fresh(node.registry.group(id(0)).unwrap().clone(), false);
+        let mut group = plan::fresh(node.registry.group(id(0)).unwrap().clone(), false);
         group.log.as_mut().unwrap().kept.record = Some("met".into());
         for (header, is_kept) in [(HeaderPolicy::Auto, true), (HeaderPolicy::Extended, false)] {
             node.options.header = header;

@@ -2,7 +2,6 @@
 //! repair the group even while the group has stopped or does not serve.
 
 use super::ReadHandler;
-use crate::{Internal, handle::Command};
 use bytes::Bytes;
 use roadstead_base::{
     engine::{Read, Space},
@@ -15,14 +14,7 @@ use roadstead_store::prefix::{self, Prefix};
 use std::ops::Range;
 use tokio::sync::oneshot;
 
-const BUSY: Rejection = Rejection::Busy("the node's disk queue is full");
-
-impl Internal<'_> {
-    /// The answer to a query about users. [`Rejection::GroupFailed`]: the state cannot be read.
-    pub async fn stored_users(self, group: GroupId, query: Bytes) -> Answer {
-        self.0.ask(|reply| Command::StoredUsers { group, query, reply }).await.unwrap_or(Err(BUSY))
-    }
-}
+pub(crate) const BUSY: Rejection = Rejection::Busy("the node's disk queue is full");
 
 type Answer = Result<Bytes, Rejection>;
 

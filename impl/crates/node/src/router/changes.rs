@@ -4,8 +4,8 @@
 //! to a credit, of which the receiver keeps [`WINDOW`] outstanding. A slow receiver thus stops the
 //! cursor, and nothing is queued. Any failure ends the stream, and the receiver opens another.
 
-use super::directory::Link;
-use crate::{Handle, Internal, reply::InFlight};
+use super::{Router, directory::Link};
+use crate::reply::InFlight;
 use bytes::Bytes;
 use roadstead_base::{
     outcome::Outcome,
@@ -34,7 +34,7 @@ const TIMEOUT: Duration = HEARTBEAT.saturating_mul(2 * WINDOW as u32);
 /// The receiving end.
 #[derive(Debug)]
 pub struct ChangeStream {
-    handle: Handle,
+    router: Router,
     peer: NodeId,
     group: GroupId,
     id: u64,
@@ -44,14 +44,14 @@ pub struct ChangeStream {
     credits: VecDeque<InFlight>,
 }
 
-impl Internal<'_> {
+impl Router {
     /// Streams changes from the peer that served the group last; `None` unless it is connected.
-    pub fn stream_changes(self, group: GroupId, from: i64, prev_kv: bool) -> Option<ChangeStream> {
-        let mut state = self.0.directory.lock();
+    pub fn stream_changes(&self, group: GroupId, from: i64, prev_kv: bool) -> Option<ChangeStream> {
+        let mut state = self.directory.lock();
         let peer = state.hosts.get(&group).filter(|it| state.link(it.peer) == Link::Up)?.peer;
         state.streams += 1;
         Some(ChangeStream {
-            handle: self.0.clone(),
+            router: self.clone(),
             peer,
             group,
             id: state.streams,
@@ -70,7 +70,8 @@ impl ChangeStream {
             let credit = Purpose::Changes { stream: self.id, sequence: self.granted };
             let hop = Hop::new(self.peer, RelayKind::Own).with(credit);
             let query = stale(self.arguments.clone());
-            self.credits.push_back(self.handle.relay(Some(hop), self.group, query, TIMEOUT).await);
+            self.credits
+                .push_back(self.router.node.relay(Some(hop), self.group, query, TIMEOUT).await);
             self.granted += 1;
         }
         Some(self.credits.pop_front()?.outcome().await).filter(Outcome::is_done)
@@ -90,14 +91,14 @@ struct Sender {
 
 impl Senders {
     /// Passes a credit to its stream, or returns it if there is none.
-    pub(super) fn credit(&mut self, handle: &Handle, call: PeerCall) -> Result<(), PeerCall> {
+    pub(super) fn credit(&mut self, router: &Router, call: PeerCall) -> Result<(), PeerCall> {
         let Purpose::Changes { stream, sequence } = call.purpose else { return Err(call) };
         let key = (call.peer, call.group);
-        if sequence == 0 && handle.internal().condition(call.group).is_some() {
+        if sequence == 0 && router.node.condition(call.group).is_some() {
             let (credits, receiver) = mpsc::channel(WINDOW);
             self.0.retain(|_, sender| !sender.credits.is_closed());
             self.0.insert(key, Sender { expected: (stream, 0), credits });
-            roadstead_rt::spawn(send(handle.clone(), call.group, call.bytes.clone(), receiver));
+            roadstead_rt::spawn(send(router.clone(), call.group, call.bytes.clone(), receiver));
         }
         // After a lost credit, pages would arrive in the wrong positions.
         let Some(sender) = self.0.get_mut(&key).filter(|it| it.expected == (stream, sequence))
@@ -111,21 +112,24 @@ impl Senders {
 }
 
 async fn send(
-    handle: Handle,
+    router: Router,
     group: GroupId,
     arguments: Bytes,
     mut credits: mpsc::Receiver<PeerCall>,
 ) {
-    let mut cursor = Cursor::open(&handle, group, &arguments).await;
+    let mut cursor = Cursor::open(&router, group, &arguments).await;
     while let Ok(Some(credit)) = timeout(TIMEOUT, credits.recv()).await {
         let page = match &mut cursor {
-            Some(cursor) if !credits.is_closed() => cursor.next(&handle).await,
+            Some(cursor) if !credits.is_closed() => cursor.next(&router).await,
             _ => None,
         };
         if page.is_none() {
             credits.close();
         }
-        handle.respond(credit, page.unwrap_or(Response::Rejected(Rejection::NoSuchGroup))).await;
+        router
+            .node
+            .respond(credit, page.unwrap_or(Response::Rejected(Rejection::NoSuchGroup)))
+            .await;
     }
 }
 
@@ -142,33 +146,33 @@ struct Cursor {
 }
 
 impl Cursor {
-    async fn open(handle: &Handle, group: GroupId, arguments: &[u8]) -> Option<Self> {
+    async fn open(router: &Router, group: GroupId, arguments: &[u8]) -> Option<Self> {
         let (from, prev_kv) = postcard::from_bytes(arguments).ok()?;
         let (applied, lineage) =
-            (handle.follow(group).await?, handle.internal().condition(group)?.lineage);
+            (router.node.follow(group).await?, router.node.condition(group)?.lineage);
         Some(Self { group, lineage, applied, from, prev_kv, users: None, is_behind: true })
     }
 
     /// Waits for a change or the next heartbeat. `None` if another replica should take over.
-    async fn next(&mut self, handle: &Handle) -> Option<Response> {
+    async fn next(&mut self, router: &Router) -> Option<Response> {
         let heartbeat = Instant::now() + HEARTBEAT;
         loop {
             if !self.is_behind {
                 let _ = timeout_at(heartbeat, self.applied.changed()).await;
             }
             let before = (self.from, self.users);
-            let page = self.read(handle).await.filter(|_| self.is_current(handle))?;
+            let page = self.read(router).await.filter(|_| self.is_current(router))?;
             if before != (self.from, self.users) || heartbeat <= Instant::now() {
                 return Some(page);
             }
         }
     }
 
-    async fn read(&mut self, handle: &Handle) -> Option<Response> {
+    async fn read(&mut self, router: &Router) -> Option<Response> {
         let from = self.from;
         let request = ChangesRequest::following(from, self.prev_kv);
         let query = stale(NodeRequest::Changes(request).encode());
-        let response = handle.internal().request_as_node(None, self.group, query, TIMEOUT).await;
+        let response = router.node.request_as_node(None, self.group, query, TIMEOUT).await;
         let Response::Answered { answer, .. } = &response else { return None };
         let decoded: Result<(u64, ChangesResponse<&[u8]>), KvError> =
             roadstead_kv::decode(answer).ok()?;
@@ -180,13 +184,13 @@ impl Cursor {
         Some(response)
     }
 
-    fn is_current(&self, handle: &Handle) -> bool {
-        let Some(condition) = handle.internal().condition(self.group) else { return false };
+    fn is_current(&self, router: &Router) -> bool {
+        let Some(condition) = router.node.condition(self.group) else { return false };
         self.applied.has_changed().is_ok()
             && condition.lineage == self.lineage
             && condition.trouble.is_none()
             && condition.leader.is_some()
-            && !handle.internal().is_cut_off(self.group)
+            && !router.is_cut_off(self.group)
     }
 }
 

@@ -5,12 +5,10 @@
 //! probe, a linearizable read, has shown that it reaches a leader with a quorum.
 
 use super::{
-    Retry, Target,
+    Retry, Router, Target,
     directory::{Host, Link, Path},
     is_about_the_replica, linearizable, neutral_query,
 };
-use crate::Handle;
-use crate::Internal;
 use roadstead_base::outcome::Outcome;
 use roadstead_rt::time::Instant;
 use roadstead_shard::{Operation, Trouble};
@@ -24,7 +22,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two probes for one group, however many requests wait.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-impl Handle {
+impl Router {
     fn detour_host(&self, group: GroupId) -> Option<Host> {
         self.directory.lock().hosts.get(&group).copied().filter(|it| it.path == Path::Detour)
     }
@@ -37,7 +35,7 @@ impl Handle {
         retry: &Retry,
     ) -> Option<Outcome> {
         if target.is_about_itself(operation)
-            || !self.internal().is_cut_off(target.group)
+            || !self.is_cut_off(target.group)
             || retry.left().is_zero()
         {
             return None;
@@ -57,12 +55,12 @@ impl Handle {
         if state.next_probe.get(&group).is_none_or(|due| *due <= now) {
             state.next_probe.insert(group, now + PROBE_INTERVAL);
             drop(state);
-            roadstead_rt::spawn(self.internal().charging(None).probe(group));
+            roadstead_rt::spawn(self.charged(None, self.node.allowance.bytes_max).probe(group));
         }
     }
 
     async fn probe(self, group: GroupId) {
-        let Some(status) = self.group(group).await else { return };
+        let Some(status) = self.node.group(group).await else { return };
         for peer in status.everybody().into_iter().map(NodeId) {
             if self.directory.lock().link(peer) != Link::Up {
                 continue;
@@ -70,7 +68,7 @@ impl Handle {
             let query = neutral_query(Consistency::Linearizable);
             let (host, retry) = (Host { peer, path: Path::Detour }, Retry::within(PROBE_TIMEOUT));
             let outcome = self.ask_host(host, RelayKind::Own, group, query, &retry).await;
-            if !self.internal().is_cut_off(group) {
+            if !self.is_cut_off(group) {
                 return;
             }
             if outcome.is_done() {
@@ -79,14 +77,12 @@ impl Handle {
             }
         }
     }
-}
 
-impl Internal<'_> {
     /// Whether the local replica lacks only a connection to a leader. This is never so for a PBFT
     /// replica, which must not believe a single other member.
-    pub fn is_cut_off(self, group: GroupId) -> bool {
-        let Some(condition) = self.condition(group) else { return false };
-        let state = self.0.directory.lock();
+    pub fn is_cut_off(&self, group: GroupId) -> bool {
+        let Some(condition) = self.node.condition(group) else { return false };
+        let state = self.directory.lock();
         let is_reached = |leader| {
             state.node == Some(leader) || matches!(state.link(leader), Link::Up | Link::Legacy)
         };
@@ -96,7 +92,7 @@ impl Internal<'_> {
     }
 
     /// Whether other members serve the group in place of the local replica.
-    pub fn has_detour(self, group: GroupId) -> bool {
-        self.0.detour_host(group).is_some()
+    pub fn has_detour(&self, group: GroupId) -> bool {
+        self.detour_host(group).is_some()
     }
 }

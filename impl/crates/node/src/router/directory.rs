@@ -1,6 +1,6 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
-use crate::Handle;
+use super::Router;
 use roadstead_base::env::random;
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
@@ -121,7 +121,7 @@ impl State {
     }
 }
 
-impl Handle {
+impl Router {
     /// Whether a request can reach the peer, and its response come back.
     pub(crate) fn is_connected_to(&self, peer: NodeId) -> bool {
         matches!(self.directory.lock().link(peer), Link::Up)

@@ -17,12 +17,12 @@ mod server;
 mod tests;
 
 pub use changes::ChangeStream;
-pub(crate) use directory::Directory;
+
 pub use retry::Retry;
 pub(crate) use server::Server;
 
-use crate::Handle;
-use crate::Internal;
+use crate::{allowance::Allowance, local_node::LocalNode};
+use directory::Directory;
 use roadstead_base::{
     flow::Account,
     outcome::{Outcome, Reason},
@@ -34,7 +34,7 @@ use roadstead_spec::{
     GroupId,
     wire::body::{Consistency, RelayKind},
 };
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// Which replicas may serve a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +100,25 @@ impl Target {
     }
 }
 
-impl Handle {
+/// Takes requests to a replica; see the [module](self).
+#[derive(Clone, Debug)]
+pub struct Router {
+    pub(crate) node: LocalNode,
+    directory: Arc<Directory>,
+}
+
+impl Router {
+    pub(crate) fn new(node: LocalNode) -> Self {
+        Self { node, directory: Arc::default() }
+    }
+
+    /// The same router with another [`Allowance`].
+    fn charged(&self, account: Option<&Account>, bytes_max: Option<usize>) -> Self {
+        let mut router = self.clone();
+        router.node.allowance = Allowance { bytes_max, account: account.cloned() };
+        router
+    }
+
     /// The rest of an attempt that the local replica has not served. `None`: begin the next one.
     async fn reroute(
         &self,
@@ -115,7 +133,7 @@ impl Handle {
             Scope::Replica => (local, false),
             // A node that has left all groups is about to stop, so its clients should move on.
             Scope::Proxy
-                if (is_absent && !self.internal().has_left())
+                if (is_absent && !self.node.has_left())
                     || local.reason() == Some(Reason::Opening) =>
             {
                 self.search(RelayKind::Proxy, group, &linearizable(operation), retry).await
@@ -144,36 +162,35 @@ impl Handle {
         let is_unready = local.reason() == Some(Reason::CatchingUp)
             || local.rejection() == Some(&Rejection::NotLeader { leader: None });
         local.reason() == Some(Reason::Opening)
-            || (is_unready && self.internal().condition(group).is_some_and(is_new))
+            || (is_unready && self.node.condition(group).is_some_and(is_new))
     }
-}
 
-impl Internal<'_> {
     /// Routes a request; see the [module](self).
-    pub async fn send(self, target: Target, operation: Operation) -> Outcome {
-        let (account, bytes_max) = (self.0.allowance.account.as_ref(), self.0.allowance.bytes_max);
+    pub async fn send(&self, target: Target, operation: Operation) -> Outcome {
+        let (account, bytes_max) =
+            (self.node.allowance.account.as_ref(), self.node.allowance.bytes_max);
         self.send_charged(target, operation, account, bytes_max).await
     }
 
-    /// [`Self::send`] as if after [`Self::charging`] and [`Handle::with_answer_limit`]. It saves a
-    /// clone of the handle if the local replica serves the request.
+    /// [`Self::send`], with the account that the answer is charged to, and the limit of its size.
     pub async fn send_charged(
-        self,
+        &self,
         target: Target,
         operation: Operation,
         account: Option<&Account>,
         bytes_max: Option<usize>,
     ) -> Outcome {
         let (mut retry, mut left) = (Retry::within(target.timeout), target.timeout);
-        let charged = || self.charging(account).with_answer_limit(bytes_max);
+        let charged = || self.charged(account, bytes_max);
         // A future is as large as its largest branch, so the rare ones are boxed.
         loop {
             let local = if target.as_node {
-                let relay =
-                    async { charged().relay(None, target.group, operation.clone(), left).await };
+                let relay = async {
+                    charged().node.relay(None, target.group, operation.clone(), left).await
+                };
                 Box::pin(relay).await.outcome().await
             } else {
-                self.0
+                self.node
                     .submit_charged(target.group, operation.clone(), left, account, bytes_max)
                     .await
             };

@@ -1,11 +1,11 @@
 //! Finds a replica of a group that this node does not host.
 
 use super::{
-    Retry,
+    Retry, Router,
     directory::{Host, Link, Path},
     is_about_the_replica,
 };
-use crate::{Handle, Internal, MemberReport, survey::NoReport};
+use crate::{MemberReport, rpc::NoReport, survey::Surveys};
 use roadstead_base::{
     outcome::Outcome,
     response::{Rejection, Response},
@@ -15,7 +15,7 @@ use roadstead_shard::Operation;
 use roadstead_spec::{GroupId, wire::body::RelayKind};
 use std::collections::VecDeque;
 
-impl Handle {
+impl Router {
     /// Tries one peer after another while they reject the request. Also returns whether the outcome
     /// is provisional: a peer is still connecting, or the leader has just changed.
     pub(super) async fn search(
@@ -80,7 +80,8 @@ impl Handle {
         let is_renewal = roadstead_kv::tenant::is_renewal(operation.payload());
         let hop = host.hop(kind).renewing(is_renewal);
         let wait = Wait::begin(|| self.directory.lock().avoid(group, host));
-        let outcome = self.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
+        let outcome =
+            self.node.relay(Some(hop), group, operation, retry.left()).await.outcome().await;
         wait.end();
         let is_slow = matches!(
             outcome,
@@ -95,16 +96,14 @@ impl Handle {
         }
         outcome
     }
-}
 
-impl Internal<'_> {
     /// The report of the first peer that has a replica of the group.
-    pub async fn remote_member(self, group: GroupId) -> Option<MemberReport> {
-        let hosts = self.0.directory.lock().candidates(group);
+    pub async fn remote_member(&self, group: GroupId) -> Option<MemberReport> {
+        let hosts = self.directory.lock().candidates(group);
         for host in hosts {
-            let avoid = || self.0.directory.lock().avoid(group, host);
+            let avoid = || self.directory.lock().avoid(group, host);
             let wait = Wait::begin(avoid);
-            let report = self.member_report(Some(host.peer), group).await;
+            let report = Surveys(&self.node).member_report(Some(host.peer), group).await;
             wait.end();
             match report {
                 Ok(Some(report)) => return Some(report),

@@ -1,11 +1,12 @@
 //! The router's part of the event loop: keeps the directory current, and serves the peers' routers.
 
 use super::{
+    Router,
     changes::Senders,
     directory::{Link, Path},
     early::EarlyRequests,
 };
-use crate::{Handle, introductions::Introductions};
+use crate::introductions::Introductions;
 use roadstead_base::response::{Rejection, Response};
 use roadstead_net::port::{LinkState, PeerStatus, PortEvent};
 use roadstead_rt::time::Instant;
@@ -14,20 +15,16 @@ use roadstead_spec::{GroupId, NodeId, wire::Version};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(crate) struct Server {
-    handle: Handle,
+    router: Router,
     has_stale_links: bool,
     early: EarlyRequests,
     streams: Senders,
 }
 
 impl Server {
-    pub(crate) fn new(handle: Handle) -> Self {
+    pub(crate) fn new(router: Router) -> Self {
         let (early, streams) = Default::default();
-        Self { handle, has_stale_links: true, early, streams }
-    }
-
-    pub(crate) const fn handle(&self) -> &Handle {
-        &self.handle
+        Self { router, has_stale_links: true, early, streams }
     }
 
     /// Sees each event of the port first, and takes out the requests that have come too early.
@@ -69,9 +66,9 @@ impl Server {
             (false, false) => Link::Down,
         };
         let links = BTreeMap::from_iter(peers.iter().map(|peer| (peer.node, link(peer))));
-        let mut state = self.handle.directory.lock();
+        let mut state = self.router.directory.lock();
         if *state.links != links {
-            self.handle.cluster.journal.note(None);
+            self.router.node.catalog.journal.note(None);
             // The leader may be within reach again.
             state.hosts.retain(|_, host| host.path == Path::Direct);
         }
@@ -82,16 +79,16 @@ impl Server {
     }
 
     pub(crate) fn condition_changed(&self, group: GroupId) {
-        let mut state = self.handle.directory.lock();
+        let mut state = self.router.directory.lock();
         state.hosts.remove(&group);
         state.next_probe.remove(&group);
     }
 
     pub(crate) fn serve(&mut self, call: PeerCall) {
-        if let Err(call) = self.streams.credit(&self.handle, call) {
-            let (handle, response) =
-                (self.handle.clone(), Response::Rejected(Rejection::NoSuchGroup));
-            roadstead_rt::spawn(async move { handle.respond(call, response).await });
+        if let Err(call) = self.streams.credit(&self.router, call) {
+            let (router, response) =
+                (self.router.clone(), Response::Rejected(Rejection::NoSuchGroup));
+            roadstead_rt::spawn(async move { router.node.respond(call, response).await });
         }
     }
 }

@@ -9,8 +9,8 @@ use super::{
     *,
 };
 use crate::{
-    handle::Command,
-    relay::RelayCommand,
+    Handle,
+    command::{Command, RelayCommand},
     tests::{DEADLINE, committed, id, run, scripted},
 };
 use roadstead_shard::Hop;
@@ -31,7 +31,8 @@ fn node(link: Link, script: Vec<Outcome>) -> (Handle, Sent) {
         }
         _ => {}
     });
-    handle.directory.lock().links = Arc::new([(NodeId(2), link), (NodeId(3), link)].into());
+    handle.cluster.router.directory.lock().links =
+        Arc::new([(NodeId(2), link), (NodeId(3), link)].into());
     (handle, sent)
 }
 
@@ -108,8 +109,13 @@ fn nothing_is_sent_after_the_deadline_or_to_a_peer_that_cannot_respond() {
 fn a_stream_grants_one_credit_for_each_page_that_is_taken() {
     run(async {
         let (node, sent) = node(Link::Up, Vec::new());
-        node.directory.lock().hosts.insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
-        let mut stream = node.internal().stream_changes(id(1), 1, false).unwrap();
+        node.cluster
+            .router
+            .directory
+            .lock()
+            .hosts
+            .insert(id(1), Host { peer: NodeId(2), path: Path::Direct });
+        let mut stream = node.internal().router().stream_changes(id(1), 1, false).unwrap();
         for taken in 0..3 {
             let _ = stream.next().await.unwrap();
             // Commands are handled in order.

@@ -2,10 +2,7 @@
 //! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
 
 use super::{DIRECTORY, SetAsideHandler, copies::files};
-use crate::{
-    handle::{Command, Handle},
-    options::Data,
-};
+use crate::options::Data;
 use roadstead_base::{api_types::Alarm, env::fs};
 use roadstead_rt::time::Instant;
 use roadstead_spec::{GroupId, NodeId};
@@ -103,21 +100,8 @@ fn archive(file: &Path) -> io::Result<()> {
 
 impl SetAsideHandler<'_> {
     pub(crate) fn clear_alarms(&self, reply: oneshot::Sender<io::Result<Vec<GroupId>>>) {
-        let alarms = self.data_dir.set_aside.clone();
+        let alarms = self.alarms.clone();
         // A refused job drops the reply, which tells the caller.
         let _ = self.readers.background.run(move || drop(reply.send(alarms.clear())));
-    }
-}
-
-impl Handle {
-    /// Clears this node's [`Alarm::SET_ASIDE`] alarms, and returns the affected groups. The
-    /// files with the diverged replicas' data are moved to `set-aside/cleared/` in the data
-    /// directory.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be moved, or the node is busy or shutting down.
-    pub async fn clear_alarms(&self) -> io::Result<Vec<GroupId>> {
-        let cleared = self.ask(|reply| Command::ClearAlarms { reply }).await;
-        cleared.unwrap_or_else(|| Err(io::Error::other("the node is busy or stopping")))
     }
 }

@@ -27,7 +27,7 @@ fn the_file_holds_the_data_of_the_group() {
             let key = node.shard.log_extent(group).unwrap().0;
             node.set_aside_handler().set_aside(key, group);
             assert!(node.waiting.set_aside.is_empty());
-            assert!(matches!(done.recv().await, Some(Internal::SetAside { written: Ok(_), .. })));
+            assert!(matches!(done.recv().await, Some(Notice::SetAside { written: Ok(_), .. })));
         }
         let read = |name| fs::read(dir.path().join("set-aside").join(name)).unwrap();
         let (file, mut items) = (dir.path().join("set-aside/group-5.1.backup"), Vec::new());

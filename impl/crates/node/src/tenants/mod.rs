@@ -12,7 +12,7 @@ pub use allowance::{Allowance, LoginQueue, Memory, Slot};
 pub use throttle::Throttle;
 pub use usage::{Limit, Usage};
 
-use crate::Internal;
+use crate::catalog::LocalCatalog;
 use roadstead_base::env::Instant;
 use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Policy, TenantId};
@@ -73,6 +73,24 @@ impl Tenants {
     pub fn usage_of(&self, id: TenantId) -> Option<Usage> {
         lock(&self.entries).by_id.get(&id).map(|it| it.usage(Instant::now()))
     }
+
+    /// A tenant's allowance. If it has none, `memory` opens its accounts.
+    pub(crate) fn allowance_of(
+        &self,
+        policy: &Policy,
+        catalog: &LocalCatalog,
+        memory: impl FnOnce() -> Memory,
+    ) -> Arc<Allowance> {
+        let (mut entries, now) = (lock(&self.entries), Instant::now());
+        if entries.swept.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
+            entries.sweep(now);
+        }
+        let open = || {
+            let spare = Arc::clone(&self.spare);
+            Arc::new(Allowance::new(policy, catalog.watch(), memory(), spare))
+        };
+        Arc::clone(entries.by_id.entry(policy.id).or_insert_with(open))
+    }
 }
 
 impl Entries {
@@ -84,26 +102,6 @@ impl Entries {
     }
 }
 
-impl<'a> Internal<'a> {
-    /// What tenants use on this node.
-    pub fn tenants(self) -> &'a Tenants {
-        &self.0.tenants
-    }
-
-    /// A tenant's allowance. If it has none, `memory` opens its accounts.
-    pub fn allowance_of(self, policy: &Policy, memory: impl FnOnce() -> Memory) -> Arc<Allowance> {
-        let (mut entries, now) = (lock(&self.0.tenants.entries), Instant::now());
-        if entries.swept.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
-            entries.sweep(now);
-        }
-        let open = || {
-            let spare = Arc::clone(&self.0.tenants.spare);
-            Arc::new(Allowance::new(policy, self.watch_catalog(), memory(), spare))
-        };
-        Arc::clone(entries.by_id.entry(policy.id).or_insert_with(open))
-    }
-}
-
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -111,12 +109,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Handle;
     use roadstead_base::flow::AtomicQuota;
 
     #[test]
     fn a_purged_tenant_is_forgotten_with_its_last_connection() {
-        let (handle, quota) = (Handle::new(tokio::sync::mpsc::channel(1).0), AtomicQuota::new(0));
+        let (handle, quota) = (crate::tests::detached(), AtomicQuota::new(0));
         let policy = Policy::new("acme".parse().unwrap(), TenantId::new(1));
         let [first, second] = [(); 2]
             .map(|()| handle.internal().allowance_of(&policy, || Memory::new(&quota, &quota)));

@@ -86,11 +86,15 @@ fn peers_survey_each_other() {
         let nodes = cluster(2, raft(1, "text", &[2]), HeaderPolicy::Auto).await;
         let (node, peer) = (&nodes[0], NodeId(2));
         until(async || {
-            node.internal().ping(peer).await.is_ok() && node.internal().can_relay().await
+            node.internal().surveys().ping(peer).await.is_ok() && node.internal().can_relay().await
         })
         .await;
         until(async || {
-            node.internal().node_report(Some(peer)).await.is_ok_and(|it| it.connected == [1])
+            node.internal()
+                .surveys()
+                .node_report(Some(peer))
+                .await
+                .is_ok_and(|it| it.connected == [1])
         })
         .await;
         assert_eq!(node.highest_node().await, Some(peer));
@@ -151,10 +155,11 @@ fn a_group_without_a_quorum_is_recovered_under_a_new_incarnation() {
 fn a_peer_sends_the_reason_of_a_rejection_and_checks_the_incarnation() {
     run(async {
         let nodes = cluster(2, raft(1, "kv", &[2]), HeaderPolicy::Auto).await;
-        nodes[1].reservations.current.send_replace([(id(1), 1)].into());
+        nodes[1].backups.reservations.current.send_replace([(id(1), 1)].into());
         let hop = Hop::new(NodeId(2), RelayKind::Proxy).with(Purpose::Forward);
         let write = async || {
             nodes[0]
+                .node()
                 .relay(Some(hop), id(1), Operation::Write("a".into()), DEADLINE)
                 .await
                 .outcome()

@@ -20,8 +20,11 @@ pub(crate) use peers::reserved;
 pub(crate) use records::*;
 
 use crate::{
-    Data, Group, GroupOptions, Handle, NodeOptions, Services, StartError, event_loop::EventLoop,
-    handle::Command, nuraft::NuRaft, relay::RelayCommand,
+    Data, Group, GroupOptions, Handle, NodeOptions, Services, StartError,
+    command::{Command, RelayCommand},
+    event_loop::EventLoop,
+    local_node::LocalNode,
+    nuraft::NuRaft,
 };
 use bytes::Bytes;
 use roadstead_applier::database::DatabaseMachine;
@@ -144,7 +147,7 @@ pub(crate) fn scripted(mut respond: impl FnMut(Command) + 'static) -> Handle {
             respond(command);
         }
     });
-    Handle::new(sender)
+    Handle::new(LocalNode::new(sender, Arc::default()))
 }
 
 pub(crate) fn committed(answer: impl Into<Bytes>) -> Response {
@@ -161,7 +164,7 @@ pub(crate) fn answered_with(answer: impl Into<Bytes>) -> Outcome {
 
 /// A handle without an event loop.
 pub(crate) fn detached() -> Handle {
-    Handle::new(mpsc::channel(1).0)
+    Handle::new(LocalNode::new(mpsc::channel(1).0, Arc::default()))
 }
 
 /// A handle whose requests, local or through a peer, go to `respond`.
@@ -180,8 +183,11 @@ pub(crate) fn responding(
 /// Two connected nodes, of which only the first has group 1.
 pub(crate) async fn host_and_peer(service: &str) -> [Handle; 2] {
     let nodes = cluster::cluster(2, raft(1, service, &[1]), HeaderPolicy::Auto).await;
-    until(async || nodes[0].is_connected_to(NodeId(2)) && nodes[1].is_connected_to(NodeId(1)))
-        .await;
+    until(async || {
+        nodes[0].cluster.router.is_connected_to(NodeId(2))
+            && nodes[1].cluster.router.is_connected_to(NodeId(1))
+    })
+    .await;
     nodes.try_into().unwrap()
 }
 

@@ -72,7 +72,7 @@ fn a_dropped_write_is_unknown_and_a_dropped_query_is_rejected() {
         for (operation, is_unknown) in [(query, false), (Operation::Write(Bytes::new()), true)] {
             let direct = node.request(id(1), operation.clone(), DEADLINE).await;
             for response in
-                [direct, node.internal().request_as_node(None, id(1), operation, DEADLINE).await]
+                [direct, node.node().request_as_node(None, id(1), operation, DEADLINE).await]
             {
                 assert_eq!(matches!(response, Response::Unknown { .. }), is_unknown);
             }
@@ -96,14 +96,14 @@ fn requests_that_arrive_together_are_one_batch() {
             callers.flush();
         });
         spawn_local(node.clone().batch_requests());
-        until(async || node.batching().is_some()).await;
+        until(async || node.node().batching().is_some()).await;
         let group = member(&node, 1);
         assert_eq!(
             tokio::join!(group.write(""), group.write("")),
             (committed("2"), committed("2"))
         );
         assert_eq!(group.write("").await, committed("1"));
-        assert!(scripted(drop).batching().is_none());
+        assert!(scripted(drop).node().batching().is_none());
     });
 }
 
@@ -115,11 +115,14 @@ fn pages_of_summaries_must_advance() {
             (vec![Some(3), Some(3), None], Err(NoReport::Unanswered)),
         ] {
             let node = scripted(move |command| {
-                let Command::Survey { reply, .. } = command else { return };
+                let Command::Rpc { reply, .. } = command else { return };
                 let page = postcard::to_allocvec(&(vec![Summary::default()], next(&mut starts)));
                 reply.send(Some(page.unwrap().into())).unwrap();
             });
-            assert_eq!(node.internal().summaries(None).await.map(|it| it.len()), expected);
+            assert_eq!(
+                node.internal().surveys().summaries(None).await.map(|it| it.len()),
+                expected
+            );
         }
     });
 }
@@ -278,8 +281,13 @@ fn only_a_linearizable_backup_waits_for_a_lagging_member() {
                 other => node.command(other),
             });
             // The second view finds no group.
-            let error =
-                handle.internal().save(id(1), consistency).await.err().map(|it| it.to_string());
+            let error = handle
+                .internal()
+                .backups()
+                .save(id(1), consistency)
+                .await
+                .err()
+                .map(|it| it.to_string());
             assert_eq!(error.as_deref(), waits.then_some("group 2: the group is not on this node"));
         }
     });

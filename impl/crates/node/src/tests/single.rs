@@ -41,23 +41,32 @@ fn status_and_surveys_describe_the_node() {
         );
         assert_eq!((node.data_bytes().await, node.reclaim().await), (Some(0), Ok(())));
         assert_eq!(
-            Vec::from_iter(node.internal().summaries(None).await.unwrap().iter().map(|it| it.id)),
+            Vec::from_iter(
+                node.internal().surveys().summaries(None).await.unwrap().iter().map(|it| it.id)
+            ),
             [1, 2]
         );
         assert_eq!(
-            node.internal().member_report(None, id(1)).await.unwrap().unwrap().summary.applied,
+            node.internal()
+                .surveys()
+                .member_report(None, id(1))
+                .await
+                .unwrap()
+                .unwrap()
+                .summary
+                .applied,
             3
         );
-        assert_eq!(node.internal().ping(NodeId(2)).await, Err(NoReport::NotAsked));
+        assert_eq!(node.internal().surveys().ping(NodeId(2)).await, Err(NoReport::NotAsked));
         assert!(!node.internal().can_relay().await);
-        let report = node.internal().node_report(None).await.unwrap();
+        let report = node.internal().surveys().node_report(None).await.unwrap();
         assert_eq!(report.zone.unwrap(), "west");
         assert_says(&report.events[0].text, "node 1 was elected in");
         assert!(report.alarms.is_empty());
         assert_eq!(node.internal().condition(id(1)).unwrap().leader, Some(NodeId(1)));
 
         node.internal().shutdown_soon(DEADLINE);
-        node.commands.closed().await;
+        node.node().commands.closed().await;
         assert!(node.status().await.is_none() && node.reclaim().await.is_err());
         assert!(!node.set_address(NodeId(2), None).await);
     });
@@ -110,7 +119,8 @@ fn a_backup_has_the_digest_of_its_group() {
             let (node, group) = written(service).await;
             group.write(vec![b'c'; 300 << 10]).await.answer().unwrap();
             let mut writer = Writer::new(Vec::new()).unwrap();
-            let saving = node.internal().save(id(1), Consistency::Linearizable).await.unwrap();
+            let saving =
+                node.internal().backups().save(id(1), Consistency::Linearizable).await.unwrap();
             assert!(saving.write_to(&mut writer).unwrap());
             let (header, totals) =
                 Contents::of(&writer.finish().unwrap()[..]).unwrap().groups.remove(0);
@@ -155,7 +165,7 @@ fn a_restore_checks_service_and_genesis_and_closes_the_group() {
         assert_eq!(target.begin(&begin("good")).await.unwrap(), Progress::Loading(0));
         assert_says(member(&node, 7).barrier().await.unwrap_err(), "being restored");
         assert_says(
-            node.internal().save(id(7), Consistency::Stale).await.err().unwrap(),
+            node.internal().backups().save(id(7), Consistency::Stale).await.err().unwrap(),
             "being restored",
         );
     });
@@ -203,8 +213,10 @@ fn a_failed_group_leaves_a_dump() {
         leadership.lost().await;
         assert_says(group.snapshot().await.unwrap_err(), "bad command");
         assert!(group.leadership().await.is_err());
-        let view =
-            node.ask(|reply| Command::View { group: id(1), export: None, span: None, reply }).await;
+        let view = node
+            .node()
+            .ask(|reply| Command::View { group: id(1), export: None, span: None, reply })
+            .await;
         assert_says(view.unwrap().err().unwrap(), "bad command");
         node.shutdown(DEADLINE).await;
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
@@ -247,7 +259,7 @@ fn equal_writes_of_the_node_or_its_clients_are_each_applied() {
         assert_eq!(node.internal().conditions().default_group(), Some(id(1)));
         assert_eq!(group.write("c").await.answer().unwrap(), "abc");
         let own = |text: &'static str| {
-            node.internal().request_as_node(None, id(1), Operation::Write(text.into()), DEADLINE)
+            node.node().request_as_node(None, id(1), Operation::Write(text.into()), DEADLINE)
         };
         let (first, second) = tokio::join!(own("d"), own("d"));
         assert_ne!(first.answer().unwrap(), second.answer().unwrap());

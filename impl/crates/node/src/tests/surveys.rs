@@ -79,7 +79,7 @@ fn a_peers_pages_must_advance() {
             let mut pages = [page(Some(5)), second, page(None)].into_iter();
             let node = responding(move |_, _| pages.next().unwrap());
             assert_eq!(
-                node.internal().summaries(Some(NodeId(2))).await.map(|it| it.len()),
+                node.internal().surveys().summaries(Some(NodeId(2))).await.map(|it| it.len()),
                 expected
             );
         }

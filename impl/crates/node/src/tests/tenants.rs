@@ -84,7 +84,7 @@ fn a_survey_finds_the_active_tenants_on_all_pages() {
         let (node, active) = (start(options(&[])).await, [1, 500, 501]);
         node.set_catalog(head(1, 1), (1..=502).map(|it| tenant_record(it, &policy(it, 1))));
         let _watches = active.map(|it| allowance(&node, &policy(it, 1)).open_watch());
-        let facts = node.internal().tenant_facts(None).await.unwrap().into_iter();
+        let facts = node.internal().surveys().tenant_facts(None).await.unwrap().into_iter();
         assert_eq!(
             Vec::from_iter(facts.map(|(id, it)| (id.get(), it.load.unwrap().watches))),
             active.map(|it| (it, 1))

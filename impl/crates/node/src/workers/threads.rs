@@ -1,8 +1,7 @@
 //! Worker threads for blocking disk I/O and for signatures, apart by purpose, so that a slow
 //! operation holds up only its own queue.
 
-use super::Ended;
-use crate::event_loop::Internal;
+use super::{Ended, Notice};
 use roadstead_base::env::{
     Worker,
     channel::{Sender, TrySendError},
@@ -75,11 +74,11 @@ pub(crate) struct LogReads {
 }
 
 impl LogReads {
-    /// Starts the thread. Each read is answered by [`Internal::LogRead`].
-    pub(crate) fn start(reader: LogReader, done: UnboundedSender<Internal>) -> io::Result<Self> {
+    /// Starts the thread. Each read is answered by [`Notice::LogRead`].
+    pub(crate) fn start(reader: LogReader, done: UnboundedSender<Notice>) -> io::Result<Self> {
         let read = move |read: LogRead| {
             let entries = reader.read(read.key.local, read.from, read.entries_max, read.bytes_max);
-            let _ = done.send(Internal::LogRead {
+            let _ = done.send(Notice::LogRead {
                 read,
                 entries: entries.map_err(|error| error.to_string()),
             });
@@ -114,12 +113,12 @@ impl LogReads {
 pub(crate) struct Signatures(Vec<Queue<Vec<Check>>>);
 
 impl Signatures {
-    /// Starts the threads. They answer by [`Internal::Checked`].
-    pub(crate) fn start(threads: usize, done: &UnboundedSender<Internal>) -> io::Result<Self> {
+    /// Starts the threads. They answer by [`Notice::Checked`].
+    pub(crate) fn start(threads: usize, done: &UnboundedSender<Notice>) -> io::Result<Self> {
         let start = |_| {
             let done = done.clone();
             let check = move |checks: Vec<Check>| {
-                drop(done.send(Internal::Checked(checks.into_iter().map(Check::run).collect())));
+                drop(done.send(Notice::Checked(checks.into_iter().map(Check::run).collect())));
             };
             Queue::spawn("signatures", CHECK_TURNS_MAX, |_| false, check)
         };
@@ -238,7 +237,7 @@ mod tests {
                 assert!(reads.take(std::mem::take(&mut wanted)).is_ok());
                 let answer = answers.recv().await;
                 assert!(
-                    matches!(answer, Some(Internal::LogRead { read, .. }) if read.entries_max == number)
+                    matches!(answer, Some(Notice::LogRead { read, .. }) if read.entries_max == number)
                 );
             }
         });

@@ -67,7 +67,7 @@ impl Driver<'_> {
         }
         let (intent, observed, request) = (&self.intent, self.controller.observed(), &call.request);
         let deletes = matches!(request.change, TenantChange::Delete { .. } | TenantChange::Purge);
-        let cluster = self.handle.cluster.cluster;
+        let cluster = self.handle.catalog().cluster;
         let inputs = Inputs { cluster, now: self.clocks.latest(), id: call.new_id };
         let (id, group) = match decide_tenant::<Production>(intent, observed, request, &inputs) {
             Err(Refusal::Tenant(TenantRefusal::NotFound)) if deletes => return Ok(None),

@@ -1,7 +1,11 @@
 use super::*;
-use crate::tests::{
-    Clock, assert_says, detached, group_record, head, id, node_record, options, policy, raft, run,
-    start, tenant_record,
+use crate::{
+    Handle,
+    catalog_machine::Machine,
+    tests::{
+        Clock, assert_says, detached, group_record, head, id, node_record, options, policy, raft,
+        run, start, tenant_record,
+    },
 };
 use roadstead_spec::{
     Incarnation,
@@ -12,7 +16,7 @@ const PEER: NodeId = NodeId(2);
 
 fn driver(handle: &Handle, head: Head) -> Driver<'_> {
     Driver {
-        handle,
+        handle: &handle.cluster,
         started: Instant::now(),
         intent: Intent::default(),
         controller: Controller::of_catalog(60_000),
@@ -43,10 +47,11 @@ fn polled(head: Head) -> Event {
 /// Group 9 stores a catalog under another service name, so that no other controller starts.
 async fn store_node() -> (Handle, Head) {
     let mut options = options(&[raft(9, "store", &[1])]);
-    options.services = options.services.with("store", || Box::new(store::Machine));
+    options.services = options.services.with("store", || Box::new(Machine));
     options.limits.max_entry_bytes = 4_096;
     let (node, first) = (start(options).await, [node_record(1, "active")]);
-    let head = store::write(&node, Head::default(), head(1, 0).lineage, &first).await.unwrap();
+    let head =
+        store::write(&node.cluster, Head::default(), head(1, 0).lineage, &first).await.unwrap();
     (node, head)
 }
 
@@ -141,7 +146,7 @@ fn a_repeated_request_writes_nothing_but_detects_another_controller() {
         let (head, _) = call(1, TenantChange::Suspend).await.unwrap();
         assert_eq!(head.revision, 4, "the change and its audit entry");
         assert_eq!(call(1, TenantChange::Suspend).await.unwrap().0, head);
-        store::write(&node, head, head.lineage, &[group_record(3, serde_json::json!({}))])
+        store::write(&node.cluster, head, head.lineage, &[group_record(3, serde_json::json!({}))])
             .await
             .unwrap();
         for (tenant, change) in [(1, TenantChange::Suspend), (2, TenantChange::Purge)] {

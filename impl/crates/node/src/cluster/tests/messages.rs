@@ -2,18 +2,16 @@
 
 use super::*;
 use crate::{
+    catalog::{Cursor, Inventory, Journal, lock},
     cluster::{
-        ClusterCommand, Shared, adopt, agent,
-        journal::{Cursor, Journal},
-        lock,
-        message::{Inventory, refused, unavailable},
+        adopt, agent,
+        message::{refused, unavailable},
         poller,
     },
-    handle::Command,
-    relay::RelayCommand,
+    command::{ClusterCommand, Command, RelayCommand},
     tests::{
         answered_with, detached, head, host_and_peer, node_record, policy, reserved, responding,
-        scripted, stepped, tenant_record,
+        scripted, tenant_record, try_open,
     },
 };
 use futures_util::FutureExt;
@@ -23,7 +21,7 @@ use roadstead_spec::{
     tenant::TENANT,
 };
 use serde_json::{from_value, json};
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 fn replied(reply: &Reply) -> Outcome {
     answered_with(serde_json::to_vec(reply).unwrap())
@@ -87,7 +85,7 @@ fn the_controller_hears_of_changes_without_secrets_in_the_audit_text() {
             replied(&Reply::Applied(Default::default()))
         });
         node.set_catalog(head(1, 1), [node_record(2, "active"), node_record(3, "removed")]);
-        *lock(&node.cluster.leader) = Some(NodeId(2));
+        *lock(&node.cluster.shared.leader) = Some(NodeId(2));
         for request in [
             json!({"set_operator": {"name": "a", "operator": {"password": format!("$2b$10${:53}", "secret")}}}),
             json!({"add_groups": {"first": 1, "last": 1, "generation": 1, "service": TENANT, "genesis": "secret"}}),
@@ -103,13 +101,13 @@ fn the_controller_hears_of_changes_without_secrets_in_the_audit_text() {
             (3, false, None),
             (4, false, None),
         ] {
-            node.record_address(NodeId(peer), has_address.then(String::new)).await;
+            node.cluster.record_address(NodeId(peer), has_address.then(String::new)).await;
             assert_eq!(
                 calls.try_recv().ok().as_ref().and_then(|it| it.1.split('"').nth(1)),
                 expected
             );
         }
-        node.internal().audit("a", "b");
+        node.internal().cluster().audit("a", "b");
         assert_eq!(calls.recv().await.unwrap(), ("a".into(), "b".into()));
         assert_says(node.adopt_cluster("", true).await.unwrap_err().error, "has a quorum");
         node.adopt_cluster("", false).await.unwrap();
@@ -129,9 +127,9 @@ fn only_an_unanswered_change_has_an_unknown_outcome() {
         ] {
             let node = responding(move |_, _| rejection.clone().into());
             node.set_catalog(head(1, 1), []);
-            *lock(&node.cluster.leader) = Some(NodeId(2));
+            *lock(&node.cluster.shared.leader) = Some(NodeId(2));
             assert_eq!(
-                node.call_controller(call.clone(), Duration::ZERO).await.unwrap_err().code,
+                node.cluster.call_controller(call.clone(), Duration::ZERO).await.unwrap_err().code,
                 code
             );
         }
@@ -176,8 +174,8 @@ fn adoption_needs_all_nodes_and_a_rebuild_the_newest_copy() {
                 }
                 _ => {}
             });
-            node.cluster = Arc::new(Shared::open(&options(&[])));
-            let why = adopt::found(&node, String::new(), rebuilds).await.unwrap_err();
+            node.configure_catalog(&options(&[]));
+            let why = adopt::found(&node.cluster, String::new(), rebuilds).await.unwrap_err();
             assert_says(format!("{why:?}"), expected);
         }
     });
@@ -202,13 +200,14 @@ fn the_journal_lists_each_changed_group_once() {
 fn a_peer_serves_polls_in_pages_and_forwards_one_hop() {
     run(async {
         let [host, peer] = host_and_peer("text").await;
-        (1..=300).for_each(|it| host.cluster.journal.note(Some(id(it))));
-        let mut found = poller::fetch(&peer, NodeId(1), None, Cursor::default()).await.unwrap();
+        (1..=300).for_each(|it| host.catalog().journal.note(Some(id(it))));
+        let mut found =
+            poller::fetch(&peer.cluster, NodeId(1), None, Cursor::default()).await.unwrap();
         let replicas = std::collections::BTreeMap::from_iter(found.replicas);
         assert_eq!((replicas.len(), replicas.values().flatten().count()), (300, 1));
         assert!(!found.node.is_full && !found.node.awaits_census && found.node.priority.is_none());
         found.cursor.session ^= 2;
-        assert!(poller::fetch(&peer, NodeId(1), None, found.cursor).await.is_err());
+        assert!(poller::fetch(&peer.cluster, NodeId(1), None, found.cursor).await.is_err());
 
         let forward = |to, message| Message::Forward {
             to: NodeId(to),
@@ -216,9 +215,12 @@ fn a_peer_serves_polls_in_pages_and_forwards_one_hop() {
             timeout: DEADLINE,
         };
         let call = || Message::Call(Call::Progress { first: id(1), last: id(1) });
-        assert!(matches!(agent::reply(&peer, forward(1, call())).await, Reply::NoController));
+        assert!(matches!(
+            agent::reply(&peer.cluster, forward(1, call())).await,
+            Reply::NoController
+        ));
         for message in [forward(2, call()), forward(1, forward(2, call()))] {
-            assert!(matches!(agent::reply(&peer, message).await, Reply::NotConnected));
+            assert!(matches!(agent::reply(&peer.cluster, message).await, Reply::NotConnected));
         }
     });
 }
@@ -226,16 +228,16 @@ fn a_peer_serves_polls_in_pages_and_forwards_one_hop() {
 #[test]
 fn a_node_adds_active_peers_and_forgets_removed_ones_outside_its_groups() {
     run(async {
-        let (mut node, (_socket, address)) =
-            (stepped(&[raft(1, "text", &[1, 2])]).await, reserved());
-        let handle = node.router.handle().clone();
+        let (mut node, handle) =
+            try_open(options(&[raft(1, "text", &[1, 2])]), None).await.unwrap();
+        let (_socket, address) = reserved();
         let record = |node, state| {
             from_value(json!({"node": [node, {"address": address, "state": state}]})).unwrap()
         };
         let active = [1, 2, 3, 4].map(|it| record(it, "active"));
         let mut step = |records: &[Record], commands: Vec<ClusterCommand>| {
             handle.set_catalog(head(1, 1), [&active, records].concat());
-            commands.into_iter().for_each(|it| node.cluster_command(it));
+            commands.into_iter().for_each(|it| node.command(Command::Cluster(it)));
             assert_ne!(node.options.peers[&NodeId(2)], address);
             Vec::from_iter(node.options.peers.keys().map(|it| it.0))
         };
@@ -260,12 +262,12 @@ fn the_configuration_tells_a_node_without_a_copy_about_the_catalog() {
     {
         let (mut node, options) = (detached(), &mut node_options.catalog);
         (options.exists, options.founders) = (exists, Vec::from_iter(founder.map(NodeId)));
-        node.cluster = Arc::new(Shared::open(&node_options));
+        node.configure_catalog(&node_options);
         assert_eq!((node.has_catalog(), node.internal().has_tenants()), (has_catalog, exists));
-        assert_eq!(node.cluster.founded_group().is_some(), founder == Some(1));
-        assert_eq!(lock(&node.cluster.configured).is_empty(), founder.is_none());
-        node.internal().reserve_groups([id(1), id(first + 1)]);
-        assert_eq!(*lock(&node.cluster.reserved), [id(first), id(first + 1)].into());
+        assert_eq!(node.catalog().founded_group().is_some(), founder == Some(1));
+        assert_eq!(lock(&node.catalog().configured).is_empty(), founder.is_none());
+        node.internal().cluster().reserve_groups([id(1), id(first + 1)]);
+        assert_eq!(*lock(&node.catalog().reserved), [id(first), id(first + 1)].into());
         for (head, may_have_tenants) in [(Head::default(), true), (head(1, 1), false)] {
             node.set_catalog(head, []);
             assert_eq!(
@@ -280,7 +282,7 @@ fn the_configuration_tells_a_node_without_a_copy_about_the_catalog() {
 fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
     run(async {
         let plain = start(options(&[raft(1, "text", &[1])])).await;
-        plain.internal().check_removed_group(id(1)).await.unwrap();
+        plain.internal().cluster().check_removed_group(id(1)).await.unwrap();
         let mut status = plain.group(id(1)).await.unwrap();
         (status.service, status.incarnation) = (TENANT.into(), "7".into());
         let node = scripted(move |command| {
@@ -295,7 +297,10 @@ fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
             let fields =
                 json!({"generation": generation, "incarnation": incarnation, "members": members});
             node.set_catalog(head(1, 1), [crate::tests::group_record(1, fields)]);
-            assert_eq!(node.internal().check_removed_group(id(1)).await.is_ok(), is_allowed);
+            assert_eq!(
+                node.internal().cluster().check_removed_group(id(1)).await.is_ok(),
+                is_allowed
+            );
         }
         node.set_catalog(head(1, 1), [tenant_record(1, &policy(1, 1))]);
         for (group, service, refusal) in [
@@ -303,8 +308,11 @@ fn an_operator_cannot_add_or_remove_a_tenants_replica_directly() {
             (2, "kv", None),
             (2, TENANT, Some(Refusal::TenantService)),
         ] {
-            let checked =
-                node.internal().check_added_group(&raft(group, service, &[1]), false).await;
+            let checked = node
+                .internal()
+                .cluster()
+                .check_added_group(&raft(group, service, &[1]), false)
+                .await;
             assert_eq!(checked.err(), refusal.as_ref().map(refused));
         }
     });

@@ -2,8 +2,12 @@
 
 use super::*;
 use crate::{
-    cluster::{FIRST_ID, adopt, copy::LocalCopy, load, restored},
-    offline::Placed,
+    catalog::FIRST_ID,
+    catalog_machine::Machine,
+    cluster::{
+        adopt, load,
+        restored::{self, Placed},
+    },
     tests::{Clock, catalog, group_record, head, node_record, pbft, policy, tenant_record},
 };
 use roadstead_spec::Incarnation;
@@ -12,13 +16,13 @@ use serde_json::json;
 /// Group 9 stores a catalog. Its service has another name, so that no controller starts.
 async fn store_node(max_entry_bytes: usize) -> Handle {
     let mut options = options(&[raft(9, "store", &[1])]);
-    options.services = options.services.with("store", || Box::new(store::Machine));
+    options.services = options.services.with("store", || Box::new(Machine));
     options.limits.max_entry_bytes = max_entry_bytes;
     start(options).await
 }
 
 async fn write(node: &Handle, after: Head, epoch: u64, records: &[Record]) -> Head {
-    store::write(node, after, head(epoch, 0).lineage, records).await.unwrap()
+    store::write(&node.cluster, after, head(epoch, 0).lineage, records).await.unwrap()
 }
 
 #[test]
@@ -35,12 +39,12 @@ fn records_are_split_into_entries_and_read_back_in_pages() {
             for (known, skipped) in
                 [(Head::default(), 0), (head(1, 4), 3), (head(1, 6), 5), (head(2, 4), 0)]
             {
-                let (now, read) = store::read(&node, id(9), known).await.unwrap();
+                let (now, read) = store::read(&node.cluster, id(9), known).await.unwrap();
                 assert!(now == head(1, 6) && read == records[skipped..], "{known:?}");
             }
             let most = entry_bytes - 576 - serde_json::to_string(&record(1, 0)).unwrap().len();
             assert_eq!(
-                [most, most + 1].map(|it| store::fits(&node, &record(1, it))),
+                [most, most + 1].map(|it| store::fits(&node.cluster, &record(1, it))),
                 [true, false]
             );
         }
@@ -50,9 +54,9 @@ fn records_are_split_into_entries_and_read_back_in_pages() {
 #[test]
 fn a_copy_appends_updates_and_starts_over_with_a_new_lineage() {
     run(async {
-        let (node, dir) = (store_node(4_096).await, tempfile::tempdir().unwrap());
-        let (copy, file) =
-            (LocalCopy::open(&on_disk(dir.path(), &[]).data), dir.path().join("catalog"));
+        let (mut node, dir) = (store_node(4_096).await, tempfile::tempdir().unwrap());
+        node.configure_catalog(&on_disk(dir.path(), &[]));
+        let (copy, file) = (&node.catalog().copy, dir.path().join("catalog"));
         assert!(copy.current.borrow().is_none());
         for (epoch, peer, state, has_returned, lines) in [
             (1, 2, "active", false, 1),
@@ -63,7 +67,7 @@ fn a_copy_appends_updates_and_starts_over_with_a_new_lineage() {
         ] {
             let head = write(&node, copy.head(), epoch, &[node_record(peer, state)]).await;
             assert_eq!(
-                copy.sync(&node, head).await.unwrap(),
+                node.cluster.sync_copy(head).await.unwrap(),
                 has_returned.then_some(NodeId(peer)).as_slice()
             );
             copy.save(dir.path()).unwrap();
@@ -83,8 +87,8 @@ fn a_backup_has_the_current_catalog_only_if_that_continues_the_copy() {
     run(async {
         let node = store_node(4_096).await;
         assert!(
-            node.internal().catalog_copy().await.is_none()
-                && !node.internal().refresh_catalog().await
+            node.internal().cluster().catalog_copy().await.is_none()
+                && !node.internal().cluster().refresh_catalog().await
         );
         let now =
             write(&node, Head::default(), 2, &[2, 3].map(|it| node_record(it, "active"))).await;
@@ -92,7 +96,7 @@ fn a_backup_has_the_current_catalog_only_if_that_continues_the_copy() {
             [(head(2, 1), true), (now, true), (head(2, 3), false), (head(1, 1), false)]
         {
             node.set_catalog(known, []);
-            let copy = node.internal().catalog_copy().await.unwrap();
+            let copy = node.internal().cluster().catalog_copy().await.unwrap();
             assert_eq!(
                 (copy.is_current, copy.head),
                 (is_current, if is_current { now } else { known })
@@ -105,7 +109,7 @@ fn a_backup_has_the_current_catalog_only_if_that_continues_the_copy() {
 fn a_restored_catalog_is_paused_and_keeps_later_deletions_and_policies() {
     run(async {
         let node = store_node(4_096).await;
-        assert_says(load::load(&node, id(9)).await.unwrap_err().error, "is empty");
+        assert_says(load::load(&node.cluster, id(9)).await.unwrap_err().error, "is empty");
         let group = |id, state, generation| {
             group_record(id, json!({"state": state, "generation": generation}))
         };
@@ -121,7 +125,7 @@ fn a_restored_catalog_is_paused_and_keeps_later_deletions_and_policies() {
         // An epoch ahead of the wall clock.
         write(&node, Head::default(), 1 << 40, &cases.clone().map(|it| it.0)).await;
         node.set_catalog(head(1, 1), cases.clone().map(|it| it.1));
-        let (now, intent) = load::load(&node, id(9)).await.unwrap();
+        let (now, intent) = load::load(&node.cluster, id(9)).await.unwrap();
         assert_eq!((now.lineage.epoch, intent.settings().is_paused), ((1 << 40) + 1, true));
         let expected = Intent::from_iter(
             cases.map(|(saved, copied, is_later)| if is_later { copied } else { saved }),
@@ -132,7 +136,7 @@ fn a_restored_catalog_is_paused_and_keeps_later_deletions_and_policies() {
             });
             assert_eq!(found, expected, "group {id}");
         }
-        assert_eq!(load::load(&node, id(9)).await.unwrap().0, now);
+        assert_eq!(load::load(&node.cluster, id(9)).await.unwrap().0, now);
     });
 }
 
@@ -189,11 +193,11 @@ fn an_offline_restore_records_what_it_has_placed() {
         assert_eq!((group.incarnation, new.head.lineage.epoch), (pbft(1).incarnation(7), 5));
         run(async {
             let node = store_node(4_096).await;
-            store::read(&node, id(9), Head::default()).await.unwrap();
+            store::read(&node.cluster, id(9), Head::default()).await.unwrap();
             let write = roadstead_shard::Operation::Write(restored::command(&new));
-            node.internal().request_as_node(None, id(9), write, DEADLINE).await.answer().unwrap();
+            node.node().request_as_node(None, id(9), write, DEADLINE).await.answer().unwrap();
             assert_eq!(
-                store::read(&node, id(9), Head::default()).await,
+                store::read(&node.cluster, id(9), Head::default()).await,
                 Ok((new.head, new.intent.records().collect()))
             );
         });

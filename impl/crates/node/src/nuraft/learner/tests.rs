@@ -1,9 +1,9 @@
 //! The test plays NuRaft's leader, on a connection to the node's port.
 
-use super::{Report, SILENCE, SILENT};
 use crate::{
     Handle, NodeOptions,
-    nuraft::{Adapter, NuRaft, NuRaftError, Object, Unchanged},
+    nuraft::{Adapter, NuRaft, Object, Unchanged},
+    nuraft_link::{NuRaftError, Report, SILENCE, SILENT},
     tests::{assert_says, id, member, options, raft, reserved, run, try_open, until},
 };
 use roadstead_applier::database::DatabaseError;

@@ -1,5 +1,6 @@
 use super::*;
 use crate::{
+    Handle,
     router::directory::{Host, Path},
     tests::{answered, detached, host_and_peer, id, led_by, member, responding, run},
 };
@@ -10,7 +11,7 @@ type Page = Result<(u64, ChangesResponse), KvError>;
 
 /// At revision 5 of a replica that leads.
 fn cursor(node: &Handle) -> (Cursor, watch::Sender<Index>) {
-    node.directory.lock().node = Some(NodeId(1));
+    node.cluster.router.directory.lock().node = Some(NodeId(1));
     node.set_condition(1, Some(led_by(Some(1), None)));
     let ((sender, applied), group) = (watch::channel(Index(0)), id(1));
     (
@@ -40,10 +41,14 @@ fn only_the_same_healthy_replica_feeds_a_stream() {
         Some(healthy),
     ] {
         node.set_condition(1, condition);
-        assert_eq!(cursor.is_current(&node), condition == Some(healthy), "{condition:?}");
+        assert_eq!(
+            cursor.is_current(&node.cluster.router),
+            condition == Some(healthy),
+            "{condition:?}"
+        );
     }
     drop(applied);
-    assert!(!cursor.is_current(&node));
+    assert!(!cursor.is_current(&node.cluster.router));
 }
 
 #[test]
@@ -60,7 +65,10 @@ fn a_cursor_continues_after_each_page_unless_the_replica_is_behind_it() {
             let mut pages = vec![answered(&(1u8, Page::Ok((7, page))))];
             let node = responding(move |_, _| pages.pop().unwrap());
             let (mut cursor, _applied) = cursor(&node);
-            assert_eq!(cursor.next(&node).await.map(|_| (cursor.from, cursor.is_behind)), expected);
+            assert_eq!(
+                cursor.next(&node.cluster.router).await.map(|_| (cursor.from, cursor.is_behind)),
+                expected
+            );
         }
     });
 }
@@ -69,10 +77,15 @@ fn a_cursor_continues_after_each_page_unless_the_replica_is_behind_it() {
 fn a_peer_gets_each_change_once_until_the_replica_is_removed() {
     run(async {
         let [host, peer] = host_and_peer("kv").await;
-        assert!(peer.internal().stream_changes(id(1), 2, false).is_none());
-        peer.directory.lock().hosts.insert(id(1), Host { peer: NodeId(1), path: Path::Direct });
+        assert!(peer.internal().router().stream_changes(id(1), 2, false).is_none());
+        peer.cluster
+            .router
+            .directory
+            .lock()
+            .hosts
+            .insert(id(1), Host { peer: NodeId(1), path: Path::Direct });
         let [other, mut stream] =
-            [(); 2].map(|()| peer.internal().stream_changes(id(1), 2, false).unwrap());
+            [(); 2].map(|()| peer.internal().router().stream_changes(id(1), 2, false).unwrap());
         assert_ne!(other.id, stream.id);
         let put: Request = Request::Put(PutRequest { key: "k".into(), ..PutRequest::default() });
         for revision in (2..).take(2 * WINDOW) {

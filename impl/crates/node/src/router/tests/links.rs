@@ -12,15 +12,16 @@ use roadstead_spec::wire::{ExtendedHeader, Header, MessageType, Version};
 
 /// Makes it node 1, with links to the nodes from 2 on.
 pub(super) fn linked(node: Handle, links: &[Link]) -> Handle {
-    node.directory.lock().node = Some(NodeId(1));
-    node.directory.lock().links = Arc::new((2..).map(NodeId).zip(links.iter().copied()).collect());
+    node.cluster.router.directory.lock().node = Some(NodeId(1));
+    node.cluster.router.directory.lock().links =
+        Arc::new((2..).map(NodeId).zip(links.iter().copied()).collect());
     node
 }
 
 #[test]
 fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
     let node = detached();
-    let mut server = Server::new(node.clone());
+    let mut server = Server::new(node.cluster.router.clone());
     for (version, is_up, accepted, link) in [
         (Version::Extended, true, true, Link::Up),
         (Version::Extended, true, false, Link::OnlyOutgoing),
@@ -44,15 +45,18 @@ fn links_follow_the_connections_and_a_change_ends_indirect_paths() {
         }];
         for is_repeated in [false, true] {
             let host = |path| Host { peer: NodeId(2), path };
-            node.directory.lock().hosts =
+            node.cluster.router.directory.lock().hosts =
                 [(id(1), host(Path::Direct)), (id(2), host(Path::Detour))].into();
             server.links_changed();
             assert!(server.has_stale_links());
             server.set_links(NodeId(1), &peers, |_| is_up, &mut Vec::new());
             assert!(!server.has_stale_links());
-            assert_eq!(node.directory.lock().link(NodeId(2)), link);
-            assert_eq!([1, 2].map(|it| node.internal().has_detour(id(it))), [false, is_repeated]);
-            assert!(node.directory.lock().hosts.contains_key(&id(1)));
+            assert_eq!(node.cluster.router.directory.lock().link(NodeId(2)), link);
+            assert_eq!(
+                [1, 2].map(|it| node.internal().router().has_detour(id(it))),
+                [false, is_repeated]
+            );
+            assert!(node.cluster.router.directory.lock().hosts.contains_key(&id(1)));
         }
     }
 }
@@ -68,14 +72,21 @@ fn each_kind_of_link_decides_how_a_peer_is_reached() {
         (Link::OnlyOutgoing, false, true, true),
     ] {
         let node = linked(detached(), &[link, Link::Up]);
-        assert_eq!(node.is_connected_to(NodeId(2)), is_connected);
-        assert_eq!(node.relays_to(NodeId(2)), is_unreachable.then_some(NodeId(3)).as_slice());
+        assert_eq!(node.cluster.router.is_connected_to(NodeId(2)), is_connected);
+        assert_eq!(
+            node.cluster.router.relays_to(NodeId(2)),
+            is_unreachable.then_some(NodeId(3)).as_slice()
+        );
         node.set_condition(1, Some(led_by(Some(2), None)));
-        assert_eq!(node.internal().is_cut_off(id(1)), is_unreachable);
-        node.directory.lock().started = Some(roadstead_rt::time::Instant::now());
+        assert_eq!(node.internal().router().is_cut_off(id(1)), is_unreachable);
+        node.cluster.router.directory.lock().started = Some(roadstead_rt::time::Instant::now());
         for (millis, is_connecting) in [(1_999, is_unreachable), (1, is_half_open)] {
             clock.advance_ms(millis);
-            assert_eq!(node.directory.lock().is_connecting(), is_connecting, "{link:?}");
+            assert_eq!(
+                node.cluster.router.directory.lock().is_connecting(),
+                is_connecting,
+                "{link:?}"
+            );
         }
     }
 }
@@ -92,7 +103,7 @@ fn a_replica_is_cut_off_if_it_lacks_only_a_leader() {
         (Some(Condition { forwards: false, ..led_by(None, None) }), false),
     ] {
         node.set_condition(1, condition);
-        assert_eq!(node.internal().is_cut_off(id(1)), is_cut_off, "{condition:?}");
+        assert_eq!(node.internal().router().is_cut_off(id(1)), is_cut_off, "{condition:?}");
     }
 }
 
@@ -130,7 +141,7 @@ fn early_requests_are_held_within_limits_until_their_peer_is_up() {
 fn a_peer_reports_its_replicas() {
     run(async {
         let [_host, peer] = host_and_peer("kv").await;
-        assert_eq!(peer.internal().remote_member(id(1)).await.unwrap().service, "kv");
-        assert!(peer.internal().remote_member(id(2)).await.is_none());
+        assert_eq!(peer.internal().router().remote_member(id(1)).await.unwrap().service, "kv");
+        assert!(peer.internal().router().remote_member(id(2)).await.is_none());
     });
 }

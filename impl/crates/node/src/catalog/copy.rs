@@ -3,10 +3,9 @@
 //! The file has one line per update: a checksum, and the new head with its records in JSON. The first
 //! line has all records, so any prefix of whole lines is a consistent, older copy.
 
-use super::{lock, store};
-use crate::{Data, Handle};
+use super::{LocalCatalog, lock};
+use crate::Data;
 use roadstead_base::{
-    api_types::ErrorBody,
     catalog::{Catalog, Head},
     env::fs::{self, Mode},
 };
@@ -31,10 +30,10 @@ const SLACK_BYTES: usize = 1 << 20;
 const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
-pub(super) struct LocalCopy {
-    pub(super) current: watch::Sender<Option<Catalog>>,
+pub(crate) struct LocalCopy {
+    pub(crate) current: watch::Sender<Option<Catalog>>,
     directory: Option<PathBuf>,
-    syncing: tokio::sync::Mutex<()>,
+
     unsaved: Mutex<Unsaved>,
 }
 
@@ -46,7 +45,7 @@ struct Unsaved {
 }
 
 impl LocalCopy {
-    pub(super) fn open(data: &Data) -> Self {
+    pub(crate) fn open(data: &Data) -> Self {
         let Data::Folder(directory) = data else { return Self::default() };
         let catalog = match fs::read(directory.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -61,25 +60,13 @@ impl LocalCopy {
         Self { current, directory, ..Self::default() }
     }
 
-    pub(super) fn head(&self) -> Head {
+    pub(crate) fn head(&self) -> Head {
         self.current.borrow().as_ref().map(|it| it.head).unwrap_or_default()
     }
 
-    /// Catches up with at least `wanted`. Returns the nodes that have become active.
-    pub(super) async fn sync(
-        &self,
-        handle: &Handle,
-        wanted: Head,
-    ) -> Result<Vec<NodeId>, ErrorBody> {
-        let _syncing = self.syncing.lock().await;
-        let (known, mut returned) = (self.head(), Vec::new());
-        if known >= wanted {
-            return Ok(returned);
-        }
-        let (head, records) = store::read(handle, wanted.lineage.group, known).await?;
-        if head <= known {
-            return Ok(returned);
-        }
+    /// Applies the records between two heads. Returns the nodes that have become active.
+    pub(crate) fn advance(&self, known: Head, head: Head, records: Vec<Record>) -> Vec<NodeId> {
+        let mut returned = Vec::new();
         let mut unsaved = lock(&self.unsaved);
         if unsaved.room.is_some() {
             let line = line(head, &records);
@@ -99,10 +86,10 @@ impl LocalCopy {
             catalog.head = head;
             catalog.intent.extend(records);
         });
-        Ok(returned)
+        returned
     }
 
-    pub(super) fn save(&self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn save(&self, directory: &Path) -> io::Result<()> {
         let mut unsaved = lock(&self.unsaved);
         let lines = std::mem::take(&mut unsaved.lines);
         if unsaved.room.is_some() {
@@ -127,12 +114,12 @@ impl LocalCopy {
 }
 
 /// Saves the copy after each change, for as long as the node runs.
-pub(crate) async fn keep_saved(shared: Arc<super::Shared>) {
-    let (mut changes, mut has_failed) = (shared.copy.current.subscribe(), false);
-    while let Some(directory) = shared.copy.directory.clone()
+pub(crate) async fn keep_saved(catalog: Arc<LocalCatalog>) {
+    let (mut changes, mut has_failed) = (catalog.copy.current.subscribe(), false);
+    while let Some(directory) = catalog.copy.directory.clone()
         && (has_failed || changes.changed().await.is_ok())
     {
-        let own = Arc::clone(&shared);
+        let own = Arc::clone(&catalog);
         let saved = async {
             let (worker, done) = worker::run("settings", move || own.copy.save(&directory))?;
             let _joined = worker.joined();
@@ -140,7 +127,7 @@ pub(crate) async fn keep_saved(shared: Arc<super::Shared>) {
         };
         let saved: io::Result<()> = saved.await;
         if let Err(error) = &saved {
-            lock(&shared.copy.unsaved).room = None;
+            lock(&catalog.copy.unsaved).room = None;
             if !has_failed {
                 tracing::warn!(%error, "failed to save the file {FILE}; retrying");
             }

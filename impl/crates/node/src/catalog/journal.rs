@@ -1,8 +1,14 @@
 //! Which of this node's replicas have changed, in order. A controller fetches only those, so the
 //! cost of watching a node does not grow with its idle groups.
 
-use roadstead_base::env::{batch_size, random};
-use roadstead_spec::GroupId;
+use roadstead_base::{
+    catalog::Head,
+    env::{batch_size, random},
+};
+use roadstead_spec::{
+    GroupId,
+    cluster::{NodeReport, Replica},
+};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::OnceLock};
 use tokio::sync::watch;
@@ -12,7 +18,7 @@ const PAGE_GROUPS: usize = 250;
 /// How far a reader has got. One from before a restart reads everything again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
-    pub(super) session: u64,
+    pub(crate) session: u64,
     position: u64,
 }
 
@@ -45,12 +51,12 @@ impl Journal {
         Cursor { session: *self.session.get_or_init(|| random::seed() | 1), position }
     }
 
-    pub(super) async fn changed(&self, since: Cursor) {
+    pub(crate) async fn changed(&self, since: Cursor) {
         let _ = self.changes.subscribe().wait_for(|it| self.at(it.last) != since).await;
     }
 
     /// The next groups, the cursor behind them, and whether there are more.
-    pub(super) fn page(&self, since: Cursor) -> (Vec<GroupId>, Cursor, bool) {
+    pub(crate) fn page(&self, since: Cursor) -> (Vec<GroupId>, Cursor, bool) {
         let changes = self.changes.borrow();
         let after = if since == self.at(since.position) { since.position } else { 0 };
         let mut later = changes.groups.range(after.saturating_add(1)..);
@@ -58,4 +64,17 @@ impl Journal {
         let next = later.next().map(|it| *it.0);
         (page, self.at(next.map_or(changes.last, |it| it - 1)), next.is_some())
     }
+}
+
+/// A node, and those of its replicas that have changed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Inventory {
+    /// Of its copy of the catalog.
+    pub(crate) head: Head,
+    /// Its wall clock, as Unix time in seconds.
+    pub(crate) time: u64,
+    pub(crate) cursor: Cursor,
+    pub(crate) has_more: bool,
+    pub(crate) node: NodeReport,
+    pub(crate) replicas: Vec<(GroupId, Option<Replica>)>,
 }

@@ -1,24 +1,62 @@
-//! Decides whether this node is excluded from its cluster: either it knows that it has left, or its
-//! peers reject it.
+//! Decides whether this node is ready, and whether it is excluded from its cluster: either it knows
+//! that it has left, or its peers reject it.
 
-use crate::Internal;
+use crate::{Internal, conditions::Conditions};
+use roadstead_shard::Condition;
 use roadstead_spec::GroupId;
 use std::mem::replace;
 use tokio::sync::watch;
 
 impl Internal<'_> {
+    /// The condition of this node's member of a group, at least as new as any answer of it.
+    pub fn condition(self, group: GroupId) -> Option<Condition> {
+        self.0.node().condition(group)
+    }
+
+    /// Whether this node has a replica of the group that has not known a leader yet.
+    pub fn awaits_first_leader(self, group: GroupId) -> bool {
+        self.0.node().conditions.awaits_first_leader(group)
+    }
+
+    /// Whether [`Conditions::unready`] finds nothing, or the node is a spare.
+    pub fn is_ready(self) -> bool {
+        self.is_spare() || self.0.node().conditions.lock().unready().is_none()
+    }
+
+    /// Whether the node has no replica, but belongs to a cluster whose controller may give it some.
+    /// It serves through its peers.
+    pub fn is_spare(self) -> bool {
+        let is_empty = self.0.node().conditions.lock().has_no_member();
+        is_empty && self.0.node().has_spares() && !self.0.catalog().is_leaving()
+    }
+
+    /// Whether the node has no replica, because it was taken out of its groups or of the cluster.
+    pub fn has_left(self) -> bool {
+        self.0.node().has_left()
+    }
+
+    /// The group that serves etcd's clients.
+    pub fn default_group(self) -> Option<GroupId> {
+        self.0.node().conditions.lock().default_group()
+    }
+
+    /// Those of all members.
+    pub fn conditions(self) -> Conditions {
+        self.0.node().conditions.lock().clone()
+    }
+
     /// Whether the peers reject this node, so that it will never find a leader for `group`; with
     /// `None`, for any group. A group that the node leads on its own needs no peer.
     pub fn is_rejected(self, group: Option<GroupId>) -> bool {
         let peers_reject = *self.0.rejection.borrow();
-        peers_reject && !self.0.conditions.is_led_by(self.0.cluster.node, group)
+        peers_reject && !self.0.node().conditions.is_led_by(self.0.catalog().node, group)
     }
 
     /// Follows whether the node can serve nothing until an operator adds it. The watch ends when
     /// all receivers are dropped.
     pub fn watch_exclusion(self) -> watch::Receiver<bool> {
         let (mut conditions, mut rejection) =
-            (self.0.conditions.subscribe(), self.0.rejection.subscribe());
+            (self.0.node().conditions.subscribe(), self.0.rejection.subscribe());
         let (mut catalog, node) = (self.watch_catalog(), self.0.clone());
         let (sender, receiver) = watch::channel(false);
         // The node may have been removed before it started.
@@ -71,7 +109,7 @@ mod tests {
             assert!(!next().await);
             handle.rejection.send_replace(true);
             assert!(next().await);
-            handle.set_condition(2, Some(led_by(Some(handle.cluster.node.0), None)));
+            handle.set_condition(2, Some(led_by(Some(handle.catalog().node.0), None)));
             assert!(!next().await);
         });
     }
@@ -87,9 +125,10 @@ mod tests {
         assert_eq!(rejected(), [false; 4]);
         handle.rejection.send_replace(true);
         assert_eq!(rejected(), [true; 4]);
-        handle.set_condition(2, Some(led_by(Some(handle.cluster.node.0), None)));
+        handle.set_condition(2, Some(led_by(Some(handle.catalog().node.0), None)));
         assert_eq!(rejected(), [true, false, true, false]);
-        handle.set_condition(2, Some(led_by(Some(handle.cluster.node.0), Some(Trouble::Removed))));
+        handle
+            .set_condition(2, Some(led_by(Some(handle.catalog().node.0), Some(Trouble::Removed))));
         assert_eq!(rejected(), [true; 4]);
     }
 }

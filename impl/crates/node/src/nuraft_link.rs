@@ -1,27 +1,31 @@
 //! Connects the port with the learner's thread. NuRaft's servers are peers of the port alone: the
 //! shard never hears of them, so no group can vote for one.
 
-use super::{
-    NuRaft, NuRaftError, NuRaftStatus,
-    copy::Copier,
-    learner::{Job, Learner, Report},
-};
-use crate::{Handle, NodeOptions, StartError};
 use bytes::Bytes;
-use roadstead_base::{close::CloseReason, flow::AtomicQuota, frame::ConnId};
-use roadstead_config::HeaderPolicy;
-use roadstead_net::{
-    port::{PeerOptions, Port, PortEvent, PortStatus, Via},
-    tls::Protection,
+use roadstead_base::{
+    api_types::NuRaftStatus,
+    close::CloseReason,
+    flow::{AtomicQuota, Permit},
+    frame::{ConnId, Frame},
+    nuraft::Following,
+    settings::HostPort,
 };
-use roadstead_rt::worker::Executor;
+use roadstead_net::port::{PeerOptions, Port, PortEvent, PortStatus, Via};
+use roadstead_rt::time::Instant;
 use roadstead_spec::{Index, NodeId, wire::ENTRY_BYTES_MAX};
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Requests that wait for the learner, and their bytes. Beyond either their connection is closed.
-const JOBS_MAX: usize = 4096;
+pub(crate) const JOBS_MAX: usize = 4096;
 const JOBS_BYTES_MAX: usize = 2 * ENTRY_BYTES_MAX as usize;
+/// Many of NuRaft's elections.
+pub(crate) const SILENCE: Duration = Duration::from_secs(10);
+pub(crate) const SILENT: &str = "no contact with a NuRaft leader; unless the NuRaft cluster was stopped, the group may be \
+     missing entries: check the network and the node's log";
 
 pub(crate) enum LinkCommand {
     /// `None` closes the connection.
@@ -40,40 +44,19 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Starts the learner's thread, which ends when this is dropped.
-    pub(crate) fn start(
-        NuRaft { group, servers, adapter }: NuRaft,
-        options: &NodeOptions,
+    /// The learner's thread ends when this is dropped.
+    pub(crate) fn new(
+        servers: BTreeMap<NodeId, HostPort>,
         port: &Port,
-        handle: &Handle,
-    ) -> Result<Self, StartError> {
-        let is_ours = |id: &&NodeId| **id == options.node || options.peers.contains_key(id);
-        if let Some(id) = servers.keys().find(is_ours) {
-            return Err(StartError::Stopped(format!(
-                "id {id} is used by both a NuRaft server and a Roadstead node; give the node a \
-                 different id, and list NuRaft servers only in `NuRaft::new`"
-            )));
-        } else if options.tls.as_ref().is_some_and(|it| it.demands.peers > Protection::Plain) {
-            let why = "this node requires TLS from peers, which rejects NuRaft servers; set \
-                 `demands.peers` to `Plain` to replicate from them";
-            return Err(StartError::Stopped(why.to_owned()));
-        } else if options.header == HeaderPolicy::Extended {
-            let why = "`header = \"extended\"` rejects NuRaft servers; use \"auto\" to replicate from \
-                 them";
-            return Err(StartError::Stopped(why.to_owned()));
-        }
-        let (jobs, inbox) = mpsc::channel(JOBS_MAX);
-        let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
-        let (learner, report) = Learner::new(options.node, handle.clone(), copier);
-        let system =
-            |source| StartError::System { what: "start the NuRaft replication thread", source };
-        Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
+        jobs: mpsc::Sender<Job>,
+        report: watch::Receiver<Report>,
+    ) -> Self {
         for (&node, address) in &servers {
             let address = address.to_string();
             port.add_peer(PeerOptions { node, address, store: None, start: None });
         }
         let (servers, quota) = (servers.into_keys().collect(), AtomicQuota::new(JOBS_BYTES_MAX));
-        Ok(Self { servers, connections: BTreeSet::new(), jobs, quota, report })
+        Self { servers, connections: BTreeSet::new(), jobs, quota, report }
     }
 
     /// Returns the event unless it is of a NuRaft server.
@@ -124,4 +107,64 @@ pub(crate) fn port_status(port: &Port, link: Option<&Link>) -> PortStatus {
         status.peers.retain(|peer| !link.servers.contains(&peer.node));
     }
     status
+}
+
+pub(crate) enum Job {
+    Request {
+        peer: NodeId,
+        conn: ConnId,
+        frame: Frame,
+        permit: Permit,
+    },
+    TakeOver {
+        last: Index,
+        running: Option<NodeId>,
+        reply: oneshot::Sender<Result<(), NuRaftError>>,
+    },
+}
+
+/// What the status is made of.
+#[derive(Default)]
+pub(crate) struct Report {
+    pub(crate) group: i32,
+    pub(crate) following: Following,
+    pub(crate) commit: Index,
+    pub(crate) leader: Option<(NodeId, Instant)>,
+    pub(crate) problem: Option<String>,
+}
+
+impl Report {
+    pub(crate) fn status(&self) -> NuRaftStatus {
+        let (mut status, position) = (NuRaftStatus::default(), self.following.position);
+        status.group = self.group;
+        status.joined = position.joined_at.is_some();
+        status.receives_snapshot = position.needs_snapshot;
+        status.taken_over = self.following.has_taken_over;
+        status.applied = position.applied.index.0;
+        status.commit = self.commit.0.max(status.applied);
+        status.leader = self.leader.map(|(server, _)| server.0);
+        status.heard_seconds_ago = self.leader.map(|(_, at)| at.elapsed().as_secs_f64());
+        let is_silent = self.leader.is_none_or(|(_, at)| at.elapsed() > SILENCE);
+        let silence = (is_silent && status.joined && !status.taken_over).then(|| SILENT.to_owned());
+        status.problem = self.problem.clone().or(silence);
+        status
+    }
+}
+
+/// The error returned when reading the [`NuRaftStatus`] or taking over from NuRaft fails.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum NuRaftError {
+    /// The node was started without a [`NuRaft`](crate::nuraft::NuRaft) configuration.
+    #[error(
+        "this node is not replicating from a NuRaft cluster; use the node that was added to \
+         NuRaft with `add_srv`"
+    )]
+    NotFollowing,
+    /// The takeover was rejected because writes could be lost. Nothing has changed.
+    #[error("{0}")]
+    Refused(String),
+    /// The group did not respond. Retry the call.
+    #[error("{0}")]
+    Unavailable(String),
 }

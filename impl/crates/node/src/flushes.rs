@@ -1,6 +1,5 @@
-//! Collects a node's alarms, and raises the one for stalled flushes.
+//! Raises the alarm for stalled flushes.
 
-use super::{handle::Handle, status::StatusView};
 use roadstead_base::{
     api_types::Alarm,
     engine::Engine,
@@ -19,30 +18,6 @@ use std::{
 /// A flush takes less than a second, but may have to wait for a compaction.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-impl Handle {
-    /// Returns the active alarms. The list is empty if there are none, or if the node has stopped.
-    pub async fn alarms(&self) -> Vec<Alarm> {
-        self.status().await.map(|it| [it.alarms, it.named_alarms].concat()).unwrap_or_default()
-    }
-}
-
-impl StatusView<'_> {
-    pub(super) fn alarms(&self) -> Vec<Alarm> {
-        let flushes = self.data_dir.flushes.as_ref().and_then(FlushWatch::alarm);
-        let set_aside = self.data_dir.set_aside.list(self.options.node);
-        let not_applying = self.not_applying.alarm(self.options.node);
-        self.data_dir
-            .alarm(self.options.node)
-            .into_iter()
-            .chain(flushes)
-            .chain(set_aside)
-            .chain(not_applying)
-            .chain(self.shard.corruptions())
-            .chain(self.shard.falling_behind())
-            .collect()
-    }
-}
 
 /// Asks the databases how long data waits for its flush, which the event loop must not do. Dropping
 /// it ends the thread, and frees the databases.
@@ -74,7 +49,7 @@ impl FlushWatch {
         Ok(Self { alarm, _running: (stop, worker.joined()) })
     }
 
-    fn alarm(&self) -> Option<Alarm> {
+    pub(crate) fn alarm(&self) -> Option<Alarm> {
         self.alarm.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

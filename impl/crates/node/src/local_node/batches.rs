@@ -2,9 +2,10 @@
 //! Otherwise the first of each would wake the other side, which would spend a turn and its system
 //! calls on that one alone.
 
-use super::{
-    handle::{COMMANDS_MAX, Command, Handle},
-    reply::Prepared,
+use super::LocalNode;
+use crate::{
+    command::{COMMANDS_MAX, Command},
+    reply::Outcomes,
 };
 use roadstead_base::env::batch_size;
 use std::cell::RefCell;
@@ -13,26 +14,22 @@ use tokio::sync::mpsc::{self, Sender};
 /// Requests of one batch.
 const BATCH_MAX: usize = 256;
 
-/// Takes outcomes to a thread that batches. It holds at most one for each request in flight.
-pub(crate) type Outcomes = mpsc::UnboundedSender<Vec<Prepared>>;
-
 thread_local! {
     /// The channel of an event loop, and that of the task which batches for it on this thread.
     static BATCHING: RefCell<Option<[Sender<Command>; 2]>> = const { RefCell::new(None) };
 }
 
-impl Handle {
+impl LocalNode {
     /// Where this thread sends requests, unless that is the event loop itself.
-    pub(super) fn batching(&self) -> Option<Sender<Command>> {
+    pub(crate) fn batching(&self) -> Option<Sender<Command>> {
         BATCHING.with_borrow(|batching| {
             let [of_loop, of_task] = batching.as_ref()?;
             of_loop.same_channel(&self.commands).then(|| of_task.clone())
         })
     }
 
-    /// Batches the requests of this thread, until the node ends. As a task it runs behind those
-    /// that are ready, so a batch holds what has arrived together, and nothing waits for more.
-    pub async fn batch_requests(self) {
+    /// See [`crate::Handle::batch_requests`].
+    pub(crate) async fn batch_requests(self) {
         let (sender, mut requests) = mpsc::channel(COMMANDS_MAX);
         let (outcomes, mut received): (Outcomes, _) = mpsc::unbounded_channel();
         BATCHING.set(Some([self.commands.clone(), sender]));
