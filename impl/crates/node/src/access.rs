@@ -2,7 +2,7 @@
 
 mod authentication;
 
-use crate::{Handle, Internal, NodeOptions};
+use crate::{Handle, Internal, NodeOptions, mutex::lock};
 use roadstead_base::catalog::{Catalog, Head};
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
@@ -19,7 +19,7 @@ use roadstead_spec::{
 };
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// The common name of the certificate that comes with a new CA.
@@ -149,7 +149,7 @@ impl Internal<'_> {
     /// Brings this node's copy of the catalog up to date, if it has one, and returns whether that has
     /// succeeded. The outcome counts for a few seconds, so that a repair does not wait for each request.
     pub async fn confirm_catalog(self) -> bool {
-        let last = || self.0.access.confirmation.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || lock(&self.0.access.confirmation);
         let recent = last().filter(|(at, _)| is_confirmed(Some(at.elapsed())));
         if let Some((_, is_current)) = recent {
             return is_current;

@@ -15,10 +15,7 @@ use roadstead_spec::{
     cluster::{CATALOG, FIRST_TENANT_GROUP, SharedSettings},
     version::Release,
 };
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Mutex};
 use tokio::sync::watch;
 
 /// A catalog takes the highest free id from this one down.
@@ -114,8 +111,4 @@ impl LocalCatalog {
         let known = self.read(|it| it.intent.has_tenants() || it.head == Head::default());
         known.unwrap_or(self.options.exists)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@
 //!
 //! The setting is not replicated: it changes only a response.
 
-use crate::options::Data;
+use crate::{mutex::lock, options::Data};
 use roadstead_base::env::fs;
 use roadstead_rt::worker;
 use roadstead_spec::GroupId;
@@ -12,7 +12,7 @@ use std::{
     collections::BTreeSet,
     io,
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 /// In the data directory.
@@ -57,7 +57,7 @@ impl Settings {
     }
 
     fn accepting(&self) -> MutexGuard<'_, BTreeSet<Key>> {
-        self.accepting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.accepting)
     }
 
     fn store(&self, groups: &BTreeSet<Key>) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! Raises the alarm for stalled flushes.
 
+use crate::mutex::lock;
 use roadstead_base::{
     api_types::Alarm,
     engine::Engine,
@@ -11,7 +12,7 @@ use roadstead_base::{
 use roadstead_spec::NodeId;
 use std::{
     io,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -43,14 +44,14 @@ impl FlushWatch {
                 _ => {}
             }
             was_raised = alarm.is_some();
-            *shown.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
+            *lock(&shown) = alarm;
             LOOK_EVERY
         })?;
         Ok(Self { alarm, _running: (stop, worker.joined()) })
     }
 
     pub(crate) fn alarm(&self) -> Option<Alarm> {
-        self.alarm.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.alarm).clone()
     }
 }
 

@@ -126,10 +126,8 @@ impl Handle {
     /// # Errors
     /// Fails if the group is not on this node, or its log cannot be read.
     pub async fn log(&self, group: GroupId, from: Index, to: Index) -> Result<LogPage, GroupError> {
-        self.node()
-            .ask(|reply| Command::Log { group, from, to, reply })
-            .await
-            .unwrap_or(Err(GroupError::Busy))
+        let answer = self.node().ask(|reply| Command::Log { group, from, to, reply }).await;
+        answer.unwrap_or(Err(GroupError::Busy))
     }
 
     /// The digest of a group's state on this member. It reads all of that state.
@@ -138,10 +136,8 @@ impl Handle {
     /// Fails if the group is not on this node, or its state cannot be read.
     pub async fn digest(&self, group: GroupId) -> Result<StateDigest, GroupError> {
         let export = self.node().export(group).await?.map(Box::new);
-        self.node()
-            .ask(|reply| Command::Digest { group, export, reply })
-            .await
-            .unwrap_or(Err(GroupError::Busy))
+        let answer = self.node().ask(|reply| Command::Digest { group, export, reply }).await;
+        answer.unwrap_or(Err(GroupError::Busy))
     }
 
     /// Returns the size of the data directory in bytes: 0 for an in-memory node, or `None` if too
@@ -167,10 +163,8 @@ impl Handle {
     pub async fn snapshot(&self, group: GroupId) -> Result<Index, GroupError> {
         // A group's own database is synced by that. Other errors are those of the snapshot, too.
         let _ = self.node().export(group).await;
-        self.node()
-            .ask(|reply| Command::Snapshot { group, reply })
-            .await
-            .unwrap_or(Err(GroupError::ShuttingDown))
+        let answer = self.node().ask(|reply| Command::Snapshot { group, reply }).await;
+        answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
     /// Transfers leadership from this node to `to`, and waits for the transfer to complete. Client

@@ -98,13 +98,8 @@ impl GroupHandler<'_> {
         let machine =
             machine.or_else(|| self.options.services.make_for(options.group, &options.service));
         let Some(mut machine) = machine else {
-            let known = self.options.services.names();
-            let _ = reply.send(Err(GroupError::Service {
-                group: options.group,
-                service: options.service,
-                known,
-            }));
-            return;
+            let unknown = self.options.services.unknown(options.group, &options.service);
+            return drop(reply.send(Err(unknown)));
         };
         if let Err(error) = options.check_genesis(self.options.cluster, &mut *machine) {
             return drop(reply.send(Err(error)));

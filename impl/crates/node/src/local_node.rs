@@ -88,15 +88,13 @@ impl LocalNode {
         options: GroupOptions,
         machine: Option<Box<dyn StateMachine>>,
     ) -> Result<Incarnation, GroupError> {
-        self.ask(|reply| Command::Add { options, machine, reply })
-            .await
-            .unwrap_or(Err(GroupError::ShuttingDown))
+        let answer = self.ask(|reply| Command::Add { options, machine, reply }).await;
+        answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
     pub(crate) async fn remove_group(&self, group: GroupId) -> Result<Incarnation, GroupError> {
-        self.ask(|reply| Command::Remove { group, reply })
-            .await
-            .unwrap_or(Err(GroupError::ShuttingDown))
+        let answer = self.ask(|reply| Command::Remove { group, reply }).await;
+        answer.unwrap_or(Err(GroupError::ShuttingDown))
     }
 
     pub(crate) async fn group(&self, group: GroupId) -> Option<GroupStatus> {

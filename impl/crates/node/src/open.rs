@@ -97,8 +97,7 @@ pub async fn open_probed(
     }
     let watermarks = store.storage.watermarks().clone();
     let crashed = crate::clean_stop::crashed_replicas(&options.data, &store, is_just_restored);
-    let unlisted =
-        |source| StartError::System { what: "list set-aside/ in the data directory", source };
+    let unlisted = StartError::system("list set-aside/ in the data directory");
     let set_aside = set_aside::Alarms::load(&options.data).map_err(unlisted)?;
     let copies = set_aside::Copies::load(&options.data, set_aside.clone()).map_err(unlisted)?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
@@ -125,16 +124,14 @@ pub async fn open_probed(
         let erased = move |replicas| drop(erased.send(Notice::Erased(replicas)));
         Reclaimer::spawn(folder.clone(), *reserve, store.databases(), shrank, erased)
     });
-    let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
-        what: "start the thread that reclaims disk space",
-        source,
-    })?;
+    let reclaimer = reclaimer
+        .transpose()
+        .map_err(StartError::system("start the thread that reclaims disk space"))?;
     let erasing = crate::purge::resume(&store.registry, reclaimer.as_ref());
 
     let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
-    let flushes = flushes
-        .transpose()
-        .map_err(|source| StartError::System { what: "start the flush monitor thread", source })?;
+    let flushes =
+        flushes.transpose().map_err(StartError::system("start the flush monitor thread"))?;
 
     let threads = options.pool_threads().min(POOL_THREADS_MAX);
     let applier = Applier::new(Arc::clone(&store.state))
@@ -143,12 +140,10 @@ pub async fn open_probed(
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (
-            Durability::on_disk(store.storage, internal_sender.clone()).map_err(|source| {
-                StartError::System { what: "start the storage thread", source }
-            })?,
-            Applying::on_threads(applier, threads, &internal_sender).map_err(|source| {
-                StartError::System { what: "start the applier thread", source }
-            })?,
+            Durability::on_disk(store.storage, internal_sender.clone())
+                .map_err(StartError::system("start the storage thread"))?,
+            Applying::on_threads(applier, threads, &internal_sender)
+                .map_err(StartError::system("start the applier thread"))?,
         ),
         Data::Memory => (Durability::in_memory(store.storage), Applying::inline(applier)),
     };
@@ -159,21 +154,16 @@ pub async fn open_probed(
             drop(changed.send(Notice::Room(room)))
         })
     });
-    let space = watch.transpose().map_err(|source| StartError::System {
-        what: "start the disk space monitor thread",
-        source,
-    })?;
+    let space =
+        watch.transpose().map_err(StartError::system("start the disk space monitor thread"))?;
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
-        .map_err(|source| StartError::System { what: "start the log reader thread", source })?;
+        .map_err(StartError::system("start the log reader thread"))?;
     let signature_threads = if options.keys.is_some() { threads } else { 0 };
     let signatures = Signatures::start(signature_threads, &internal_sender)
-        .map_err(|source| StartError::System { what: "start a thread for signatures", source })?;
+        .map_err(StartError::system("start a thread for signatures"))?;
     let background = |name| {
-        Background::start(name).map_err(|source| StartError::System {
-            what: "start a thread for background jobs",
-            source,
-        })
+        Background::start(name).map_err(StartError::system("start a thread for background jobs"))
     };
     let (background, digests) = (background("background")?, background("digests")?);
 
@@ -323,12 +313,8 @@ fn port_channels() -> (Outlets, PortInboxes) {
 /// A database that meets a full disk while it is opened is worse off than one that was not opened.
 fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
     let Data::Folder(folder) = &options.data else { return Ok(None) };
-    let look = || {
-        Disk::of(folder).map_err(|source| StartError::System {
-            what: "get the data directory's free space",
-            source,
-        })
-    };
+    let look =
+        || Disk::of(folder).map_err(StartError::system("get the data directory's free space"));
     let mut disk = look()?;
     let short = |source| StartError::Space { folder: options.data.to_string(), source };
     let reserve = Reserve::choose(options.reserve_bytes, disk).map_err(short)?;

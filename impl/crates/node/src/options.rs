@@ -94,10 +94,11 @@ impl Services {
             || self.by_name.contains_key(name)
     }
 
-    /// The names, for error messages.
-    pub(crate) fn names(&self) -> String {
-        self.by_name.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
-            + service::lacking(service::SERVICES)
+    /// The error for a group whose service is not among these.
+    pub(crate) fn unknown(&self, group: GroupId, name: &str) -> GroupError {
+        let names = Vec::from_iter(self.by_name.keys().map(String::as_str)).join(", ");
+        let known = names + service::lacking(service::SERVICES);
+        GroupError::Service { group, service: name.to_owned(), known }
     }
 }
 
@@ -478,6 +479,11 @@ pub enum StartError {
 }
 
 impl StartError {
+    /// Makes the error of a system call that was to do `what`.
+    pub(crate) fn system(what: &'static str) -> impl Fn(std::io::Error) -> Self + Copy {
+        move |source| Self::System { what, source }
+    }
+
     /// 2 for an error in the configuration, 1 for everything else.
     pub fn exit_code(&self) -> u8 {
         match self {

@@ -213,14 +213,7 @@ pub(crate) fn opening(
     let OpenedGroup { record, state_epoch, log, size } = group;
     let machine = machine
         .or_else(|| options.services.make_for(record.group, &record.service))
-        .ok_or_else(|| {
-            let error = GroupError::Service {
-                group: record.group,
-                service: record.service.clone(),
-                known: options.services.names(),
-            };
-            error.to_string()
-        });
+        .ok_or_else(|| options.services.unknown(record.group, &record.service).to_string());
     let incarnation = first_incarnation(options, &record);
     let genesis = Genesis { incarnation, text: &record.genesis };
     let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));

@@ -3,12 +3,12 @@
 //! A listener gets the newest state, and no history. So one that never reads holds one state per
 //! group, and holds up nothing.
 
-use crate::options::GroupError;
+use crate::{mutex::lock, options::GroupError};
 use roadstead_shard::{Shard, Trouble};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
 };
 use tokio::sync::watch;
 
@@ -138,10 +138,6 @@ impl Unread {
         }
         Some(state)
     }
-}
-
-fn lock(unread: &Mutex<Unread>) -> MutexGuard<'_, Unread> {
-    unread.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Events {

@@ -1,6 +1,7 @@
 //! Which node writes the archive, and what the others learn from it.
 
-use super::{Backups, Shared, lock, remote::Call};
+use super::{Backups, Shared, remote::Call};
+use crate::mutex::lock;
 use futures_util::future::join_all;
 use roadstead_backup::archive::Status;
 use roadstead_base::env::clock::unix_time;

@@ -22,7 +22,7 @@ pub use stream::Chunks;
 
 use crate::{catalog::LocalCatalog, cluster::ClusterHandle, local_node::LocalNode};
 use roadstead_backup::archive::Span;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::{Notify, Semaphore};
 
 /// Groups that are saved at once for each kind of [`Requester`]. Each holds a view, which keeps old
@@ -87,8 +87,4 @@ impl Shared {
             Requester::Archiver(_) => archiver,
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,10 +2,11 @@
 //!
 //! The chunks form a backup file, whose checksums reveal any that is lost or repeated.
 
-use super::{Backups, Requester, Saving, lock, stream::STALL_MAX};
+use super::{Backups, Requester, Saving, stream::STALL_MAX};
 use crate::{
     export::Position,
     local_node::LocalNode,
+    mutex::lock,
     router::Retry,
     rpc::{self, Method},
     survey::Surveys,

@@ -175,11 +175,10 @@ impl Backups {
     async fn restore_status(&self, group: GroupId) -> Option<Status> {
         let bytes = Message::Status { id: Hash::default() }.encode();
         let target = Target { as_node: true, ..Target::new(group, STATUS_TIME).without_waiting() };
-        let outcome = self
-            .cluster
-            .router
-            .send(target, Operation::Query { bytes, consistency: Consistency::Stale });
-        Status::decode(&Response::from(outcome.await).answer().ok()?)
+        let query = Operation::Query { bytes, consistency: Consistency::Stale };
+        Status::decode(
+            &Response::from(self.cluster.router.send(target, query).await).answer().ok()?,
+        )
     }
 
     /// Like [`crate::Handle::add_group`], but the replica rejects clients until it has been restored.

@@ -3,10 +3,10 @@
 use super::{
     Backups, Requester, census,
     duty::{Duty, Standing},
-    lock,
     remote::Call,
 };
 use crate::{
+    mutex::lock,
     options::{Data, NodeOptions, StartError},
     router::{Scope, Target},
 };
@@ -61,7 +61,7 @@ pub(crate) fn prepare_schedule(
     let configured = options.shared_settings().backup.map(|it| *it);
     if let Some(BackupSettings { to, recipients, .. }) = &configured {
         let checked = recipients.iter().try_for_each(|it| check_recipient(it));
-        checked.map_err(|source| StartError::System { what: "use [backup] recipients", source })?;
+        checked.map_err(StartError::system("use [backup] recipients"))?;
         Location::from(to).with_s3(&s3).create_dir().map_err(|error| StartError::System {
             what: "create the [backup] directory",
             source: io::Error::new(error.kind(), format!("{to}: {error}")),

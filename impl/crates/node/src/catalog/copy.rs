@@ -3,8 +3,8 @@
 //! The file has one line per update: a checksum, and the new head with its records in JSON. The first
 //! line has all records, so any prefix of whole lines is a consistent, older copy.
 
-use super::{LocalCatalog, lock};
-use crate::Data;
+use super::LocalCatalog;
+use crate::{Data, mutex::lock};
 use roadstead_base::{
     catalog::{Catalog, Head},
     env::fs::{self, Mode},

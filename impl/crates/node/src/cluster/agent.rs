@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     GroupError, GroupOptions,
-    catalog::lock,
     command::{ClusterCommand, Command},
+    mutex::lock,
 };
 use futures_util::future::{BoxFuture, join_all};
 use roadstead_base::{api_types::ErrorBody, catalog::Head};

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::{
     GroupOptions,
-    catalog::lock,
     command::{ClusterCommand, Command},
+    mutex::lock,
     router::Retry,
 };
 use roadstead_base::{

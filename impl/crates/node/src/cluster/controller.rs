@@ -9,7 +9,7 @@ use super::{
     policies::{Confirmation, Policies},
     poller, store,
 };
-use crate::catalog::{Inventory, lock};
+use crate::{catalog::Inventory, mutex::lock};
 use futures_util::future::join_all;
 use roadstead_base::{api_types::ErrorBody, catalog::Head, env::clock::unix_time};
 use roadstead_rt::{

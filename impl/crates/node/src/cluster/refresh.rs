@@ -2,7 +2,7 @@
 //! that, so all callers share one read at a time.
 
 use super::{ClusterHandle, agent, store};
-use crate::catalog::lock;
+use crate::mutex::lock;
 use roadstead_base::{api_types::ErrorBody, catalog::Head};
 use roadstead_rt::time::{sleep, timeout};
 use roadstead_spec::NodeId;

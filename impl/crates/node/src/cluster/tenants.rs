@@ -5,7 +5,7 @@ use super::{
     client::{DISCOVERY, FAILOVER, shortened},
     message::{Call, Reply, TenantCall, TenantVersion, failure, refused_tenant, unavailable},
 };
-use crate::{GroupOptions, catalog::lock, router::Retry};
+use crate::{GroupOptions, mutex::lock, router::Retry};
 use roadstead_base::{
     api_types::{ErrorBody, ErrorCode},
     env::random,

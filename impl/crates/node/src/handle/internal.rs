@@ -63,7 +63,7 @@ impl<'a> Internal<'a> {
     }
 
     /// See [`Router::send`].
-    pub fn send(self, target: Target, operation: Operation) -> impl Future<Output = Outcome> + 'a {
+    pub fn send(self, target: Target, operation: Operation) -> impl Future<Output = Outcome> {
         self.router().send(target, operation)
     }
 
@@ -82,11 +82,8 @@ impl<'a> Internal<'a> {
 
     /// Whether a request can be relayed to some peer.
     pub async fn can_relay(self) -> bool {
-        self.0
-            .node()
-            .ask(|reply| Command::Relay(RelayCommand::CanRelay(reply)))
-            .await
-            .unwrap_or_default()
+        let command = |reply| Command::Relay(RelayCommand::CanRelay(reply));
+        self.0.node().ask(command).await.unwrap_or_default()
     }
 
     /// Names the group that serves etcd's clients. To be called before the event loop runs: then the
@@ -130,11 +127,8 @@ impl<'a> Internal<'a> {
 
     /// The answer to a query about users. [`Rejection::GroupFailed`]: the state cannot be read.
     pub async fn stored_users(self, group: GroupId, query: Bytes) -> Result<Bytes, Rejection> {
-        self.0
-            .node()
-            .ask(|reply| Command::StoredUsers { group, query, reply })
-            .await
-            .unwrap_or(Err(BUSY))
+        let command = |reply| Command::StoredUsers { group, query, reply };
+        self.0.node().ask(command).await.unwrap_or(Err(BUSY))
     }
 
     /// Whether a transaction that is sent again to this generation of a group gets an error.

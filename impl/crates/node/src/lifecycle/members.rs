@@ -181,9 +181,8 @@ impl GroupHandler<'_> {
 
     pub(crate) fn check_service(&self, group: GroupId, service: &str) -> Result<(), GroupError> {
         let services = &self.options.services;
-        let unknown =
-            || GroupError::Service { group, service: service.to_owned(), known: services.names() };
-        services.has(group, service).then_some(()).ok_or_else(unknown)
+
+        services.has(group, service).then_some(()).ok_or_else(|| services.unknown(group, service))
     }
 }
 

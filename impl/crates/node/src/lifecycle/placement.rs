@@ -47,11 +47,8 @@ impl GroupHandler<'_> {
 
     pub(crate) fn check(&self, options: &GroupOptions) -> Result<(), GroupError> {
         let services = &self.options.services;
-        let mut machine = services.make(&options.service).ok_or_else(|| GroupError::Service {
-            group: options.group,
-            service: options.service.clone(),
-            known: services.names(),
-        })?;
+        let unknown = || services.unknown(options.group, &options.service);
+        let mut machine = services.make(&options.service).ok_or_else(unknown)?;
         options.check_genesis(self.options.cluster, &mut *machine)?;
         options.check_new_genesis()
     }

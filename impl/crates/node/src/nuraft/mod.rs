@@ -146,8 +146,7 @@ pub(crate) fn start(
     let (jobs, inbox) = mpsc::channel(JOBS_MAX);
     let copier = Copier::new(handle, group, options.limits.max_entry_bytes, adapter);
     let (learner, report) = Learner::new(options.node, handle.clone(), copier);
-    let system =
-        |source| StartError::System { what: "start the NuRaft replication thread", source };
+    let system = StartError::system("start the NuRaft replication thread");
     Executor::new("nuraft").spawn(move || learner.run(inbox)).map_err(system)?;
     Ok(Link::new(servers, port, jobs, report))
 }

@@ -34,9 +34,8 @@ impl Replay {
         log_base: Index,
     ) -> Result<Self, Error> {
         let (group, service) = (record.group, &record.service);
-        let unknown =
-            || GroupError::Service { group, service: service.clone(), known: services.names() };
-        let mut machine = services.make(service).ok_or_else(unknown)?;
+
+        let mut machine = services.make(service).ok_or_else(|| services.unknown(group, service))?;
         let incarnation = first_incarnation(cluster, &record);
         let genesis = machine.genesis(&Genesis { incarnation, text: &record.genesis });
         genesis.map_err(|why| GroupError::Genesis { group, why })?;

@@ -126,10 +126,8 @@ async fn send(
         if page.is_none() {
             credits.close();
         }
-        router
-            .node
-            .respond(credit, page.unwrap_or(Response::Rejected(Rejection::NoSuchGroup)))
-            .await;
+        let response = page.unwrap_or(Response::Rejected(Rejection::NoSuchGroup));
+        router.node.respond(credit, response).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
 use super::Router;
+use crate::mutex::lock;
 use roadstead_base::env::random;
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
@@ -10,7 +11,7 @@ use roadstead_spec::{
 };
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -75,7 +76,7 @@ pub(super) struct State {
 
 impl Directory {
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

@@ -2,7 +2,7 @@
 //! member's data is deleted. Clearing it moves the file to `set-aside/cleared/`.
 
 use super::{DIRECTORY, SetAsideHandler, copies::files};
-use crate::options::Data;
+use crate::{mutex::lock, options::Data};
 use roadstead_base::{api_types::Alarm, env::fs};
 use roadstead_rt::time::Instant;
 use roadstead_spec::{GroupId, NodeId};
@@ -11,7 +11,7 @@ use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 use tokio::sync::oneshot;
 
@@ -73,7 +73,7 @@ impl Alarms {
     }
 
     fn lock(&self) -> MutexGuard<'_, Raised> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -1,14 +1,14 @@
 //! Tracks which groups have files in `set-aside/`, and deletes those of purged tenants.
 
 use super::{Alarms, DIRECTORY};
-use crate::{options::Data, workers::threads::Background};
+use crate::{mutex::lock, options::Data, workers::threads::Background};
 use roadstead_base::env::fs;
 use roadstead_spec::GroupId;
 use std::{
     collections::BTreeMap,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 #[derive(Clone)]
@@ -78,7 +78,7 @@ impl Copies {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, bool>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.groups)
     }
 }
 

@@ -1,7 +1,10 @@
 //! Reports this node and its replicas to the catalog's controller.
 
 use super::StatusView;
-use crate::catalog::{Cursor, Inventory, lock};
+use crate::{
+    catalog::{Cursor, Inventory},
+    mutex::lock,
+};
 use roadstead_base::env::clock::unix_time;
 use roadstead_net::port::LinkState;
 use roadstead_spec::{

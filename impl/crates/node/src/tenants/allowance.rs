@@ -1,6 +1,7 @@
 //! The buckets, accounts and queues that all connections of a tenant share on one node.
 
-use super::{Limit, Throttle, Usage, lock, usage::Counters};
+use super::{Limit, Throttle, Usage, usage::Counters};
+use crate::mutex::lock;
 use roadstead_base::{
     catalog::Catalog,
     env::Instant,

@@ -12,13 +12,13 @@ pub use allowance::{Allowance, LoginQueue, Memory, Slot};
 pub use throttle::Throttle;
 pub use usage::{Limit, Usage};
 
-use crate::catalog::LocalCatalog;
+use crate::{catalog::LocalCatalog, mutex::lock};
 use roadstead_base::env::Instant;
 use roadstead_net::port::SpareConnections;
 use roadstead_spec::tenant::{Policy, TenantId};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 use tokio::sync::Semaphore;
@@ -100,10 +100,6 @@ impl Entries {
             Arc::strong_count(it) > 1 || (it.exists() && now - it.last_used() < IDLE_MAX)
         });
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

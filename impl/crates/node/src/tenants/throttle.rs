@@ -1,6 +1,6 @@
 //! A token bucket with a queue in front of it.
 
-use super::lock;
+use crate::mutex::lock;
 use roadstead_base::{env::Instant, flow::TokenBucket};
 use std::{num::NonZeroU64, sync::Mutex, time::Duration};
 

@@ -60,7 +60,7 @@ fn a_configured_group_must_match_its_record() {
 #[test]
 fn errors_name_services_and_directories() {
     let services = Services::none().with("b", || Box::new(Text)).with("a", || Box::new(Text));
-    assert!(services.names().starts_with("a, b"));
+    assert_says(services.unknown(id(1), "c"), "known services: a, b");
     assert_eq!(format!("{services:?}"), r#"{"a", "b"}"#);
     assert_eq!(
         NodeOptions::new(NodeId(1), ANY_PORT.parse().unwrap(), "data").data.to_string(),

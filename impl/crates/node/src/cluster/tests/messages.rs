@@ -2,13 +2,14 @@
 
 use super::*;
 use crate::{
-    catalog::{Cursor, Inventory, Journal, lock},
+    catalog::{Cursor, Inventory, Journal},
     cluster::{
         adopt, agent,
         message::{refused, unavailable},
         poller,
     },
     command::{ClusterCommand, Command, RelayCommand},
+    mutex::lock,
     tests::{
         answered_with, detached, head, host_and_peer, node_record, policy, reserved, responding,
         scripted, tenant_record, try_open,
