@@ -1,9 +1,8 @@
 //! Collects the inputs of [the access rule](roadstead_spec::access), and applies it to native clients.
 
 mod authentication;
-mod tokens;
 
-use crate::{Handle, Internal, NodeOptions};
+use crate::{Handle, Internal, NodeOptions, mutex::lock};
 use roadstead_base::catalog::{Catalog, Head};
 use roadstead_kv::{AuthError, Tokens};
 use roadstead_net::{
@@ -20,7 +19,7 @@ use roadstead_spec::{
 };
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 /// The common name of the certificate that comes with a new CA.
@@ -114,7 +113,7 @@ impl ClientGuard for Guard {
     }
 
     fn refresh(&self) -> Pin<Box<dyn Future<Output = bool> + '_>> {
-        Box::pin(self.0.internal().refresh_catalog())
+        Box::pin(self.0.internal().cluster().refresh_catalog())
     }
 }
 
@@ -123,7 +122,7 @@ pub(crate) fn start(handle: &Handle, port: &Port) {
     port.guard_clients(Box::new(Guard(handle.clone())));
     roadstead_rt::spawn(authentication::follow(handle.clone()));
     let (mut copies, tokens) = (handle.internal().watch_catalog(), handle.internal().tokens());
-    let was_older = handle.catalog_version() < Release::CURRENT;
+    let was_older = handle.catalog().version() < Release::CURRENT;
     roadstead_rt::spawn(async move {
         let is_current = |it: &Catalog| it.intent.version() == Release::CURRENT;
         if copies.wait_for(|it| it.as_ref().is_some_and(is_current)).await.is_ok() {
@@ -150,7 +149,7 @@ impl Internal<'_> {
     /// Brings this node's copy of the catalog up to date, if it has one, and returns whether that has
     /// succeeded. The outcome counts for a few seconds, so that a repair does not wait for each request.
     pub async fn confirm_catalog(self) -> bool {
-        let last = || self.0.access.confirmation.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || lock(&self.0.access.confirmation);
         let recent = last().filter(|(at, _)| is_confirmed(Some(at.elapsed())));
         if let Some((_, is_current)) = recent {
             return is_current;
@@ -158,7 +157,7 @@ impl Internal<'_> {
         if self.with_copy(|_, copy| intent(copy).is_none()) {
             return true;
         }
-        let is_current = self.refresh_catalog().await;
+        let is_current = self.cluster().refresh_catalog().await;
         *last() = Some((Instant::now(), is_current));
         is_current
     }

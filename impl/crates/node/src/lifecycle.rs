@@ -1,12 +1,18 @@
 //! Opens, adds and removes this node's groups, and runs an operator's commands on them.
 
-use super::{
+pub(crate) mod members;
+mod opening;
+mod placement;
+
+use crate::{
     callers::Callers,
-    nuraft::{self, Link},
-    open::{self, millis},
-    options::{GroupError, GroupOptions, NodeOptions},
+    clock::millis,
+    command::Added,
+    fence::Told,
+    nuraft_link::{self, Link},
+    options::{GroupError, GroupOptions, NodeOptions, first_incarnation},
     plan,
-    waiting::{Added, Change, Waiting},
+    waiting::{Change, Waiting},
     workers::Workers,
 };
 use roadstead_applier::GroupKey;
@@ -32,6 +38,7 @@ pub(crate) struct GroupHandler<'a> {
     pub(crate) waiting: &'a mut Waiting,
     pub(crate) unclaimed: &'a mut BTreeMap<GroupId, OpenedGroup>,
     pub(crate) callers: &'a mut Callers,
+    pub(crate) told: &'a Told,
     pub(crate) nuraft: Option<&'a Link>,
 }
 
@@ -58,11 +65,11 @@ impl GroupHandler<'_> {
         machine: Option<Box<dyn StateMachine>>,
     ) {
         let id = group.record.group;
-        let first = open::first_incarnation(self.options, &group.record);
+        let first = first_incarnation(self.options, &group.record);
         if first != group.record.incarnation {
             self.shard.supersede(id, first);
         }
-        let opening = open::opening(self.options, group, machine);
+        let opening = plan::opening(self.options, group, machine);
         self.waiting.opening.insert(id);
         let now = millis(self.started);
         if let Err(error) = self.shard.open(now, opening) {
@@ -91,13 +98,8 @@ impl GroupHandler<'_> {
         let machine =
             machine.or_else(|| self.options.services.make_for(options.group, &options.service));
         let Some(mut machine) = machine else {
-            let known = self.options.services.names();
-            let _ = reply.send(Err(GroupError::Service {
-                group: options.group,
-                service: options.service,
-                known,
-            }));
-            return;
+            let unknown = self.options.services.unknown(options.group, &options.service);
+            return drop(reply.send(Err(unknown)));
         };
         if let Err(error) = options.check_genesis(self.options.cluster, &mut *machine) {
             return drop(reply.send(Err(error)));
@@ -125,7 +127,7 @@ impl GroupHandler<'_> {
     /// have had the group, which may have moved to any node; so all of them must be there to be
     /// asked, and a node without peers may have forgotten them.
     pub(super) fn can_know_that_a_group_is_new(&self) -> bool {
-        let peers = nuraft::port_status(self.port, self.nuraft).peers;
+        let peers = nuraft_link::port_status(self.port, self.nuraft).peers;
         let is_there = |state| matches!(state, LinkState::Connected { .. });
         !peers.is_empty() && peers.iter().all(|peer| is_there(peer.state))
     }

@@ -1,43 +1,46 @@
 //! Opens a node: data folder, threads, groups. Everything is validated and opened before the port
 //! accepts anything.
 
-use super::{
-    alarms::FlushWatch,
-    census,
+mod layers;
+
+use crate::{
+    catalog::LocalCatalog,
+    command::COMMANDS_MAX,
     data_dir::DataDir,
-    event_loop::{EventLoop, Internal, PortInboxes},
+    event_loop::{EventLoop, PortInboxes},
     events::Kind,
+    fence::census,
     files,
-    handle::{COMMANDS_MAX, Handle},
-    nuraft::{Link, NuRaft},
-    options::{Data, GroupError, NodeOptions, StartError, founding},
+    flushes::FlushWatch,
+    handle::Handle,
+    local_node::LocalNode,
+    nuraft::{self, NuRaft},
+    options::{Data, NodeOptions, StartError},
+    peers::peer_options,
     plan,
     probe::Probe,
     readers::Readers,
     set_aside,
-    survey::Surveyed,
-    threads::{Background, LogReads, Signatures},
-    watermarks::Saver,
-    workers::{Applying, Durability, Workers},
+    status::Surveyed,
+    workers::{
+        Applying, Durability, Notice, Workers,
+        threads::{Background, LogReads, Signatures},
+        watermarks::Saver,
+    },
 };
-use roadstead_applier::{Applier, StateEpoch};
-use roadstead_base::{
-    env::random,
-    memory::ClientQuotas,
-    state_machine::{Genesis, StateMachine},
-};
+use roadstead_applier::Applier;
+use roadstead_base::{env::random, memory::ClientQuotas};
 use roadstead_config::HeaderPolicy;
 use roadstead_net::port::{
-    Entrances, Handlers, Outlets, PeerOptions, Port, PortLimits, PortOptions, PortTimers,
+    Entrances, Handlers, Outlets, Port, PortLimits, PortOptions, PortTimers,
 };
 use roadstead_rt::time::Instant;
 use roadstead_shard::{
-    Millis, OpenGroup, Shard, ShardOptions, trace,
-    trace::{Dumps, TraceFile},
+    Millis, Shard, ShardOptions,
+    trace::{self, Dumps, TraceFile},
 };
 use roadstead_spec::{
-    Incarnation, Index, NodeId,
-    raft::HardState,
+    Index,
     version::Release,
     wire::{
         self, ClusterId, StoreId,
@@ -46,8 +49,7 @@ use roadstead_spec::{
 };
 use roadstead_store as store;
 use roadstead_store::{
-    Boots, Expected, GroupRecord, LogSize, OpenedGroup, Reclaimer, Recovered, Registry, Store,
-    registry::FIRST_EPOCH,
+    Boots, Expected, OpenedGroup, Reclaimer, Registry, Store,
     space::{Disk, Reserve, SpaceWatch},
 };
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
@@ -95,45 +97,41 @@ pub async fn open_probed(
     }
     let watermarks = store.storage.watermarks().clone();
     let crashed = crate::clean_stop::crashed_replicas(&options.data, &store, is_just_restored);
-    let unlisted =
-        |source| StartError::System { what: "list set-aside/ in the data directory", source };
+    let unlisted = StartError::system("list set-aside/ in the data directory");
     let set_aside = set_aside::Alarms::load(&options.data).map_err(unlisted)?;
     let copies = set_aside::Copies::load(&options.data, set_aside.clone()).map_err(unlisted)?;
     let header = trace::Header::new(options.node, store.identity.store, store.boot);
     let dumps = dumps(&options, &header);
     let trace = begin_trace(&options, &header)?;
     let duplicates = crate::duplicates::Settings::open(&options.data, store.registry.groups());
-    let cluster = Arc::new(crate::cluster::Shared::open(&options));
-    let planned = plan::plan_groups(&options, cluster.founded_group(), &mut store.registry)?;
+    let catalog = Arc::new(LocalCatalog::open(&options));
+    let planned = plan::plan_groups(&options, catalog.founded_group(), &mut store.registry)?;
     sweep_removed(&options, &store)?;
     let (internal_sender, mut internal) = mpsc::unbounded_channel();
     let (port_events, port_inboxes) = port_channels();
     let (commands_sender, commands) = mpsc::channel(COMMANDS_MAX);
     let access = Arc::new(crate::access::Shared::open(&options));
     let handle = Handle {
-        cluster,
         access,
         duplicates: Arc::new(duplicates),
         quotas: Arc::new(ClientQuotas::within(options.client_memory_bytes)),
-        ..Handle::new(commands_sender)
+        ..Handle::new(LocalNode::new(commands_sender, Arc::clone(&catalog)))
     };
 
     let reclaimer = room.as_ref().map(|(folder, reserve, _)| {
         let (shrank, erased) = (internal_sender.clone(), internal_sender.clone());
-        let shrank = move |bytes| drop(shrank.send(Internal::StateShrank { bytes }));
-        let erased = move |replicas| drop(erased.send(Internal::Erased(replicas)));
+        let shrank = move |bytes| drop(shrank.send(Notice::StateShrank { bytes }));
+        let erased = move |replicas| drop(erased.send(Notice::Erased(replicas)));
         Reclaimer::spawn(folder.clone(), *reserve, store.databases(), shrank, erased)
     });
-    let reclaimer = reclaimer.transpose().map_err(|source| StartError::System {
-        what: "start the thread that reclaims disk space",
-        source,
-    })?;
+    let reclaimer = reclaimer
+        .transpose()
+        .map_err(StartError::system("start the thread that reclaims disk space"))?;
     let erasing = crate::purge::resume(&store.registry, reclaimer.as_ref());
 
     let flushes = room.as_ref().map(|_| FlushWatch::spawn(options.node, store.databases()));
-    let flushes = flushes
-        .transpose()
-        .map_err(|source| StartError::System { what: "start the flush monitor thread", source })?;
+    let flushes =
+        flushes.transpose().map_err(StartError::system("start the flush monitor thread"))?;
 
     let threads = options.pool_threads().min(POOL_THREADS_MAX);
     let applier = Applier::new(Arc::clone(&store.state))
@@ -142,12 +140,10 @@ pub async fn open_probed(
     let applier = if trace.is_some() { applier.traced() } else { applier };
     let (durability, applying) = match options.data {
         Data::Folder(_) => (
-            Durability::on_disk(store.storage, internal_sender.clone()).map_err(|source| {
-                StartError::System { what: "start the storage thread", source }
-            })?,
-            Applying::on_threads(applier, threads, &internal_sender).map_err(|source| {
-                StartError::System { what: "start the applier thread", source }
-            })?,
+            Durability::on_disk(store.storage, internal_sender.clone())
+                .map_err(StartError::system("start the storage thread"))?,
+            Applying::on_threads(applier, threads, &internal_sender)
+                .map_err(StartError::system("start the applier thread"))?,
         ),
         Data::Memory => (Durability::in_memory(store.storage), Applying::inline(applier)),
     };
@@ -155,24 +151,19 @@ pub async fn open_probed(
     let watch = room.map(|(folder, reserve, disk)| {
         let changed = internal_sender.clone();
         SpaceWatch::spawn(folder, reserve, disk, Arc::downgrade(&store.state), move |room| {
-            drop(changed.send(Internal::Room(room)))
+            drop(changed.send(Notice::Room(room)))
         })
     });
-    let space = watch.transpose().map_err(|source| StartError::System {
-        what: "start the disk space monitor thread",
-        source,
-    })?;
+    let space =
+        watch.transpose().map_err(StartError::system("start the disk space monitor thread"))?;
 
     let log_reads = LogReads::start(store.reader.clone(), internal_sender.clone())
-        .map_err(|source| StartError::System { what: "start the log reader thread", source })?;
+        .map_err(StartError::system("start the log reader thread"))?;
     let signature_threads = if options.keys.is_some() { threads } else { 0 };
     let signatures = Signatures::start(signature_threads, &internal_sender)
-        .map_err(|source| StartError::System { what: "start a thread for signatures", source })?;
+        .map_err(StartError::system("start a thread for signatures"))?;
     let background = |name| {
-        Background::start(name).map_err(|source| StartError::System {
-            what: "start a thread for background jobs",
-            source,
-        })
+        Background::start(name).map_err(StartError::system("start a thread for background jobs"))
     };
     let (background, digests) = (background("background")?, background("digests")?);
 
@@ -182,7 +173,7 @@ pub async fn open_probed(
     let handlers = serve(&handle, &mut options);
     let (http, others) = handlers.map(|(http, logins, tenants)| (http, (logins, tenants))).unzip();
     let port = Port::bind_all(port_options, entrances, port_events, http)?;
-    port.set_version(handle.catalog_version());
+    port.set_version(catalog.version());
     port.report_rejection(handle.rejection.clone());
     handle.tenants.divide(port.spare_connections());
     if probe.as_ref().is_none_or(|it| it.reports_watermarks()) {
@@ -229,10 +220,12 @@ pub async fn open_probed(
             erasing,
             short_since,
         },
-        conditions: handle.conditions.clone(),
+        conditions: handle.node().conditions.clone(),
+        catalog: Arc::clone(&catalog),
+        reserved: handle.backups.reservations.subscribe(),
         calls: handle.calls.clone(),
         tokens: handle.internal().tokens(),
-        router: crate::router::Server::new(handle.clone()),
+        router: crate::router::Server::new(handle.cluster.router.clone()),
         surveyed,
         trace,
         dumps,
@@ -249,15 +242,15 @@ pub async fn open_probed(
         not_applying: Default::default(),
         told: Default::default(),
         census: Default::default(),
-        controllers: Default::default(),
+        hooks: Box::new(layers::Layers::new(handle.clone())),
         nuraft: None,
     };
     node.peer_handler().use_addresses();
-    let follow = |it| Link::start(it, &node.options, &node.port, &handle);
+    let follow = |it| nuraft::start(it, &node.options, &node.port, &handle);
     node.nuraft = nuraft.map(follow).transpose()?;
     let generations = store.groups.iter().map(|it| (it.record.group, it.record.generation));
-    handle.reservations.load(&node.options.data, &node.readers.state, generations).await;
-    node.hold_new_replicas(handle.cluster.founded_group().as_ref(), &store.groups);
+    handle.backups.reservations.load(&node.options.data, &node.readers.state, generations).await;
+    node.founding_handler().hold_new_replicas(catalog.founded_group().as_ref(), &store.groups);
     for mut group in store.groups {
         forget_nuraft(&mut node, &mut group);
         node.group_handler().open_recovered(group);
@@ -270,13 +263,23 @@ pub async fn open_probed(
     node.wait_until_open(&mut internal).await?;
     node.start(internal, port_inboxes, commands);
     let due = Arc::clone(&node.census.due);
-    roadstead_rt::spawn_local(census::run(handle.clone(), node.options.node, due));
+    roadstead_rt::spawn_local(census::run(handle.node().clone(), node.options.node, due));
     if !node.waiting.founding.claims.is_empty() {
-        roadstead_rt::spawn_local(crate::founding::run(handle.clone()));
+        roadstead_rt::spawn_local(crate::founding::run(handle.node().clone()));
     }
-    roadstead_rt::spawn_local(handle.clone().expire_reservations());
-    roadstead_rt::spawn_local(crate::cluster::keep_saved(Arc::clone(&handle.cluster)));
+    roadstead_rt::spawn_local(handle.internal().backups().expire_reservations());
+    roadstead_rt::spawn_local(crate::catalog::keep_saved(catalog));
     Ok((node, handle))
+}
+
+/// Checks the `[backup]` table, and makes its directory. What is returned starts the schedule, which
+/// ends with the node.
+///
+/// # Errors
+/// If the directory cannot be made, or a setting is invalid.
+pub fn keep_schedule(options: &NodeOptions) -> Result<impl FnOnce(Handle) + use<>, StartError> {
+    let start = crate::backup::prepare_schedule(options)?;
+    Ok(move |node: Handle| start(node.internal().backups()))
 }
 
 /// A group that has stopped for a NuRaft leader goes on, with its data, once the node refuses the
@@ -310,12 +313,8 @@ fn port_channels() -> (Outlets, PortInboxes) {
 /// A database that meets a full disk while it is opened is worse off than one that was not opened.
 fn measure(options: &NodeOptions) -> Result<Option<(PathBuf, Reserve, Disk)>, StartError> {
     let Data::Folder(folder) = &options.data else { return Ok(None) };
-    let look = || {
-        Disk::of(folder).map_err(|source| StartError::System {
-            what: "get the data directory's free space",
-            source,
-        })
-    };
+    let look =
+        || Disk::of(folder).map_err(StartError::system("get the data directory's free space"));
     let mut disk = look()?;
     let short = |source| StartError::Space { folder: options.data.to_string(), source };
     let reserve = Reserve::choose(options.reserve_bytes, disk).map_err(short)?;
@@ -370,60 +369,6 @@ fn sweep_removed(options: &NodeOptions, store: &Store) -> Result<(), StartError>
     Ok(())
 }
 
-/// What a group is opened with; a group without a state machine starts as failed and says so.
-pub(crate) fn opening(
-    options: &NodeOptions,
-    group: OpenedGroup,
-    machine: Option<Box<dyn StateMachine>>,
-) -> OpenGroup {
-    let OpenedGroup { record, state_epoch, log, size } = group;
-    let machine = machine
-        .or_else(|| options.services.make_for(record.group, &record.service))
-        .ok_or_else(|| {
-            let error = GroupError::Service {
-                group: record.group,
-                service: record.service.clone(),
-                known: options.services.names(),
-            };
-            error.to_string()
-        });
-    let incarnation = first_incarnation(options, &record);
-    let genesis = Genesis { incarnation, text: &record.genesis };
-    let machine = machine.and_then(|mut machine| machine.genesis(&genesis).map(|()| machine));
-    OpenGroup {
-        record,
-        recovered: log.map_err(|damage| damage.to_string()),
-        size,
-        epoch: StateEpoch(state_epoch),
-        machine,
-    }
-}
-
-/// The group's incarnation, unless it was recovered.
-pub(super) fn first_incarnation(options: &NodeOptions, record: &GroupRecord) -> Incarnation {
-    founding(options.cluster, (record.group, record.generation), &record.members, &record.genesis)
-}
-
-/// What a group that was just created is opened with. `forgot`: the folder may have held it before.
-pub(crate) fn fresh(record: GroupRecord, forgot: bool) -> OpenedGroup {
-    let hard = if forgot { HardState::default().forgotten() } else { HardState::default() };
-    empty(record, hard)
-}
-
-/// A group without entries.
-pub(super) fn empty(record: GroupRecord, hard: HardState) -> OpenedGroup {
-    let log = Recovered {
-        configs: Default::default(),
-        history: Default::default(),
-        hard,
-        base: Default::default(),
-        runs: Vec::new(),
-        last: Default::default(),
-        kept: Default::default(),
-    };
-    OpenedGroup { record, state_epoch: FIRST_EPOCH, log: Ok(log), size: LogSize::default() }
-}
-
 /// What this node takes from clients.
 fn client_limits(options: &NodeOptions) -> wire::Limits {
     let bytes = |size: usize| u32::try_from(size).unwrap_or(u32::MAX);
@@ -447,12 +392,6 @@ fn shard_options(options: &NodeOptions, boot: u64) -> ShardOptions {
 
 /// A peer that says nothing for less than this may have a busy machine.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
-
-pub(super) fn peer_options(registry: &Registry, node: NodeId, address: &str) -> PeerOptions {
-    let met = registry.peer(node);
-    let (store, start) = (met.map(|met| StoreId(met.store)), met.map(|met| met.start));
-    PeerOptions { node, address: address.to_owned(), store, start }
-}
 
 fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u64) -> PortOptions {
     let &Boots { boot, starts, .. } = registry.boots();
@@ -494,11 +433,6 @@ fn port_options(options: &NodeOptions, registry: &Registry, store: u128, seed: u
         tls: None, // the caller has read the certificates
         seed: seed ^ 1,
     }
-}
-
-/// The moment as the shard counts it.
-pub(crate) fn millis(started: Instant) -> Millis {
-    Millis(started.elapsed().as_millis() as u64)
 }
 
 #[cfg(test)]

@@ -3,15 +3,12 @@
 //! A listener gets the newest state, and no history. So one that never reads holds one state per
 //! group, and holds up nothing.
 
-use super::{
-    handle::{Command, Handle},
-    options::GroupError,
-};
+use crate::{mutex::lock, options::GroupError};
 use roadstead_shard::{Shard, Trouble};
 use roadstead_spec::{GroupId, Index, NodeId, Term};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Mutex, Weak},
 };
 use tokio::sync::watch;
 
@@ -143,10 +140,6 @@ impl Unread {
     }
 }
 
-fn lock(unread: &Mutex<Unread>) -> MutexGuard<'_, Unread> {
-    unread.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Events {
     /// Waits for a replica to change and returns its latest state, or `None` if the node has
     /// stopped.
@@ -227,13 +220,6 @@ impl Drop for Listeners {
         for watch in self.watches.values() {
             watch.send_modify(|it| (it.role, it.leader) = (Role::Stopped, None));
         }
-    }
-}
-
-impl Handle {
-    /// Watches all replicas on this node. Returns `None` if the node has stopped.
-    pub async fn events(&self) -> Option<Events> {
-        self.ask(|reply| Command::Events { reply }).await
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the router knows about peers and groups. All handles of a node share it.
 
-use crate::Handle;
+use super::Router;
+use crate::mutex::lock;
 use roadstead_base::env::random;
 use roadstead_rt::time::Instant;
 use roadstead_shard::Hop;
@@ -10,7 +11,7 @@ use roadstead_spec::{
 };
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -75,7 +76,7 @@ pub(super) struct State {
 
 impl Directory {
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 
@@ -121,7 +122,7 @@ impl State {
     }
 }
 
-impl Handle {
+impl Router {
     /// Whether a request can reach the peer, and its response come back.
     pub(crate) fn is_connected_to(&self, peer: NodeId) -> bool {
         matches!(self.directory.lock().link(peer), Link::Up)

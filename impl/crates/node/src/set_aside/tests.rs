@@ -27,7 +27,7 @@ fn the_file_holds_the_data_of_the_group() {
             let key = node.shard.log_extent(group).unwrap().0;
             node.set_aside_handler().set_aside(key, group);
             assert!(node.waiting.set_aside.is_empty());
-            assert!(matches!(done.recv().await, Some(Internal::SetAside { written: Ok(_), .. })));
+            assert!(matches!(done.recv().await, Some(Notice::SetAside { written: Ok(_), .. })));
         }
         let read = |name| fs::read(dir.path().join("set-aside").join(name)).unwrap();
         let (file, mut items) = (dir.path().join("set-aside/group-5.1.backup"), Vec::new());
@@ -80,7 +80,7 @@ fn a_purge_deletes_all_files_and_alarms_of_its_group() {
         names.iter().for_each(|it| fs::write(root.join(it), "secret").unwrap());
         let alarms = Alarms::load(&data).unwrap();
         let copies = Copies::load(&data, alarms.clone()).unwrap();
-        let writer = crate::threads::Background::start("digests").unwrap();
+        let writer = crate::workers::threads::Background::start("digests").unwrap();
         copies.delete(id(5), &writer);
         crate::tests::until(async || copies.groups() == [id(55)]).await;
         assert_eq!(names.map(|it| fs::exists(root.join(it)).unwrap()), [false, false, false, true]);
